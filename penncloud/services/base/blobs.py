@@ -36,6 +36,7 @@ from itertools import islice
 from typing import Final
 
 import msgspec
+import zstandard
 from attrs import frozen
 from twisted.internet.defer import Deferred, DeferredSemaphore
 from twisted.logger import Logger
@@ -116,6 +117,8 @@ class BlobRef(msgspec.Struct, frozen=True, omit_defaults=True):
     parts_bytes: int = 0
     # Of an inline blob: the row of its owner.
     row: str = ""
+    # Chunks that are shorter than their content are compressed with zstd.
+    is_compressed: bool = False
 
     @property
     def chunks(self) -> int:
@@ -166,8 +169,14 @@ class BlobWriter:
     log = Logger()
 
     def __init__(
-        self, owner: Row, slots: DeferredSemaphore, blob_id: str, now: Callable[[], float]
+        self,
+        owner: Row,
+        slots: DeferredSemaphore,
+        blob_id: str,
+        now: Callable[[], float],
+        compress: bool,
     ) -> None:
+        self._compress = compress
         self.id = blob_id
         self.size = 0
         self._table = owner.table
@@ -200,7 +209,7 @@ class BlobWriter:
         if self._buffer.tell():
             await self._write_chunk()
         await self._writes.finish()
-        return BlobRef(self.id, self.size, CHUNK_BYTES)
+        return BlobRef(self.id, self.size, CHUNK_BYTES, is_compressed=self._compress)
 
     async def join(self, parts: Sequence[BlobRef]) -> BlobRef:
         """Return a blob that consists of `parts`, without copying them. Call this instead of `write`.
@@ -271,6 +280,9 @@ class BlobWriter:
         if self._chunks >= self._pending.chunks or self._now() - self._pending.touched > RENEW_S:
             await self.renew()
         row, chunk = _chunk_row(self.id, self._chunks), self._buffer.getvalue()
+        if self._compress:
+            compressor = zstandard.ZstdCompressor(level=1, write_checksum=True)
+            chunk = min(chunk, compressor.compress(chunk), key=len)
         self._chunks += 1
         self._buffer = BytesIO()
         await self._writes.start(self._put, row, chunk)
@@ -306,9 +318,11 @@ class Blobs:
         """Return a row without the view through which its user may have opened it."""
         return Row(self._table, owner.name)
 
-    async def create(self, owner: Row) -> BlobWriter:
+    async def create(self, owner: Row, *, compress: bool = False) -> BlobWriter:
         """Return the writer of a new blob. `owner` is the row that will refer to it."""
-        writer = BlobWriter(self._direct(owner), self._slots, self._entropy(16).hex(), self._now)
+        writer = BlobWriter(
+            self._direct(owner), self._slots, self._entropy(16).hex(), self._now, compress
+        )
         await writer.renew()
         return writer
 
@@ -409,6 +423,10 @@ class Blobs:
         else:
             cell = await self._view.get(_chunk_row(ref.id, number), BLOB_COLUMN)
         expected = min(ref.chunk_bytes, ref.size - number * ref.chunk_bytes)
+        if ref.is_compressed and cell is not None and len(cell.value) < expected:
+            with contextlib.suppress(zstandard.ZstdError):
+                if zstandard.frame_content_size(cell.value) == expected:
+                    return zstandard.decompress(cell.value)
         if cell is None or len(cell.value) != expected:
             found = "is missing" if cell is None else f"has {len(cell.value)} bytes"
             raise BlobDamaged(f"chunk {number} of blob {ref.id} {found}, expected {expected} bytes")

@@ -44,7 +44,7 @@ from penncloud.services.mail.junk.learning import JunkFilter
 from penncloud.services.mail.junk.storage import ADVISERS, LEARNED
 from penncloud.services.mail.later.scheduling import Scheduling
 from penncloud.services.mail.leaving import MailTransfer, delete_mailbox
-from penncloud.services.mail.legacy import OLD_FORMATS, convert, move_sender_name
+from penncloud.services.mail.legacy import OLD_FORMATS, convert, keep_bodies, move_sender_name
 from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MAILBOX_ROWS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
@@ -65,7 +65,7 @@ from penncloud.services.mail.sending.sending import Sending
 from penncloud.services.mail.settings.mail_settings import SENDER_NAMES, SenderNames
 from penncloud.services.mail.settings.rules import Rules
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
-from penncloud.services.mail.storage.bodies import BODY_ROWS, INTENT_ROWS, Bodies
+from penncloud.services.mail.storage.bodies import BODY_ROWS, COMPRESSED_BODIES, INTENT_ROWS, Bodies
 from penncloud.services.mail.unsubscribing import Unsubscribing
 from penncloud.services.mail.upkeep.cleanup import purge_mailbox
 from penncloud.services.mail.upkeep.garbage_collector import COLLECTION, GarbageCollector
@@ -195,6 +195,7 @@ class MailFeature(Feature):
         return {
             OLD_FORMATS: partial(convert, self.mailbox),
             INDEX_QUEUE: partial(index_queue, self.queue),
+            COMPRESSED_BODIES: keep_bodies,
             SENDER_NAMES: partial(move_sender_name, self._common, self.mailbox),
         }
 

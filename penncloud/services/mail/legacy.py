@@ -33,6 +33,10 @@ async def convert(open_mailbox: OpenMailbox, owner: str) -> None:
         await delete_old_index(row.index)
 
 
+async def keep_bodies(_owner: str) -> None:
+    """Run `COMPRESSED_BODIES`, which only waits until all servers can read them."""
+
+
 async def move_sender_name(common: Common, open_mailbox: OpenMailbox, owner: str) -> None:
     mailbox, people = open_mailbox(owner), common.people
     if not await common.accounts.exists(owner) or not await mailbox.row.is_in_use():

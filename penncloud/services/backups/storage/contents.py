@@ -134,7 +134,7 @@ class _Search:
         is_complete = True
         for row, col, size in chunk_cells(ref):
             chunk = self._chunks.get((row, col))
-            if chunk is None or chunk.size != size:
+            if chunk is None or chunk.size > size or (chunk.size < size and not ref.is_compressed):
                 self.gaps[row, col] = Gap(needed_by, is_absent=chunk is None)
                 is_complete = False
         return is_complete

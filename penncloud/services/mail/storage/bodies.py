@@ -21,7 +21,7 @@ clocks. Tombstones are kept for a month.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from typing import ClassVar, Final
 
@@ -34,6 +34,7 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_bytes import join_pieces
 from penncloud.services.base.blobs import BLOB_CELLS, BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.migrations import Migration, Migrations
 from penncloud.services.base.records import (
     BYTES,
     MARK,
@@ -54,6 +55,8 @@ TOMBSTONE_CELLS: Final = Layout()
 TOMBSTONES: Final = TOMBSTONE_CELLS.columns(
     "given-up/ID", MARK, "a tombstone: this message can no longer be added"
 )
+
+COMPRESSED_BODIES: Final = Migration(10, "Compresses large messages from now on.")
 
 # Larger contents are stored as blobs.
 INLINE_BYTES: Final = 64 * 1024
@@ -127,6 +130,7 @@ class Bodies:
     def __init__(self, table: Table, environment: Environment) -> None:
         self._table = table
         self._blobs = Blobs(table, environment)
+        self._migrations = Migrations(table)
         self._environment = environment
         self._intent: _Intent | None = None
 
@@ -142,7 +146,12 @@ class Bodies:
                 await previous.end()
         else:
             message_id = intent.new_id()
-        return BodyWriter(self._row(message_id), self._blobs, message_id, intent)
+        return BodyWriter(self._row(message_id), self._create_blob, message_id, intent)
+
+    async def _create_blob(self, row: Row) -> BlobWriter:
+        # Attachments are in base64, so even those of compressed files shrink by a quarter.
+        compress = await self._migrations.is_done(COMPRESSED_BODIES)
+        return await self._blobs.create(row, compress=compress)
 
     async def find(self, message_id: str) -> Body:
         """Return the description of a body. Raises NoSuchMessage."""
@@ -247,11 +256,17 @@ class Bodies:
 class BodyWriter:
     """Writes the body of one message. It holds at most `INLINE_BYTES` or a few chunks in memory."""
 
-    def __init__(self, row: Row, blobs: Blobs, message_id: str, intent: _Intent) -> None:
+    def __init__(
+        self,
+        row: Row,
+        create_blob: Callable[[Row], Awaitable[BlobWriter]],
+        message_id: str,
+        intent: _Intent,
+    ) -> None:
         self.message_id = message_id
         self.size = 0
         self._row = row
-        self._blobs = blobs
+        self._create_blob = create_blob
         self._intent = intent
         self._held = bytearray()
         self._blob: BlobWriter | None = None
@@ -264,7 +279,7 @@ class BodyWriter:
             return
         try:
             if self._blob is None:
-                self._blob = await self._blobs.create(self._row)
+                self._blob = await self._create_blob(self._row)
                 await self._blob.write(bytes(self._held))
                 self._held.clear()
             await self._blob.write(data)

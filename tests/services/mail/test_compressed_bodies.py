@@ -1,0 +1,43 @@
+"""Large messages are compressed when all servers can read that."""
+
+from __future__ import annotations
+
+import base64
+import random
+
+from penncloud.services.base.blobs import CHUNK_BYTES, BlobDamaged, chunk_cells
+from penncloud.services.base.migrations import DataVersion, Migrations
+from penncloud.services.mail.storage.bodies import COMPRESSED_BODIES, Bodies
+from tests.services.base.test_blobs import BlobsCase
+
+BINARY = random.Random(0).randbytes(CHUNK_BYTES + 100)
+ATTACHMENT = base64.encodebytes(BINARY)
+
+
+class CompressedBodyTests(BlobsCase):
+    async def stored_share(self, content: bytes, version: int) -> float:
+        """Store a message, read it before and after damage, and return its relative size."""
+        await Migrations(self.table).advance(DataVersion(version, version, version))
+        bodies = Bodies(self.table, self.environment)
+        writer = await bodies.open()
+        await writer.write(content)
+        await writer.finish(["inbox/ann"])
+        blob = (await bodies.find(writer.message_id)).blob
+        self.assertEqual(await bodies.read_all(writer.message_id, len(content)), content)
+        self.assertEqual(await self.load(blob, CHUNK_BYTES - 5, 9), content[CHUNK_BYTES - 5 :][:9])
+        size = 0
+        for row, col, _ in chunk_cells(blob):
+            value = (await self.table.get(row, col)).value
+            size += len(value)
+            await self.table.put(row, col, value[:-1])
+        with self.assertRaises(BlobDamaged):
+            await self.load(blob)
+        return size / len(content)
+
+    def test_attachment_shrinks_only_after_the_upgrade(self) -> None:
+        version = COMPRESSED_BODIES.number
+        self.assertEqual(self.run_now(self.stored_share(ATTACHMENT, version - 1)), 1)
+        self.assertLess(self.run_now(self.stored_share(ATTACHMENT, version)), 0.77)
+
+    def test_binary_content_does_not_grow(self) -> None:
+        self.assertEqual(self.run_now(self.stored_share(BINARY, COMPRESSED_BODIES.number)), 1)
