@@ -19,11 +19,13 @@ from __future__ import annotations
 
 import enum
 import random
+import re
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Final, TypeVar
 
+import zstandard
 from attrs import define, field
 from twisted.internet.defer import Deferred, fail
 from twisted.internet.interfaces import IReactorTime
@@ -268,7 +270,11 @@ class MemoryDisk:
 
     def files_with(self, marker: bytes) -> list[str]:
         """Return the paths of the files that contain `marker`. This is no operation of the disk."""
-        return [path for path, inode in self._names.items() if inode and marker in inode.content()]
+        return [
+            path
+            for path, inode in self._names.items()
+            if inode and _contains(bytes(inode.content()), marker)
+        ]
 
     def flip_bit(self, path: str, bit: int) -> None:
         """Flip one durable bit of a file."""
@@ -479,3 +485,12 @@ class MemoryDisk:
 
 def _directory(path: str) -> str:
     return path.rpartition("/")[0]
+
+
+def _contains(content: bytes, marker: bytes) -> bool:
+    """Search a file, including its compressed blocks."""
+    for frame in re.finditer(re.escape(zstandard.FRAME_HEADER), content):
+        with suppress(zstandard.ZstdError):
+            if marker in zstandard.decompress(memoryview(content)[frame.start() :]):
+                return True
+    return marker in content

@@ -1,4 +1,4 @@
-"""Tests of purges in the engine. They search all files for a marker; tables are not compressed."""
+"""Tests of purges in the engine. They search all files for a marker."""
 
 from __future__ import annotations
 
@@ -91,6 +91,13 @@ class PurgeTests(SynchronousTestCase):
         self.start()
         self.write(put("r", "c", SECRET), flush=True)
         self.write(put("r", "c", "new"))
+        self.purge()
+
+    def test_compressed_table(self) -> None:
+        machine = self.start(options=evolve(SMALL, compression="zstd"))
+        self.write(put("r", "c", SECRET * 100), flush=True)
+        self.assertIn(table_path(1), machine.disk.files_with(SECRET * 100))
+        self.write(delete("r", "c"))
         self.purge()
 
     def test_reused_segments_of_the_log(self) -> None:
