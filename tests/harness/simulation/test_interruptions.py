@@ -27,7 +27,7 @@ class InterruptedCopyTests(SynchronousTestCase):
         self.write()
         self.transfers = self.sender.node._context.transfers
         # No copy is finished before the others have started.
-        self.world.network.extra_latency_s[self.learner.name, self.sender.name] = 0.05
+        self.world.network.extra_latency_s[self.learner.name, self.sender.name] = 0.15
         self.learner.start()
         self.assertTrue(self.world.run(30, lambda: self.transfers.in_progress == _SLOTS))
 
