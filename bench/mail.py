@@ -10,105 +10,54 @@ Postfix has delivered a message when it is in the Maildir. PennCloud has deliver
 sender. `--only-delivery` stops there, and also prints the processor time of our servers. With
 `--mailboxes 16`, each connection sends to another user. With `--trained`, the spam filters of the users
 learn first, so that they judge every message.
+
+`--corpus DIR` delivers real messages, beside a peer that filters and indexes too: see `bench.mail_peer`. The
+filters of both learn from the same messages first. It prints the rates until all messages are in their
+mailboxes, and until all are in the index.
 """
 
 from __future__ import annotations
 
 import argparse
 import imaplib
-import os
-import pwd
-import shutil
+import random
 import signal
-import socket
+import smtplib
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from itertools import cycle
 from pathlib import Path
 
+from twisted.internet.task import deferLater
+
+from bench.corpus import Corpus
+from bench.day.setups import name_server
 from bench.directories import temporary_directory
 from bench.files import usage
-from bench.spam import PASSWORD, teach_samples
+from bench.mail_peer import Peer
+from bench.spam import PASSWORD, teach_samples, wait_until_learned
+from penncloud.cli._cluster import with_table
+from penncloud.cli._main import parser as commands
 from penncloud.deploy.data_directory.cluster_file import ClusterFile
+from penncloud.platform.config import Cluster
+from penncloud.platform.environment import Environment
+from penncloud.services.cloud import Cloud
+from penncloud.services.mail.mailbox.row import INDEXED_TOGETHER
+from penncloud.services.mail.search.index import MailIndex
+from penncloud.store.table import Table
 from tests.processes.cluster import RunningCluster
-from tests.processes.ports import free_ports
 from tests.processes.user import User
-from tests.waiting import wait_until
 
 SESSIONS = 16
 MESSAGE_BYTES = 4096
 BROWSERS = 8
 TIMEOUT_S = 600.0
-# A user that exists on all systems and may not write elsewhere.
-MAIL_USER = "nobody"
-
-_POSTFIX_MAIN = """
-compatibility_level = 3.6
-queue_directory = {path}/queue
-data_directory = {path}/data
-mail_owner = postfix
-setgid_group = postdrop
-inet_interfaces = 127.0.0.1
-inet_protocols = ipv4
-myhostname = mail.example.org
-mydestination =
-virtual_mailbox_domains = penncloud
-virtual_mailbox_base = {path}/mail
-virtual_mailbox_maps = inline:{{ {mailboxes} }}
-virtual_uid_maps = static:{uid}
-virtual_gid_maps = static:{gid}
-maillog_file = {path}/postfix.log
-maillog_file_prefixes = {path}
-alias_maps =
-smtpd_client_connection_count_limit = 0
-"""
-_POSTFIX_MASTER = """
-127.0.0.1:{port} inet n - n - - smtpd
-postlog   unix-dgram n - n - 1 postlogd
-pickup    unix  n       -       n       60      1       pickup
-cleanup   unix  n       -       n       -       0       cleanup
-qmgr      unix  n       -       n       300     1       qmgr
-rewrite   unix  -       -       n       -       -       trivial-rewrite
-bounce    unix  -       -       n       -       0       bounce
-defer     unix  -       -       n       -       0       bounce
-trace     unix  -       -       n       -       0       bounce
-error     unix  -       -       n       -       -       error
-retry     unix  -       -       n       -       -       error
-virtual   unix  -       n       n       -       -       virtual
-proxymap  unix  -       -       n       -       -       proxymap
-anvil     unix  -       -       n       -       1       anvil
-"""
-_DOVECOT = """
-base_dir = {path}/run
-state_dir = {path}/run
-log_path = {path}/dovecot.log
-protocols = imap
-listen = 127.0.0.1
-ssl = no
-disable_plaintext_auth = no
-mail_location = maildir:{path}/mail/ada/Maildir
-first_valid_uid = 1
-default_login_user = nobody
-default_internal_user = nobody
-default_internal_group = nogroup
-passdb {{
-  driver = static
-  args = password={password}
-}}
-userdb {{
-  driver = static
-  args = uid={uid} gid={gid} home={path}/mail/ada
-}}
-service imap-login {{
-  chroot =
-  inet_listener imap {{
-    port = {port}
-  }}
-}}
-"""
+# The filters learn from so many good messages, and as much junk.
+EXAMPLES = 100
 
 
 def main() -> None:
@@ -134,14 +83,18 @@ def main() -> None:
         type=int,
         choices=(1, 2, 4, 8, 16),
         default=1,
-        help="recipients, with --only-delivery (default: 1)",
+        help="recipients, with --only-delivery or --corpus (default: 1)",
     )
+    parser.add_argument("--corpus", type=Corpus, metavar="DIR", help="see bench/corpus.py")
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with temporary_directory() as name:
         path = Path(name)
         path.chmod(0o755)
+        if arguments.corpus:
+            _compare_real_mail(path, arguments.corpus, arguments.messages, arguments.mailboxes)
+            return
         if arguments.only_delivery:
             _compare_delivery(
                 path, arguments.messages, arguments.mailboxes, trains=arguments.trained
@@ -185,6 +138,97 @@ def _compare_delivery(path: Path, messages: int, mailboxes: int, *, trains: bool
         )
 
 
+def _compare_real_mail(path: Path, corpus: Corpus, count: int, mailboxes: int) -> None:
+    users, chance = ["ada", *(f"user{number}" for number in range(1, mailboxes))], random.Random(1)
+    numbers = chance.sample(range(max(len(corpus), count + EXAMPLES)), count + EXAMPLES)
+    messages, good = ([*map(corpus.message, each)] for each in (numbers[:count], numbers[count:]))
+    junk = chance.sample(corpus.junk(), EXAMPLES)
+    with _penncloud(path / "cluster", users) as document:
+        for user in users:
+            with _imap(document.imap[0].port, user) as client:
+                for folder, examples in (("Archive", good), ("Junk", junk)):
+                    for each in examples:
+                        client.append(folder, "", "", each)
+        for user in users:
+            wait_until_learned(document, user, 2 * EXAMPLES)
+        ours = _deliver_and_index(path / "cluster", document.smtp[0].port, messages, users)
+        our_junk = _search(document.imap[0].port, users, "Junk") - EXAMPLES * mailboxes
+    peer = Peer(path)
+    peer.train(good, junk)
+    with peer.dovecot() as imap_port, peer.postfix(users) as port:
+        started = time.monotonic()
+        _send(port, messages, users)
+        _wait_for_delivery(peer, count, users)
+        delivered = time.monotonic()
+        _search(imap_port, users, "INBOX")
+        their_junk = _search(imap_port, users, "Junk")
+        theirs = delivered - started, time.monotonic() - started
+    print("|  | PennCloud | Postfix, bogofilter, Dovecot with Xapian |")
+    for label, our_s, their_s in zip(("delivered", "searchable"), ours, theirs, strict=True):
+        rates = f"{count / our_s:,.0f} ({their_s / our_s:.2f} times) | {count / their_s:,.0f}"
+        print(f"| messages {label} per second | {rates} |")
+    print(f"| good messages in Junk | {our_junk:,} | {their_junk:,} |")
+
+
+def _deliver_and_index(
+    directory: Path, port: int, messages: Sequence[bytes], users: Sequence[str]
+) -> list[float]:
+    """Return the seconds until PennCloud has delivered the messages, and until it has indexed them."""
+    times_s = []
+
+    async def run(table: Table, environment: Environment) -> int:
+        mail, started = Cloud(table, environment, Cluster()).mail, time.monotonic()
+        await environment.run_in_thread(_send, port, messages, users)
+        times_s.append(time.monotonic() - started)
+        for index in map(mail.index, map(mail.mailbox, users)):
+            while await _unindexed(index) >= INDEXED_TOGETHER:
+                if time.monotonic() > started + TIMEOUT_S:
+                    raise RuntimeError("PennCloud does not index all messages")
+                await deferLater(environment.reactor, 0.1)
+            await index.catch_up()  # The job leaves the last few to the next search.
+        times_s.append(time.monotonic() - started)
+        return 0
+
+    with_table(commands("mail").parse_args(["mail", "queue", f"--data={directory}"]), run)
+    return times_s
+
+
+async def _unindexed(index: MailIndex) -> int:
+    """Return the most messages of one folder that the index lacks."""
+    known = await index.snapshot()
+    indexed = {id_: each.last + 1 - each.first for id_, each in known.state.folders.items()}
+    return max(each.last_uid - indexed.get(each.folder.id, 0) for each in known.folders)
+
+
+def _send(port: int, messages: Sequence[bytes], users: Sequence[str]) -> None:
+    """Like `_smtp_source`, for given messages."""
+
+    def send(message: bytes, user: str) -> None:
+        with smtplib.SMTP("127.0.0.1", port, "client.example.org", TIMEOUT_S) as client:
+            client.sendmail("friend@example.org", f"{user}@penncloud", message)
+
+    with ThreadPoolExecutor(SESSIONS) as pool:
+        list(pool.map(send, messages, cycle(users)))
+
+
+def _search(port: int, users: Sequence[str], folder: str) -> int:
+    """Search a folder of each user, for which Dovecot completes its index. Return the number of messages."""
+    total = 0
+    for user in users:
+        with _imap(port, user) as client:
+            total += int(client.select(folder, readonly=True)[1][0] or 0)
+            status, answer = client.search(None, "BODY", "nothing")
+            if status != "OK":
+                raise SystemExit(f"a search fails: {answer}")
+    return total
+
+
+def _imap(port: int, user: str) -> imaplib.IMAP4:
+    client = imaplib.IMAP4("127.0.0.1", port, TIMEOUT_S)
+    client.login(user, PASSWORD)
+    return client
+
+
 @contextmanager
 def _penncloud(
     directory: Path, users: Sequence[str] = ("ada",), *, trains: bool = False
@@ -192,8 +236,10 @@ def _penncloud(
     """Run a cluster with these users, who have received their first messages."""
     # One tablet is the default of PennCloud, but not of the tests.
     options = ["--domain=penncloud", "--set=coordinator.initial_tablets=1"]
-    cluster = RunningCluster(str(directory), options)
-    try:
+    with ExitStack() as stack:
+        options.append(f"--set=smtp.resolver=127.0.0.1:{stack.enter_context(name_server())}")
+        cluster = RunningCluster(str(directory), options)
+        stack.callback(cluster.kill_all)
         cluster.start()
         document = cluster.document
         for name in users:
@@ -202,8 +248,6 @@ def _penncloud(
             teach_samples(document, users)
         _smtp_source(document.smtp[0].port, SESSIONS, users)
         yield document
-    finally:
-        cluster.kill_all()
 
 
 def _measure_penncloud(directory: Path, messages: int, pages: int, pause_s: float) -> list[float]:
@@ -232,29 +276,29 @@ def _inbox_pages(document: ClusterFile, pages: int) -> float:
 
 
 def _measure_references(path: Path, messages: int, pause_s: float) -> list[float]:
-    for program in ("postfix", "dovecot"):
-        if shutil.which(program) is None:
-            raise SystemExit(f"{program} is not installed")
     delivery = _deliver_with_postfix(path, messages)
-    with _dovecot(path) as port:
+    with Peer(path, is_plain=True).dovecot() as port:
         reading = _read(port, messages, pause_s)
     return [messages / delivery, *reading]
 
 
 def _deliver_with_postfix(path: Path, messages: int, users: Sequence[str] = ("ada",)) -> float:
     """Return the seconds until all messages are in their Maildirs."""
-    mailboxes = [path / "mail" / name / "Maildir" / "new" for name in users]
-    with _postfix(path, users) as port:
+    peer = Peer(path, is_plain=True)
+    with peer.postfix(users) as port:
+        started = time.monotonic()
+        _smtp_source(port, messages, users)
+        _wait_for_delivery(peer, messages, users)
+        return time.monotonic() - started
 
-        def deliver() -> None:
-            _smtp_source(port, messages, users)
-            deadline = time.monotonic() + TIMEOUT_S
-            while sum(len(os.listdir(each)) for each in mailboxes if each.exists()) < messages:
-                if time.monotonic() > deadline:
-                    raise SystemExit("Postfix does not deliver all messages")
-                time.sleep(0.01)
 
-        return _seconds(deliver)
+def _wait_for_delivery(peer: Peer, messages: int, users: Sequence[str]) -> None:
+    deadline = time.monotonic() + TIMEOUT_S
+    while (missing := messages - sum(map(peer.count, users))) > 0:
+        if time.monotonic() > deadline:
+            raise SystemExit("Postfix does not deliver all messages")
+        # Counting takes processor time from the peer, which needs longer than this for the rest.
+        time.sleep(max(0.01, missing / 5000))
 
 
 def _smtp_source(port: int, messages: int, users: Sequence[str] = ("ada",)) -> None:
@@ -279,8 +323,7 @@ def _seconds(work: Callable[[], object]) -> float:
 def _read(port: int, messages: int, pause_s: float) -> list[float]:
     """Return the times for reading header fields and for searching, in milliseconds."""
     time.sleep(pause_s)
-    with imaplib.IMAP4("127.0.0.1", port) as client:
-        client.login("ada", PASSWORD)
+    with _imap(port, "ada") as client:
         client.select("INBOX", readonly=True)
         fields = (
             "(UID FLAGS RFC822.SIZE BODY.PEEK[HEADER.FIELDS (FROM TO SUBJECT DATE MESSAGE-ID)])"
@@ -292,51 +335,6 @@ def _read(port: int, messages: int, pause_s: float) -> list[float]:
             lambda: client.search(None, "BODY", "xxx"),
         ]
         return [1000 * _seconds(step) for step in steps]
-
-
-@contextmanager
-def _postfix(path: Path, users: Sequence[str]) -> Iterator[int]:
-    """Run Postfix, and yield its port."""
-    port = free_ports(1)
-    user = pwd.getpwnam(MAIL_USER)
-    configuration = path / "postfix"
-    for directory in (configuration, path / "queue", path / "data", path / "mail"):
-        directory.mkdir(parents=True)
-    shutil.chown(path / "data", "postfix")
-    shutil.chown(path / "mail", user.pw_uid, user.pw_gid)
-    mailboxes = ", ".join(f"{name}@penncloud={name}/Maildir/" for name in users)
-    main = _POSTFIX_MAIN.format(path=path, uid=user.pw_uid, gid=user.pw_gid, mailboxes=mailboxes)
-    (configuration / "main.cf").write_text(main)
-    (configuration / "master.cf").write_text(_POSTFIX_MASTER.format(port=port))
-    command = ["postfix", "-c", str(configuration)]
-    subprocess.run([*command, "start"], check=True, stderr=subprocess.DEVNULL)
-    try:
-        yield port
-    finally:
-        subprocess.run([*command, "stop"], check=True, stderr=subprocess.DEVNULL)
-
-
-@contextmanager
-def _dovecot(path: Path) -> Iterator[int]:
-    """Run Dovecot for the mail that Postfix has delivered, and yield its port."""
-    port = free_ports(1)
-    user = pwd.getpwnam(MAIL_USER)
-    file = path / "dovecot.conf"
-    file.write_text(
-        _DOVECOT.format(path=path, port=port, password=PASSWORD, uid=user.pw_uid, gid=user.pw_gid)
-    )
-    dovecot = subprocess.Popen(["dovecot", "-F", "-c", str(file)])
-    try:
-        wait_until(lambda: _is_listening(port), "Dovecot does not start", TIMEOUT_S)
-        yield port
-    finally:
-        dovecot.terminate()
-        dovecot.wait()
-
-
-def _is_listening(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 if __name__ == "__main__":

@@ -4,24 +4,38 @@
 of about 1 kB, builds its index, and searches. The frequencies of the words follow Zipf's law, as in real
 texts. The table shows the time of a search and the number of its reads from the store, which are mostly
 concurrent.
+
+With `--data DIR` and `--peer DIR`, it searches real mail by IMAP instead: in a stopped cloud of
+`penncloud up --single` whose user has messages of `bench.corpus` in the inbox, and in a directory of
+`bench.mail_peer`. The servers start with empty caches, also those of the operating system. Then the cloud
+starts again for the same searches in webmail.
 """
 
 from __future__ import annotations
 
 import argparse
+import imaplib
+import os
 import random
+import re
 import signal
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import accumulate
 from pathlib import Path
 from statistics import median
 from typing import Any, cast
+from urllib.parse import quote
 
+from bench import mail_peer, spam
+from bench.day.history import PASSWORD
+from bench.day.setups import name_server
 from bench.directories import temporary_directory
 from penncloud.cli._cluster import with_table
 from penncloud.cli._main import parser as commands
+from penncloud.deploy.data_directory.configuration import read_topology
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import TaskPool, gather
@@ -35,6 +49,8 @@ from penncloud.services.mail.search.substrings import Text, find_texts
 from penncloud.services.mail.storage.bodies import Bodies
 from penncloud.store.table import Table, scan_all
 from tests.processes.cluster import RunningCluster
+from tests.processes.ports import free_base_port, port_options
+from tests.processes.user import User
 
 USER = "ada"
 BATCH = 25
@@ -43,6 +59,17 @@ WORDS_PER_MESSAGE = 150
 VOCABULARY = 60_000
 REPETITIONS = 9
 FIRST_DATE, DAY_S = 1_500_000_000.0, 86400.0
+TIMEOUT_S = 600
+# For IMAP and for webmail.
+REAL_SEARCHES = {
+    "a rare word": ("BODY avalanche", "avalanche"),
+    "a common word": ("BODY people", "people"),
+    "two words": ("BODY linux BODY kernel", "linux kernel"),
+    "a subject": ("SUBJECT window", "subject:window"),
+    "a sender": ("FROM tomwhore@slack.net", "from:tomwhore@slack.net"),
+    "no match": ("BODY smartwatch", "smartwatch"),
+    "a rare word anywhere": ("TEXT giraffe", "giraffe"),
+}
 
 
 class CountingTable:
@@ -89,9 +116,15 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--messages", type=int, default=50_000, help="default: 50000")
+    parser.add_argument("--data", type=Path, metavar="DIR", help="the data directory of a cloud")
+    parser.add_argument("--user", default=USER, help=f"with --data (default: {USER})")
+    parser.add_argument("--peer", type=Path, metavar="DIR", help="the directory of Dovecot")
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    if arguments.data or arguments.peer:
+        _compare(arguments.data, arguments.user, arguments.peer)
+        return
     with temporary_directory() as name:
         cluster = RunningCluster(str(Path(name) / "cluster"))
         try:
@@ -107,6 +140,79 @@ def main() -> None:
             with_table(selected, run)
         finally:
             cluster.kill_all()
+
+
+def _compare(data: Path | None, user: str, peer: Path | None) -> None:
+    columns = [["hits: first and repeated search, ms", "messages", *REAL_SEARCHES]]
+    if data:
+        with _cloud(data) as (_, imap_port):
+            columns.append(["PennCloud", *_search_by_imap(imap_port, user, PASSWORD)])
+        with _cloud(data) as (port, _):
+            columns.append(["first page of webmail", "", *_search_in_webmail(port, user)])
+    if peer:
+        _evict(peer)
+        with mail_peer.Peer(peer).dovecot() as port:
+            found = _search_by_imap(port, mail_peer.USER, spam.PASSWORD)
+        columns.insert(2, ["Dovecot with Xapian", *found])
+    for row in zip(*columns, strict=True):
+        print("| " + " | ".join(row) + " |")
+
+
+@contextmanager
+def _cloud(data: Path) -> Iterator[tuple[int, int]]:
+    """Run a cloud, and yield its ports for HTTP and IMAP."""
+    _evict(data)
+    cluster = RunningCluster(str(data))
+    up = ["up", "--single", "--detach", f"--data={cluster.layout.root}", f"--timeout={TIMEOUT_S}"]
+    with name_server() as port:
+        up += [f"--set=smtp.resolver=127.0.0.1:{port}", *port_options(free_base_port())]
+        cluster.command(up, timeout_s=2 * TIMEOUT_S)
+        try:
+            topology = read_topology(cluster.layout)
+            assert topology is not None
+            yield topology.of("lb")[0].port, topology.of("lb")[0].imap_port
+        finally:
+            cluster.stop()
+
+
+def _evict(directory: Path) -> None:
+    """Remove files from the cache of the operating system."""
+    for path in filter(Path.is_file, directory.rglob("*")):
+        with path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def _search_by_imap(port: int, user: str, password: str) -> list[str]:
+    def search(keys: str) -> int:
+        status, (uids, *_) = client.uid("SEARCH", keys)
+        if status != "OK":
+            raise SystemExit(f"{keys} fails: {uids}")
+        return len(uids.split())
+
+    with imaplib.IMAP4("127.0.0.1", port, TIMEOUT_S) as client:
+        client.login(user, password)
+        messages = int(client.select("INBOX", readonly=True)[1][0] or 0)
+        return [f"{messages:,}", *(_timed(search, keys) for keys, _ in REAL_SEARCHES.values())]
+
+
+def _search_in_webmail(port: int, name: str) -> list[str]:
+    def search(query: str) -> int:
+        page = user.get(f"/mail/search?q={quote(query)}")
+        return len(set(re.findall(rb"/mail/inbox/(\d+)", page)))
+
+    user = User(f"http://localhost:{port}", name)
+    user.log_in(PASSWORD)
+    search("in:drafts")  # compiles the templates
+    return [_timed(search, query) for _, query in REAL_SEARCHES.values()]
+
+
+def _timed(search: Callable[[str], int], query: str) -> str:
+    times_ms = []
+    for _ in range(REPETITIONS):
+        started = time.monotonic()
+        hits = search(query)
+        times_ms.append(1000 * (time.monotonic() - started))
+    return f"{hits:,}: {times_ms[0]:,.0f} and {median(times_ms[1:]):,.0f}"
 
 
 async def _measure(table: Table, environment: Environment, messages: int) -> None:
