@@ -29,6 +29,8 @@ from penncloud.store.client.directory import NodeInfo, ServerDirectory
 from penncloud.store.table import Subscription, Table
 
 _MAX_REMEMBERED: Final = 20_000
+# Servers from this version on (release 0.5) know everything for which `require_upgrade` is called.
+_REQUIRED_VERSION: Final = 9
 
 # Converts the data of an owner. It skips data that has this or a later version, and two calls can run at
 # the same time.
@@ -125,9 +127,10 @@ class Migrations:
 
     async def require_upgrade(self, what: str) -> None:
         """Raise UpgradePending while a server could run that would ignore `what`, such as "the deletion"."""
-        if self._directory is None or (await self.version()).complete >= self.latest:
+        if self._directory is None or (await self.version()).complete >= _REQUIRED_VERSION:
             return
-        if older := self.older_servers((await self._directory.view()).nodes):
+        nodes = self.older_servers((await self._directory.view()).nodes)
+        if older := [node for node in nodes if node.data_version < _REQUIRED_VERSION]:
             raise UpgradePending(
                 tr(
                     "Servers of an older release would ignore {what}: {servers}. Upgrade and start them, "

@@ -5,9 +5,14 @@ from __future__ import annotations
 import base64
 import random
 
+from msgspec.structs import replace
+
 from penncloud.services.base.blobs import CHUNK_BYTES, BlobDamaged, chunk_cells
 from penncloud.services.base.migrations import DataVersion, Migrations
+from penncloud.services.mail.legacy import keep_bodies
 from penncloud.services.mail.storage.bodies import COMPRESSED_BODIES, Bodies
+from tests.harness.memory_directory import OLD_SERVER, MemoryDirectory
+from tests.services.backups.test_backup_contents import Cloud, incomplete
 from tests.services.base.test_blobs import BlobsCase
 
 BINARY = random.Random(0).randbytes(CHUNK_BYTES + 100)
@@ -41,3 +46,19 @@ class CompressedBodyTests(BlobsCase):
 
     def test_binary_content_does_not_grow(self) -> None:
         self.assertEqual(self.run_now(self.stored_share(BINARY, COMPRESSED_BODIES.number)), 1)
+
+    def test_backup_accepts_short_chunks_but_no_missing_ones(self) -> None:
+        cloud = Cloud()
+        self.run_now(Migrations(cloud.table).advance(DataVersion(*[COMPRESSED_BODIES.number] * 3)))
+        self.run_now(cloud.send("long"))
+        row = cloud.table.chunk_rows()[0]
+        self.assertLess(len(cloud.table.rows()[row][b"data"][1]), 2000)
+        self.assertEqual(incomplete(cloud.table), set())
+        self.run_now(cloud.table.delete(row, b"data"))
+        self.assertNotEqual(incomplete(cloud.table), set())
+
+    def test_server_of_0_5_causes_no_refusal(self) -> None:
+        directory = MemoryDirectory()
+        directory.set(replace(OLD_SERVER, data_version=9))
+        migrations = Migrations(self.table, directory, lambda: [{COMPRESSED_BODIES: keep_bodies}])
+        self.run_now(migrations.require_upgrade("the deletion"))
