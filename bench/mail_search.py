@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import argparse
 import imaplib
-import os
 import random
 import re
 import signal
@@ -33,6 +32,7 @@ from bench import mail_peer, spam
 from bench.day.history import PASSWORD
 from bench.day.setups import name_server
 from bench.directories import temporary_directory
+from bench.grown.meter import drop_from_page_cache
 from penncloud.cli._cluster import with_table
 from penncloud.cli._main import parser as commands
 from penncloud.deploy.data_directory.configuration import read_topology
@@ -150,7 +150,7 @@ def _compare(data: Path | None, user: str, peer: Path | None) -> None:
         with _cloud(data) as (port, _):
             columns.append(["first page of webmail", "", *_search_in_webmail(port, user)])
     if peer:
-        _evict(peer)
+        drop_from_page_cache(peer)
         with mail_peer.Peer(peer).dovecot() as port:
             found = _search_by_imap(port, mail_peer.USER, spam.PASSWORD)
         columns.insert(2, ["Dovecot with Xapian", *found])
@@ -161,7 +161,7 @@ def _compare(data: Path | None, user: str, peer: Path | None) -> None:
 @contextmanager
 def _cloud(data: Path) -> Iterator[tuple[int, int]]:
     """Run a cloud, and yield its ports for HTTP and IMAP."""
-    _evict(data)
+    drop_from_page_cache(data)
     cluster = RunningCluster(str(data))
     up = ["up", "--single", "--detach", f"--data={cluster.layout.root}", f"--timeout={TIMEOUT_S}"]
     with name_server() as port:
@@ -173,13 +173,6 @@ def _cloud(data: Path) -> Iterator[tuple[int, int]]:
             yield topology.of("lb")[0].port, topology.of("lb")[0].imap_port
         finally:
             cluster.stop()
-
-
-def _evict(directory: Path) -> None:
-    """Remove files from the cache of the operating system."""
-    for path in filter(Path.is_file, directory.rglob("*")):
-        with path.open("rb") as file:
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def _search_by_imap(port: int, user: str, password: str) -> list[str]:

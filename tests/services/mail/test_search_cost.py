@@ -1,5 +1,7 @@
 """Searches and merges cost little more in a large index than in a small one."""
 
+from array import array
+from itertools import accumulate
 from math import log2
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -28,6 +30,23 @@ class MergeTests(SynchronousTestCase):
                     rewritten += merged.documents
             self.assertLess(rewritten / (count * size), log2(100_000 / size))
             self.assertLess(len(present), 10 + count * size / 33_000)
+
+
+class BlockTests(SynchronousTestCase):
+    def containing(self, numbers, text):
+        postings = {term: bytearray(array("I", each)) for term, each in numbers.items()}
+        terms, words = (each.operation.value for each in segments.encode_terms("id", postings))
+        found = segments.Block(words, terms).containing([text])
+        return {term: [*segments.decode_numbers(value)] for term, value in found.items()}
+
+    def test_only_terms_with_the_text_are_decoded(self):
+        found = self.containing({"ax": [1, 300], "b": [2], "xéx": [3]}, "x")
+        self.assertEqual(found, {"ax": [1, 300], "xéx": [3]})
+
+    def test_numbers_that_look_like_a_term(self):
+        numbers = {"a": [*accumulate(b"\xa1b\1")], "b": [7]}
+        for term, expected in numbers.items():
+            self.assertEqual(self.containing(numbers, term)[term], expected)
 
 
 class SearchCostTests(SearchCase):

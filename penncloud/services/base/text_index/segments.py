@@ -47,6 +47,8 @@ _BYTES_PER_WRITE: Final = 1024 * 1024
 _CELLS_PER_READ: Final = 32
 # The words of a smaller segment take about as long to read as its filters.
 _MIN_FILTERED_DOCUMENTS: Final = 2000
+# So many terms are found in the bytes of a block sooner than it is decoded.
+_MAX_CUT_TERMS: Final = 12
 _TERMS_PER_SORT: Final = 5000
 _REMEMBERED_LISTS: Final = 4096
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -113,7 +115,7 @@ _TERMS: Final = SEGMENT_CELLS.columns(
 )
 _WORDS: Final = SEGMENT_CELLS.columns(
     "2-segment/ID/words/TERM",
-    Codec[bytes](_PACKED, pack, lambda data: unpack(data, bytes)),
+    Codec[bytes](_PACKED, bytes, bytes),
     "the terms of that block without their documents",
     key=(TEXT, TEXT),
 )
@@ -140,6 +142,35 @@ class SegmentCell:
     first_term: str | None = None  # if it is a block of terms
     begins: str = ""  # the id of its segment, if it is the first cell
     words: bytes = b""  # if it has the words of a block
+
+
+@frozen
+class Block:
+    """Both cells of a block, compressed."""
+
+    words: bytes
+    terms: bytes
+
+    def containing(self, texts: Iterable[str]) -> Mapping[str, bytes | msgspec.Raw]:
+        """Return at least the terms that contain one of the texts, like `decode_block`."""
+        words = b"\n%s\n\n" % unpack(self.words, bytes)
+        followers: dict[str, str] = {}
+        for text in map(str.encode, texts):
+            end = 0
+            while (at := words.find(text, end)) >= 0:
+                if len(followers) == _MAX_CUT_TERMS:
+                    return decode_block(self.terms)
+                start, end = words.rindex(b"\n", 0, at) + 1, words.index(b"\n", at) + 1
+                follower = words[end : words.index(b"\n", end)]
+                followers[words[start : end - 1].decode()] = follower.decode()
+        data, found = zstandard.decompress(self.terms), {}
+        for term, next_term in followers.items():
+            _, rest, *again = data.split(_encode(term))
+            value, *behind = rest.split(_encode(next_term)) if next_term else [rest]
+            if again or len(behind) > 1:  # Numbers can have the same bytes as a term.
+                return decode_block(self.terms)
+            found[term] = value
+        return found
 
 
 class Segment(msgspec.Struct, frozen=True):
@@ -187,7 +218,7 @@ def encode_terms(segment_id: str, postings: Postings, block_bytes: int = 0) -> l
             first = next(iter(block))
             cells.append(SegmentCell(_TERMS[segment_id, first].put(pack(block)), first))
             words = "\n".join(block).encode()
-            cells.append(SegmentCell(_WORDS[segment_id, first].put(words), words=words))
+            cells.append(SegmentCell(_WORDS[segment_id, first].put(pack(words)), words=words))
 
     # Most terms are rare, so many have the same documents.
     @lru_cache(_REMEMBERED_LISTS)
@@ -291,6 +322,10 @@ def _renumber(new_numbers: Sequence[int], value: bytes) -> bytes:
     return array("I", kept).tobytes()
 
 
+def _has_any(words: bytes, texts: Iterable[str]) -> bool:
+    return any(map(unpack(words, bytes).__contains__, map(str.encode, texts)))
+
+
 class SegmentReader:
     """Reads the segments of one index. A deleted segment has no terms, and reading its documents fails."""
 
@@ -307,7 +342,8 @@ class SegmentReader:
         """
         remaining, count = iter(numbers), 1
         cells: dict[int, bytes] = {}
-        start, encoded = -1, []
+        start = -1
+        encoded: list[msgspec.Raw] = []
         while part := [*islice(remaining, count)]:
             count = min(4 * count, _CELLS_PER_READ)
             if starts := sorted({each - each % DOCUMENTS_PER_CELL for each in part} - {start}):
@@ -369,21 +405,20 @@ class SegmentReader:
 
     async def read_with_words(
         self, segment: Segment, words: Mapping[TermRange, Collection[str]]
-    ) -> list[bytes]:
+    ) -> list[Block]:
         """Return the blocks in which a term of a range may contain one of the words for this range."""
         ranges = await gather(self._covering(_WORDS.under(segment.id), each) for each in words)
-        pace, columns = Pace(self._environment), set()
+        pace, found = Pace(self._environment), {}
         for records, searched in zip(ranges, words.values(), strict=True):
-            while records:
-                record = records.pop()  # It keeps its value, which is large when decompressed.
-                if any(each.encode() in record.value for each in searched):
-                    columns.add(_TERMS[segment.id, record.key])
+            for record in records:
+                if _has_any(record.value, searched):
+                    found[record.key] = record.value
                 await pace.step()
-        return [each for each in await self._row.get_many([*columns]) if each]
+        return await self._with_terms(segment, found)
 
     async def read_containing(
         self, segment: Segment, words: Mapping[TermRange, Collection[str]]
-    ) -> list[bytes]:
+    ) -> list[Block]:
         """Like `read_with_words`, for long ranges."""
         if segment.documents < _MIN_FILTERED_DOCUMENTS:
             return await self.read_with_words(segment, words)
@@ -395,22 +430,26 @@ class SegmentReader:
             return await self.read_with_words(segment, words)
         pace = Pace(self._environment)
         cells = {number: loaded[column].value_or(b"") for number, column in columns.items()}
-        candidates: dict[str, list[bytes]] = defaultdict(list)
+        candidates: dict[str, list[str]] = defaultdict(list)
         for terms, searched in words.items():
             for text in searched:
-                blocks, encoded = grams.blocks_with(text, cells), text.encode()
+                blocks = grams.blocks_with(text, cells)
                 for number in blocks_of(firsts, terms):
                     if blocks >> number & 1:
-                        candidates[firsts[number]].append(encoded)
+                        candidates[firsts[number]].append(text)
                 await pace.step()
-        found = []
+        found = {}
         for part in chunks(candidates, _CELLS_PER_READ):
-            slots = await self._row.read_many([_WORDS[segment.id, first] for first in part])
-            for first, slot in zip(part, slots, strict=True):
-                if any(map(slot.value_or(b"").__contains__, candidates[first])):
-                    found.append(_TERMS[segment.id, first])
+            values = await self._row.get_many([_WORDS[segment.id, first] for first in part])
+            for first, value in zip(part, values, strict=True):
+                if value and _has_any(value, candidates[first]):
+                    found[first] = value
                 await pace.step()
-        return [each for each in await self._row.get_many(found) if each]
+        return await self._with_terms(segment, found)
+
+    async def _with_terms(self, segment: Segment, words: Mapping[str, bytes]) -> list[Block]:
+        terms = await self._row.get_many([_TERMS[segment.id, first] for first in words])
+        return [Block(one, two) for one, two in zip(words.values(), terms, strict=True) if two]
 
     async def _covering(
         self, blocks: Columns[str, bytes], terms: TermRange

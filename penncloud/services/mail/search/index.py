@@ -245,7 +245,7 @@ class MailIndex:
         ids = {each.split()[0] for each in id_terms}
 
         def find() -> set[str]:
-            terms = chain.from_iterable(map(decode_block, chain(*found)))
+            terms = chain.from_iterable(decode_block(each.terms) for each in chain(*found))
             return {each for each in terms if each.partition(" ")[0] in ids}
 
         return await self.environment.run_in_thread(find)

@@ -17,9 +17,9 @@ from attrs import frozen
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.text_index.segments import (
+    Block,
     Segment,
     beginning_with,
-    decode_block,
     decode_numbers,
     only,
 )
@@ -129,7 +129,7 @@ async def _find(
 
 
 def _find_numbers(
-    blocks: Iterable[bytes],
+    blocks: Iterable[Block],
     by_field: Mapping[str, Set[str]],
     words: Mapping[Text, Collection[str]],
     required: Collection[Text],
@@ -139,7 +139,7 @@ def _find_numbers(
     found: dict[tuple[str, str], list[bytes]] = defaultdict(list)  # by field and word
     incomplete: set[int] = set()
     for block in blocks:
-        terms = decode_block(block)
+        terms = block.containing([*searched, HAS_MORE])
         if HAS_MORE in terms:
             incomplete = set(decode_numbers(terms[HAS_MORE]))
         for word in searched:
