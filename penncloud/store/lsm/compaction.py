@@ -349,10 +349,7 @@ class Compactor(BackgroundWorker[_Job]):
                     raise
                 # Merging in the reactor slows down requests, but too many tables would be worse.
                 self._log.warn("compaction process failed, compacting here: {error}", error=error)
-        max_cells = sum(table.properties.cells for table in inputs)
-        return await build_table(
-            store, surviving(inputs, low, high, drop_tombstones, hiding), max_cells
-        )
+        return await build_table(store, surviving(inputs, low, high, drop_tombstones, hiding))
 
     async def _merge_in_child(
         self,

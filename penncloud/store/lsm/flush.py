@@ -216,7 +216,7 @@ class Flusher(BackgroundWorker[_Job]):
             runs = merged_runs([memtable.all_runs() for memtable in flushed])
             if deletions.absent:
                 runs = _without_tombstones(runs, deletions.absent)
-            table = await build_table(store, encode_runs(runs), cells)
+            table = await build_table(store, encode_runs(runs))
         meta: int | None = None
         try:
             meta = None if blob is None else await store.write_meta(blob)

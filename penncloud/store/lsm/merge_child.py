@@ -47,10 +47,9 @@ def merge_tables(directory: str, job: MergeJob) -> bool:
         bloom_bits_per_key=job.bloom_bits_per_key,
         compression=job.compression,
     )
-    max_cells = sum(table.properties.cells for table in tables)
     output = files.create(job.output)
     try:
-        writer = TableWriter(output.write, max_cells, job.salt, options)
+        writer = TableWriter(output.write, job.salt, options)
         for run in surviving(tables, job.low, job.high, job.drop_tombstones, job.hiding):
             writer.add(run)
         properties = writer.finish()

@@ -32,7 +32,7 @@ class ReceivedTable:
         self._store = store
         self._number = store.new_file()
         self._file = store.disk.create(table_path(self._number), background=True)
-        self._writer = TableWriter(self._file.append, 0, store.salt(), store.options)
+        self._writer = TableWriter(self._file.append, store.salt(), store.options)
         self._references: list[bytes] = []
         self._value_bytes = self._synced_bytes = 0
         self._table: Table | None = None

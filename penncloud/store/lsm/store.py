@@ -407,7 +407,7 @@ def reference(table: Table, after: int = 0) -> TableRef:
     return TableRef(table.number, table.size_bytes, table.properties.cells, after)
 
 
-async def build_table(store: Store, runs: Iterator[list[RawCell]], max_cells: int) -> Table | None:
+async def build_table(store: Store, runs: Iterator[list[RawCell]]) -> Table | None:
     """Write cells, in the order of keys, to a new table file. Return None if there are none.
 
     Raises DiskError, TableDamaged if the new file cannot be read, and the exceptions of `runs`. The file is
@@ -417,7 +417,7 @@ async def build_table(store: Store, runs: Iterator[list[RawCell]], max_cells: in
     path = table_path(number)
     file = store.disk.create(path, background=True)
     try:
-        writer = TableWriter(file.append, max_cells, store.salt(), store.options)
+        writer = TableWriter(file.append, store.salt(), store.options)
         await _write_cells(file, writer, runs, Pacer(store.clock))
         properties = writer.finish()
         await file.sync()

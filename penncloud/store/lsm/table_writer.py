@@ -36,12 +36,12 @@ _LISTED_REFERENCES: Final = 1024
 class TableWriter:
     """Writes a table of cells, which must be added in the order of keys.
 
-    `write` is called with each part of the file. `cells` is the maximum number of cells, `salt` a random
+    `write` is called with each part of the file. `salt` is a random
     64-bit number.
     """
 
     def __init__(
-        self, write: Callable[[list[bytes]], object], cells: int, salt: int, options: EngineOptions
+        self, write: Callable[[list[bytes]], object], salt: int, options: EngineOptions
     ) -> None:
         self._write = write
         self._salt = salt

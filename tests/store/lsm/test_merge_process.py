@@ -141,7 +141,7 @@ class MergeChildTests(SynchronousTestCase):
         files = PlainFiles(path)
         options = EngineOptions(block_bytes=500)
         new = files.create("table")
-        writer = TableWriter(new.write, 1, 5, options)
+        writer = TableWriter(new.write, 5, options)
         writer.add([(b"key", encode_cell(b"key", StoredCell(1, b"value")))])
         writer.finish()
         new.sync()

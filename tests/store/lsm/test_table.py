@@ -187,7 +187,7 @@ class TableTests(SynchronousTestCase):
 
     def _write(self, cells: dict[bytes, Slot], options: EngineOptions | None = None) -> bytes:
         parts: list[bytes] = []
-        writer = TableWriter(parts.extend, len(cells), 99, options or self.options)
+        writer = TableWriter(parts.extend, 99, options or self.options)
         for key in sorted(cells):
             writer.add([(key, encode_cell(key, cells[key]))])
         writer.finish()
@@ -229,7 +229,7 @@ class TableTests(SynchronousTestCase):
 
     def test_no_cells(self) -> None:
         """`finish` returns None if no cells were added."""
-        writer = TableWriter(lambda parts: None, 0, 1, self.options)
+        writer = TableWriter(lambda parts: None, 1, self.options)
         self.assertIsNone(writer.finish())
 
     def test_flipped_bits_in_file(self) -> None:

@@ -30,7 +30,7 @@ _CELL = StoredCell(1, b"v" * 30)
 @cache
 def _written(cells: int = len(_KEYS)) -> bytes:
     parts: list[bytes] = []
-    writer = TableWriter(parts.extend, cells, 9, EngineOptions(block_bytes=100, compression="none"))
+    writer = TableWriter(parts.extend, 9, EngineOptions(block_bytes=100, compression="none"))
     writer.add([(key, encode_cell(key, _CELL)) for key in _KEYS[:cells]])
     writer.finish()
     return b"".join(parts)

@@ -117,7 +117,7 @@ class ToolTests(SynchronousTestCase):
         manifest = decode_manifest(self.disk.read(MANIFEST), MANIFEST)
         state = manifest.tablets[1]
         parts: list[bytes] = []
-        writer = TableWriter(parts.extend, len(cells), 5, EngineOptions(block_bytes=200))
+        writer = TableWriter(parts.extend, 5, EngineOptions(block_bytes=200))
         writer.add([(key, encode_cell(key, slot)) for key, slot in cells.items()])
         for name, difference in wrong.items():
             setattr(writer, name, getattr(writer, name) + difference)
