@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, TypeVar
+from collections.abc import Callable, Sequence
+from typing import Any, ClassVar, TypeVar
 
 import msgspec
 from attrs import define, frozen
@@ -39,6 +39,11 @@ class BackupCell:
     _row: bytes
     _name: bytes
     _read: Callable[[], bytes]
+    _find: Callable[[bytes, bytes], BackupCell | None] = lambda _row, _name: None
+
+    def other(self, kind: RowKind, name: str, column: Column[Any]) -> BackupCell | None:
+        """Return one of the `ReferenceFinder.contents` or `links`. `name` fills the row's placeholder."""
+        return self._find(kind.row(name), column.name)
 
     def row_of(self, kind: RowKind) -> str | None:
         """Return the first placeholder of the row, such as its owner, if the row is of this kind."""
@@ -74,12 +79,27 @@ class BackupCell:
 class ReferenceFinder:
     """Finds the references of a feature in the cells of one backup.
 
-    It gets all cells twice, in any order: first `remember`, then `find`. Blobs that are being written or
-    deleted may be incomplete, so they are no references.
+    It gets cells in any order: first `remember`, then `find`. They are all cells, or those that have changed
+    since the previous backup. Blobs that are being written or deleted may be incomplete, so they are no
+    references.
     """
 
+    # The columns that `find` and `remember` need. Without them, each cell of a backup costs a call.
+    referring: ClassVar[Sequence[Column[Any] | Span[Any, Any]] | None] = None
+    remembered: ClassVar[Sequence[Column[Any] | Span[Any, Any]] | None] = None
+    # The columns that `BackupCell.other` finds: without their values, and with them.
+    contents: ClassVar[Sequence[Column[Any]]] = ()
+    links: ClassVar[Sequence[Column[Any]]] = ()
+
     def remember(self, cell: BackupCell) -> None:
-        """Record what `find` has to know about other cells."""
+        """Record what `find` has to know about other cells, if they are few."""
 
     def find(self, cell: BackupCell) -> Reference | None:
         return None
+
+
+def prefixes_of(columns: Sequence[Column[Any] | Span[Any, Any]] | None) -> tuple[bytes, ...]:
+    """Return what the names of the columns begin with. None stands for all columns."""
+    if columns is None:
+        return (b"",)
+    return tuple(each.name if isinstance(each, Column) else each.prefix for each in columns)

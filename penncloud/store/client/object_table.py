@@ -161,6 +161,15 @@ class ObjectSnapshot:
                         outcome.raiseException()
                 yield [cell for _, cell in outcomes if cell is not None]
 
+    async def changes(
+        self, tablet: TabletSnapshot, floor: int, known: int
+    ) -> AsyncIterator[Sequence[SnapshotCell]]:
+        async for page in self._snapshot.changes(tablet, floor, known):
+            yield page
+
+    async def version(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> int:
+        return int(await self._snapshot.version(tablet, row, col))
+
     async def _cell(self, stored: StoredObject, max_value: int) -> SnapshotCell | None:
         """Return the cell, with its value if it is small. Return None if it has been deleted."""
         value = await self._bucket.get(stored.key) if stored.size <= max_value else b""

@@ -17,7 +17,7 @@ from penncloud.store.client.postgres_session import (
     open_connection,
     scan_cells,
 )
-from penncloud.store.client.snapshot import SnapshotLost, TabletSnapshot
+from penncloud.store.client.snapshot import Snapshot, SnapshotLost, TabletSnapshot
 from penncloud.store.placement.tablets import HASH_SPACE
 from penncloud.store.server.backup_messages import SnapshotCell
 from penncloud.store.table import Unavailable, after
@@ -26,8 +26,8 @@ from penncloud.store.wire.limits import MAX_SCAN_CELLS
 _T = TypeVar("_T")
 
 
-class PostgresSnapshot:
-    """A snapshot that a read-only transaction holds until `close`. Implements `backups.create.Snapshot`."""
+class PostgresSnapshot(Snapshot):
+    """A snapshot that a read-only transaction holds until `close`."""
 
     def __init__(
         self, environment: Environment, connection: Connection, tablets: list[TabletSnapshot]

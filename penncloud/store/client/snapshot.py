@@ -13,7 +13,8 @@ from typing import Any, Final, Protocol, TypeVar
 
 from attrs import frozen
 from msgspec import Struct
-from twisted.internet.defer import Deferred, gatherResults
+from msgspec.structs import replace
+from twisted.internet.defer import Deferred, ensureDeferred, gatherResults
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
@@ -25,6 +26,7 @@ from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import Disconnected, RpcError
 from penncloud.store.placement.tablets import HASH_SPACE, TabletMap
 from penncloud.store.server.backup_messages import (
+    DELETED,
     CloseSnapshots,
     Done,
     Held,
@@ -38,11 +40,14 @@ from penncloud.store.server.backup_messages import (
     TakeSnapshots,
 )
 from penncloud.store.table import PAGE_CELLS, Unavailable, after
+from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
 HOLD_S: Final = 1.0
 MAX_ATTEMPTS: Final = 10
 _RETRY_S: Final = 1.0
 _READ_TIMEOUT_S: Final = 15.0
+# A server drops a snapshot that is not read for two minutes, and one tablet can take longer.
+_KEEP_ALIVE_S: Final = 20.0
 
 _T = TypeVar("_T")
 
@@ -78,6 +83,8 @@ class TabletSnapshot:
     version: int
     server: str
     snapshot: int
+    is_sorted: bool = False  # Its cells come in the order of `lsm.keys`.
+    floors: Sequence[int] = ()  # See `Snapshot.changes`.
 
 
 class Snapshot(Protocol):
@@ -90,6 +97,16 @@ class Snapshot(Protocol):
     ) -> AsyncIterator[Sequence[SnapshotCell]]:
         """Yield pages of the tablet's cells, with values truncated to `max_value` bytes."""
         ...
+
+    def changes(
+        self, tablet: TabletSnapshot, floor: int, known: int
+    ) -> AsyncIterator[Sequence[SnapshotCell]]:
+        """Yield the cells and deletion marks after one of the tablet's `floors`, see `ReadSnapshot`."""
+        raise NotImplementedError
+
+    async def version(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> int:
+        """Return the version of a cell, or 0 if it does not exist. The tablet must have `floors`."""
+        raise NotImplementedError
 
     def value(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> Coroutine[Any, Any, bytes]:
         """Return the complete value of a cell. Raises CellDeleted."""
@@ -106,6 +123,7 @@ class ClusterSnapshot:
     def __init__(self, environment: Environment, cluster: Cluster) -> None:
         self._environment = environment
         self._clients: dict[str, RpcClient] = {}
+        self._next_keep_alive: Any = None
         self.tablets: list[TabletSnapshot] = []
 
     # -- taking a snapshot -----------------------------------------------------------------------
@@ -121,7 +139,18 @@ class ClusterSnapshot:
         except BaseException:
             await snapshot.close()
             raise
+        snapshot._keep_alive_later()
         return snapshot
+
+    def _keep_alive_later(self) -> None:
+        self._next_keep_alive = self._environment.reactor.callLater(_KEEP_ALIVE_S, self._keep_alive)
+
+    def _keep_alive(self) -> None:
+        self._keep_alive_later()
+        for server, tablet in {each.server: each for each in self.tablets}.items():
+            call = ReadCell(tablet.snapshot, tablet.id, b"-", b"-")
+            read = ensureDeferred(self._client(server).call(call, SnapshotPage, _READ_TIMEOUT_S))
+            read.addErrback(lambda failure: failure.trap(RpcError))
 
     async def _retry(self, source: MapSource) -> None:
         reason = ""
@@ -179,14 +208,37 @@ class ClusterSnapshot:
 
         Raises SnapshotLost.
         """
-        row, col = b"", b""
-        while True:
-            call = ReadSnapshot(tablet.snapshot, tablet.id, row, col, PAGE_CELLS, max_value)
-            page = await self._read(tablet, call)
+        # With deletion marks, the server does not step over any number of them for one page.
+        async for page in self._pages(tablet, max_value, 0 if tablet.floors else None, 0):
+            yield [cell for cell in page if cell.size != DELETED]
+
+    def changes(
+        self, tablet: TabletSnapshot, floor: int, known: int
+    ) -> AsyncIterator[Sequence[SnapshotCell]]:
+        return self._pages(tablet, MAX_VALUE_BYTES, floor, known)
+
+    async def _pages(
+        self, tablet: TabletSnapshot, max_value: int, floor: int | None, known: int
+    ) -> AsyncIterator[Sequence[SnapshotCell]]:
+        """The server reads the next page while the caller works on one."""
+        call = ReadSnapshot(
+            tablet.snapshot, tablet.id, b"", b"", PAGE_CELLS, max_value, floor, known
+        )
+        page = await self._read(tablet, call)
+        while page.more:
+            call = replace(call, row=page.cells[-1].row, col=after(page.cells[-1].col))
+            client = self._client(tablet.server)
+            ahead = ensureDeferred(client.call(call, SnapshotPage, _READ_TIMEOUT_S))
+            # The caller may stop, or block for longer than the timeout.
+            ahead.addErrback(lambda failure: failure.trap(RpcError) and None)
+            await self._environment.give_way()
             yield page.cells
-            if not page.more:
-                return
-            row, col = page.cells[-1].row, after(page.cells[-1].col)
+            page = await ahead or await self._read(tablet, call)
+        yield page.cells
+
+    async def version(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> int:
+        page = await self._read(tablet, ReadCell(tablet.snapshot, tablet.id, row, col))
+        return page.cells[0].version if page.cells else 0
 
     async def value(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> bytes:
         """Return the complete value of a cell of the snapshot. Raises SnapshotLost."""
@@ -203,6 +255,8 @@ class ClusterSnapshot:
 
     async def close(self) -> None:
         """Release the snapshot at all servers. Unreachable servers release it by themselves later."""
+        if self._next_keep_alive is not None and self._next_keep_alive.active():
+            self._next_keep_alive.cancel()
         await self._close_snapshots(sorted({(each.server, each.snapshot) for each in self.tablets}))
         self.tablets = []
         clients, self._clients = self._clients, {}
@@ -283,8 +337,11 @@ def _combine(holds: dict[str, Held], taken: dict[str, SnapshotsTaken]) -> list[T
     snapshots = []
     for server, each in taken.items():
         versions = {tablet.tablet: tablet.version for tablet in each.tablets}
+        floors = {tablet.tablet: tablet.floors for tablet in each.tablets}
         snapshots += [
-            TabletSnapshot(t.id, t.lo, t.hi, t.epoch, versions[t.id], server, each.snapshot)
+            TabletSnapshot(
+                t.id, t.lo, t.hi, t.epoch, versions[t.id], server, each.snapshot, True, floors[t.id]
+            )
             for t in holds[server].tablets
         ]
     return sorted(snapshots, key=lambda snapshot: snapshot.lo)

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from penncloud.store.lsm.keys import hash_key, pack, row_interval
-from penncloud.store.lsm.memtable import StoredCell
+from penncloud.store.lsm.errors import TableDamaged
+from penncloud.store.lsm.keys import hash_key, pack, row_interval, unpack
+from penncloud.store.lsm.memtable import LargeCell, StoredCell
+from penncloud.store.lsm.merging import merged_runs
 from penncloud.store.lsm.store import Store
 from penncloud.store.lsm.tablet import ScannedCell, Source, TabletStore, get_slot, scan_cells
 
@@ -23,6 +25,9 @@ class Snapshot:
         store.snapshots += 1
         self.version = tablet.committed
         self._tablet = tablet
+        self._state = tablet.state
+        # The versions after which the memtables and each table begin, or 0.
+        self._beginnings = [tablet.state.version, *(ref.after for ref in tablet.state.tables)]
         self._low, self._high = hash_key(tablet.state.lo), hash_key(tablet.state.hi)
         self._memtables = list(tablet.frozen)
         self.tables = [table.retain() for table in tablet.tables]
@@ -48,6 +53,40 @@ class Snapshot:
         return scan_cells(
             self._sources, first, self._high, False, self._tablet, max_value=max_value
         )
+
+    @property
+    def floors(self) -> list[int]:
+        """The versions after which `scan_changes` can begin, in ascending order. See `changes`."""
+        return sorted({0, *self._beginnings})
+
+    def scan_changes(
+        self, floor: int, known: int, row: bytes, col: bytes, max_value: int
+    ) -> Iterator[ScannedCell]:
+        """Like `scan_tablet`, for the cells after the version `floor`. Tombstones have the size -1.
+
+        Cells up to the version `known` come without their values.
+        """
+        count = self._beginnings.index(floor) if floor else len(self._state.tables)
+        older = {ref.file for ref in self._state.tables[count:]}
+        sources: list[Source] = [*self._memtables]
+        sources += [table for table in self.tables if table.number not in older]
+        first = max(pack(row, col), self._low) if row else self._low
+        try:
+            for run in merged_runs([source.runs(first, self._high) for source in sources]):
+                for key, slot in run:
+                    if slot.version <= floor:
+                        continue
+                    row, col = unpack(key)
+                    limit = max_value if slot.version > known else 0
+                    if type(slot) is StoredCell:
+                        value = slot.value
+                        yield ScannedCell(row, col, slot.version, value[:limit], len(value))
+                    elif type(slot) is LargeCell:
+                        yield self._tablet.large_cell(row, col, slot, limit)
+                    else:
+                        yield ScannedCell(row, col, slot.version, b"", -1)
+        except TableDamaged as error:
+            raise self._tablet.add_corrupt_block(error) from error
 
     @property
     def _sources(self) -> list[Source]:

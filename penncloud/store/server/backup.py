@@ -36,7 +36,7 @@ from penncloud.store.server.backup_messages import (
     TakeSnapshots,
 )
 from penncloud.store.server.router import RequestRouter
-from penncloud.store.wire.limits import MAX_SCAN_BYTES, MAX_SCAN_CELLS
+from penncloud.store.wire.limits import MAX_SCAN_BYTES, MAX_SCAN_CELLS, MAX_VALUE_BYTES
 
 # Backups are made by administrators.
 CALLER_ROLES: Final = frozenset(("admin",))
@@ -150,7 +150,7 @@ class BackupServer:
         number = self._last_backup
         expiry = self._clock.callLater(EXPIRY_S, self._expired, number)
         self._backups[number] = _Backup(taken, expiry)
-        versions = [SnapshotTaken(tablet, taken[tablet].version) for tablet in call.tablets]
+        versions = [SnapshotTaken(t, taken[t].version, taken[t].floors) for t in call.tablets]
         return SnapshotsTaken(number, versions)
 
     def _expired(self, number: int) -> None:
@@ -171,12 +171,19 @@ class BackupServer:
         cells: list[SnapshotCell] = []
         size = 0
         snapshot = self._find_snapshot(call.snapshot, call.tablet)
-        for cell in snapshot.scan_tablet(call.row, call.col, call.max_value):
+        place = call.row, call.col, call.max_value
+        for cell in (
+            snapshot.scan_tablet(*place)
+            if call.floor is None
+            else snapshot.scan_changes(call.floor, call.known, *place)
+        ):
             value = cell.value[: call.max_value]
-            if len(cells) == call.limit or (cells and size + len(value) > MAX_SCAN_BYTES):
+            if len(cells) == call.limit:
                 return SnapshotPage(cells, True)
             cells.append(SnapshotCell(cell.row, cell.col, cell.version, cell.size_bytes, value))
             size += len(value)
+            if size > MAX_SCAN_BYTES - MAX_VALUE_BYTES:  # The next value might be read in vain.
+                return SnapshotPage(cells, True)
         return SnapshotPage(cells, False)
 
     async def _read_cell(self, connection: RpcProtocol, call: ReadCell) -> SnapshotPage:

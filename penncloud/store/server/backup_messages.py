@@ -17,6 +17,8 @@ import msgspec
 HOLD_ENDED: Final = "HOLD_ENDED"
 HELD: Final = "HELD"
 NO_SNAPSHOT: Final = "NO_SNAPSHOT"
+# The size of a cell that marks a deletion.
+DELETED: Final = -1
 
 
 class HoldWrites(msgspec.Struct, tag="hold-writes", frozen=True):
@@ -47,10 +49,11 @@ class TakeSnapshots(msgspec.Struct, tag="take-snapshots", frozen=True):
 
 
 class SnapshotTaken(msgspec.Struct, frozen=True):
-    """`version` is that of the last mutation in the snapshot."""
+    """`version` is that of the last mutation in the snapshot. Servers of 0.5 name no `floors`."""
 
     tablet: int
     version: int
+    floors: list[int] = []
 
 
 class SnapshotsTaken(msgspec.Struct, tag="snapshots-taken", frozen=True):
@@ -67,7 +70,9 @@ class ReleaseWrites(msgspec.Struct, tag="release-writes", frozen=True):
 class ReadSnapshot(msgspec.Struct, tag="read-snapshot", frozen=True):
     """Call: return cells of a tablet from (row, col) on, in the order of `ScanTablet`.
 
-    Values are truncated to `max_value` bytes.
+    Values are truncated to `max_value` bytes. With one of the snapshot's floors, the answer has only the
+    cells with greater versions, and deletion marks at least for the cells that existed then. Cells up to the
+    version `known` come without their values.
     """
 
     snapshot: int
@@ -76,9 +81,11 @@ class ReadSnapshot(msgspec.Struct, tag="read-snapshot", frozen=True):
     col: bytes
     limit: int
     max_value: int
+    floor: int | None = None
+    known: int = 0
 
 
-class SnapshotCell(msgspec.Struct, array_like=True, frozen=True):
+class SnapshotCell(msgspec.Struct, array_like=True, frozen=True, gc=False):
     """`size` is that of the complete value."""
 
     row: bytes
@@ -89,7 +96,7 @@ class SnapshotCell(msgspec.Struct, array_like=True, frozen=True):
 
 
 class SnapshotPage(msgspec.Struct, tag="snapshot-page", frozen=True):
-    """`more` is true if there are further cells."""
+    """`more` is true if there may be further cells."""
 
     cells: list[SnapshotCell]
     more: bool

@@ -144,7 +144,7 @@ class EncryptedBackupTests(BackupTestCase):
         self.assertGreater(len(first.packs), 2)
         self.put(b"row1", b"new", b"value")
         second = self.save()
-        self.assertLess(second.new_bytes, 200)
+        self.assertLess(second.new_bytes, 300)
         self.repository.remove(first.name)
         table, reader = MemoryTable(), Repository(self.directory, KEY)
         self.run_now(restore_backup(reader, reader.latest(), self.target(table), replace=False))

@@ -14,6 +14,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.storage.create import create_backup, get_cluster_id
 from penncloud.services.backups.storage.files import BackupDamaged
@@ -272,9 +273,10 @@ class CreateTests(BackupTestCase):
         self.fill()
         kept = self.save()
         incomplete = self.repository.create("20990101T000000Z")
-        incomplete.start_tablet(SavedTablet(1, 0, HASH_SPACE, 1, 1))
-        incomplete.add(SavedCell(b"r", b"c", 1, 0))
-        layer = incomplete.finish_tablet()
+        empty = self.repository.indexed([]).stack(SavedTablet(1, 0, HASH_SPACE, 1, 1))
+        writer = incomplete.start_layer(1, empty, 0, Pace(self.environment))
+        self.run_now(writer.add([(b"key", SavedCell(b"r", b"c", 1, 0))]))
+        layer = self.run_now(writer.finish()).layers[0].name
         incomplete.pack(b"v" * MIN_PACKED_BYTES)
         self.assertEqual(self.repository.names(), [kept.name])
         self.repository.remove_incomplete()

@@ -6,8 +6,11 @@
 - `bucket`: an S3 bucket as a target
 - `encryption`: encrypts the files of a target
 - `contents`: check that a backup has the contents of all files and mails
+- `changes`: find the cells that differ from the previous backup
+- `scratch`: cells that may not fit into memory
 - `create`: write a backup
 - `planned`: follow the plan of automatic backups
 - `restore`: write the cells of a backup into a cluster
 - `one_owner`: restore the data of one user or group
+- `legacy`: read the backups of earlier releases
 """

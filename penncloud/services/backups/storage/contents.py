@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
 from functools import partial
 from typing import Final
 
@@ -10,19 +12,25 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.backups.storage.layers import CellName, SavedCell
+from penncloud.services.backups.storage.layers import CellName, SavedCell, size_of
 from penncloud.services.backups.storage.repository import (
     Manifest,
     Repository,
     ShowProgress,
     no_progress,
 )
+from penncloud.services.backups.storage.scratch import Scratch
 from penncloud.services.base.blobs import INLINE_CONTENTS, BlobRef, chunk_cells
 from penncloud.services.base.declarations import Feature
-from penncloud.services.base.references import BackupCell
+from penncloud.services.base.references import BackupCell, prefixes_of
 from penncloud.store.table import BLOB_ROWS
 
 _MAX_LISTED: Final = 20
+# With more changes in memory, all references are checked instead.
+_MAX_CHANGED_BYTES: Final = 48 * 1024 * 1024
+_OBJECT_BYTES: Final = 200
+# The ids of blobs and messages.
+_ID: Final = re.compile(rb"[0-9a-f]{32,}")
 
 
 @frozen
@@ -56,12 +64,72 @@ def find_gaps(
     features: Sequence[type[Feature]],
 ) -> dict[CellName, Gap]:
     """Return the missing cells. `cells` is called twice, and `read` returns the value of a cell."""
-    search = _Search(read, features)
-    for cell in cells():
-        search.remember(cell)
-    for cell in cells():
-        search.check(cell)
+    finders = _Finders(features)
+
+    def contents() -> Iterator[tuple[bytes, SavedCell]]:
+        for cell in cells():
+            if (content := finders.as_content(cell)) is not None:
+                yield cell.row + b"\0" + cell.col, content
+            elif cell.col.startswith(finders.remembered):
+                search.remember(cell)
+
+    with closing(Scratch(SavedCell)) as found:
+        search = _Search(lambda row, col: found.get(row + b"\0" + col), read, finders)
+        found.add(contents())
+        search.check(cells())
     return search.gaps
+
+
+class ChangedReferences:
+    """Tells from the changes alone that a backup is as complete as the previous one.
+
+    New references are followed. An old one breaks only if its content goes. Services delete a content after
+    the cell that refers to it or lists it as garbage, so its id must be in another cell that has gone.
+    """
+
+    def __init__(self, features: Sequence[type[Feature]]) -> None:
+        self._finders = _Finders(features)
+        self._added: list[SavedCell] = []
+        self._removed_ids: set[bytes] = set()
+        self._released_ids: set[bytes] = set()
+        self._free_bytes = _MAX_CHANGED_BYTES
+
+    def give_up(self) -> None:
+        self._added, self._removed_ids, self._released_ids = [], set(), set()
+        self._free_bytes = -1
+
+    def add(self, removed: Iterable[SavedCell], added: Iterable[SavedCell]) -> None:
+        """Record changes. A replaced cell is in both."""
+        if self._free_bytes < 0:
+            return
+        finders = self._finders
+        for cell in removed:
+            if finders.as_content(cell) is None:
+                ids = _ID.findall(cell.col + b" " + cell.value)
+            else:
+                self._removed_ids.update(_ID.findall(cell.row + b" " + cell.col)[-1:] or [b""])
+                self._free_bytes -= _OBJECT_BYTES
+                ids = _ID.findall(cell.value)
+            self._free_bytes -= _OBJECT_BYTES * len(set(ids) - self._released_ids)
+            self._released_ids.update(ids)
+        for cell in added:
+            if cell.col.startswith(finders.referring) or cell.col.startswith(finders.remembered):
+                self._added.append(cell)
+                self._free_bytes -= _OBJECT_BYTES + size_of(cell)
+        if self._free_bytes < 0:
+            self.give_up()
+
+    def are_intact(
+        self, find: Callable[[bytes, bytes], SavedCell | None], read: Callable[[SavedCell], bytes]
+    ) -> bool:
+        """Return False if `find_gaps` has to decide. `find` returns a cell of the new backup."""
+        if self._free_bytes < 0 or not self._removed_ids <= self._released_ids:
+            return False
+        search = _Search(find, read, self._finders)
+        for cell in self._added:
+            search.remember(cell)
+        search.check(self._added)
+        return not search.gaps
 
 
 def verify_backup(
@@ -83,32 +151,55 @@ def typed_cells(repository: Repository, manifest: Manifest) -> Iterator[BackupCe
         yield BackupCell(cell.row, cell.col, partial(repository.value, cell))
 
 
+class _Finders:
+    """The finders of all features, and the beginnings of the columns that they want."""
+
+    def __init__(self, features: Sequence[type[Feature]]) -> None:
+        self.all = [each.references() for each in features if each.references]
+        self.referring = tuple(x for each in self.all for x in prefixes_of(each.referring))
+        self.remembered = tuple(x for each in self.all for x in prefixes_of(each.remembered))
+        self._contents = prefixes_of([INLINE_CONTENTS, *(x for f in self.all for x in f.contents)])
+        self._links = prefixes_of([x for each in self.all for x in each.links])
+
+    def as_content(self, cell: SavedCell) -> SavedCell | None:
+        """Return what the search needs of a cell, if others can refer to it."""
+        if cell.col.startswith(self._contents):
+            return SavedCell(b"", b"", 0, cell.size)
+        return cell if cell.col.startswith(self._links) or cell.row.startswith(BLOB_ROWS) else None
+
+
 class _Search:
     def __init__(
-        self, read: Callable[[SavedCell], bytes], features: Sequence[type[Feature]]
+        self,
+        find: Callable[[bytes, bytes], SavedCell | None],
+        read: Callable[[SavedCell], bytes],
+        finders: _Finders,
     ) -> None:
         self.gaps: dict[CellName, Gap] = {}
+        self._find = find
         self._read = read
-        self._chunks: dict[CellName, SavedCell] = {}
-        self._finders = [each.references() for each in features if each.references]
+        self._finders = finders
 
     def remember(self, cell: SavedCell) -> None:
-        """Record a cell to which others can refer."""
-        row, col = cell.row, cell.col
-        if row.startswith(BLOB_ROWS):
-            self._chunks[row, col] = cell
-        elif INLINE_CONTENTS.has(col):
-            # An inline blob. Only the size is needed, and all of them together may not fit into memory.
-            self._chunks[row, col] = SavedCell(row, col, cell.version, cell.size)
-        else:
-            typed = BackupCell(cell.row, cell.col, partial(self._read, cell))
-            for finder in self._finders:
-                finder.remember(typed)
+        for finder in self._finders.all:
+            finder.remember(self._typed(cell.row, cell.col, cell))
 
-    def check(self, cell: SavedCell) -> None:
-        """Record the gaps in the content to which a cell refers."""
-        typed = BackupCell(cell.row, cell.col, partial(self._read, cell))
-        for finder in self._finders:
+    def check(self, cells: Iterable[SavedCell]) -> None:
+        """Record the gaps in the contents to which the cells refer."""
+        referring = self._finders.referring
+        for cell in cells:
+            if cell.col.startswith(referring):
+                self._check(self._typed(cell.row, cell.col, cell))
+
+    def _typed(self, row: bytes, col: bytes, cell: SavedCell) -> BackupCell:
+        return BackupCell(row, col, partial(self._read, cell), self._find_typed)
+
+    def _find_typed(self, row: bytes, col: bytes) -> BackupCell | None:
+        cell = self._find(row, col)
+        return None if cell is None else self._typed(row, col, cell)
+
+    def _check(self, typed: BackupCell) -> None:
+        for finder in self._finders.all:
             found = finder.find(typed)
             if found is None:
                 continue
@@ -120,7 +211,7 @@ class _Search:
     def _check_blob(self, ref: BlobRef, needed_by: str) -> None:
         if self._check_chunks(ref, needed_by) and ref.parts_bytes:
             names = [(row, col) for row, col, _ in chunk_cells(ref)]
-            text = b"".join(self._read(self._chunks[name]) for name in names)
+            text = b"".join(self._read(cell) for name in names if (cell := self._find(*name)))
             try:
                 parts = msgspec.json.decode(text, type=list[BlobRef])
             except (msgspec.MsgspecError, UnicodeDecodeError):
@@ -133,7 +224,7 @@ class _Search:
         """Return whether the blob's own chunks are complete."""
         is_complete = True
         for row, col, size in chunk_cells(ref):
-            chunk = self._chunks.get((row, col))
+            chunk = self._find(row, col)
             if chunk is None or chunk.size > size or (chunk.size < size and not ref.is_compressed):
                 self.gaps[row, col] = Gap(needed_by, is_absent=chunk is None)
                 is_complete = False

@@ -1,9 +1,8 @@
 """Creating a backup from a snapshot of the cluster.
 
 Only new data are read from the cluster. Within one epoch of a tablet every mutation increases its version, so
-a tablet with the same epoch and version as in the previous backup has not changed. In other tablets, large
-values are read only if the version of their cell has changed, and only changed cells are stored (see
-`layers`).
+a tablet with the same epoch and version as in the previous backup has not changed. Of other tablets, only the
+changed cells are read (see `changes`) and stored (see `layers`). The totals of the manifest follow them.
 
 A bucket has no snapshots, so a file or mail that is deleted during the backup can lack its content. Then the
 backup continues with a new snapshot, and reads only what has changed. If contents are deleted again, it has
@@ -14,58 +13,74 @@ from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import closing
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
-from attrs import define, field
+from attrs import define, evolve, field
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.scheduling.long_work import chunks
+from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.backups.plan.plan import NAME_FORMAT
 from penncloud.services.backups.plan.state import CLUSTER_ID, StoredPlan
+from penncloud.services.backups.storage.changes import (
+    Change,
+    HistoryDiffers,
+    changes_since,
+    compare_all,
+    is_same,
+)
 from penncloud.services.backups.storage.contents import (
+    ChangedReferences,
     ContentsMissing,
     Gap,
     describe_gaps,
     find_gaps,
 )
 from penncloud.services.backups.storage.files import BackupDamaged
-from penncloud.services.backups.storage.layers import CellName, SavedCell
+from penncloud.services.backups.storage.layers import (
+    NO_INDEX,
+    CellName,
+    Run,
+    SavedCell,
+    Stack,
+    size_of,
+)
 from penncloud.services.backups.storage.repository import (
     MIN_PACKED_BYTES,
     BackupWriter,
-    Digest,
     Manifest,
     NoSuchBackup,
     Repository,
     SavedTablet,
     ShowProgress,
+    Totals,
     no_progress,
 )
+from penncloud.services.backups.storage.scratch import Scratch
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.restoration import BACKUPS_ROW
-from penncloud.store.client.snapshot import CellDeleted, Snapshot, TabletSnapshot
-from penncloud.store.client.table_directory import ROW as SERVERS
-from penncloud.store.placement.tablets import row_hash
-from penncloud.store.server.backup_messages import SnapshotCell
-from penncloud.store.table import BACKUP_ROW, BLOB_ROWS, Table
+from penncloud.store.client.snapshot import CellDeleted, Snapshot, SnapshotLost, TabletSnapshot
+from penncloud.store.lsm.keys import hash_of, pack
+from penncloud.store.server.backup_messages import DELETED, SnapshotCell
+from penncloud.store.table import BLOB_ROWS, Table
 
 _CLUSTER_ID_BYTES: Final = 16
 # Large values that are read at the same time, of up to 1 MiB each.
 _CONCURRENT_READS: Final = 8
 _MAX_REPORTS: Final = 10
+_MAX_RECENT_CELLS: Final = 20_000
 _MAX_SNAPSHOTS: Final = 5
+# After this time, all cells of a changed tablet are compared, so that no error is passed on for ever.
+_COMPARE_AFTER_S: Final = 90 * 86400
 # Has the chunks that only the snapshot before had. Its range of rows is empty.
 _DELETED_CHUNKS: Final = SavedTablet(id=-1, lo=0, hi=0, epoch=0, version=0)
-
-
-def is_saved(cell: SnapshotCell) -> bool:
-    """Return whether a cell is part of backups: it does not describe the cluster and its servers."""
-    return cell.row not in (BACKUP_ROW, SERVERS)
 
 
 @retry_on_conflict
@@ -89,6 +104,7 @@ async def create_backup(
     take_snapshot: Callable[[], Awaitable[Snapshot]] | None = None,
     allow_missing: bool = False,
     is_full: bool = False,
+    compresses: bool = False,
     configuration: str = "",
     plan: StoredPlan | None = None,
     domains: tuple[str, ...] = (),
@@ -98,16 +114,30 @@ async def create_backup(
 
     `take_snapshot` returns a later snapshot, which is needed if contents are missing in the first. With
     `is_full`, nothing is shared with earlier backups. `configuration` is saved only with a key, and `plan`
-    only with its own. Raises ContentsMissing unless `allow_missing`,
-    SnapshotLost, and the errors of `Files`. Then there is no new backup.
+    only with its own. If it `compresses` the packs, 0.5 cannot read it. Raises ContentsMissing unless
+    `allow_missing`, SnapshotLost, and the errors of `Files`. Then there is no new backup.
     """
     now = environment.now()
     name = _unused_name(repository, now)
-    previous = None if is_full else _find_previous(repository, cluster_id, report)
-    writer = repository.create(name)
+    trusts_versions = True
+    while True:
+        writer = repository.create(name, compresses=compresses)
+        backup = _Backup(repository, writer, environment, report, progress, features)
+        try:
+            previous = None if is_full else _find_previous(repository, cluster_id)
+            gaps = await backup.write(snapshot, previous, trusts_versions=trusts_versions)
+            break
+        except BaseException as error:
+            writer.abort()
+            if isinstance(error, HistoryDiffers):
+                report("The cloud lacks changes that the previous backup has; comparing everything")
+                trusts_versions = False
+            elif isinstance(error, BackupDamaged) and not is_full:
+                report(f"The previous backup is damaged, so everything is read again: {error}")
+                is_full = True
+            else:
+                raise
     try:
-        backup = _Backup(repository, previous, writer, report, progress, features)
-        gaps = await backup.write(snapshot)
         lost: set[CellName] = set()
         for _ in range(_MAX_SNAPSHOTS - 1):
             if take_snapshot is None or gaps.keys() <= lost:
@@ -128,15 +158,16 @@ async def create_backup(
                 at=now,
                 cluster=cluster_id,
                 tablets=backup.tablets,
-                cells=backup.digest.cells,
-                bytes=backup.digest.bytes,
-                digest=backup.digest.hex(),
+                cells=backup.totals.cells,
+                bytes=backup.totals.bytes,
+                digest=backup.totals.hex(),
                 packs=[],
                 new_bytes=0,
                 missing=len({gap.needed_by for gap in gaps.values()}),
                 configuration=configuration if repository.key else "",
                 plan=plan if plan and plan.key == repository.key else None,
                 domains=domains,
+                pack_uses=backup.totals.pack_uses,
             )
         )
     except BaseException:
@@ -150,21 +181,13 @@ def _unused_name(repository: Repository, now: float) -> str:
     return next(name for at in times if (name := at.strftime(NAME_FORMAT)) not in taken)
 
 
-def _find_previous(
-    repository: Repository, cluster_id: str, report: Callable[[str], None]
-) -> Manifest | None:
-    """Return the latest backup if it is of the same cluster, and its data can be used again."""
+def _find_previous(repository: Repository, cluster_id: str) -> Manifest | None:
+    """Return the latest backup if it is of the same cluster. Raises BackupDamaged."""
     try:
         manifest = repository.latest()
-        if manifest.cluster != cluster_id:
-            return None
-        repository.verify_cells(manifest)
     except NoSuchBackup:
         return None
-    except BackupDamaged as error:
-        report(f"The previous backup is damaged, so everything is read again: {error}")
-        return None
-    return manifest
+    return manifest if manifest.cluster == cluster_id else None
 
 
 def _state(tablet: TabletSnapshot | SavedTablet) -> tuple[int, int, int, int, int]:
@@ -172,136 +195,232 @@ def _state(tablet: TabletSnapshot | SavedTablet) -> tuple[int, int, int, int, in
     return tablet.id, tablet.lo, tablet.hi, tablet.epoch, tablet.version
 
 
-def _previous_layer(tablet: TabletSnapshot, before: Iterable[SavedTablet]) -> str:
-    """Return the top layer of the tablet in the previous backup, or of that from which it was split."""
-    # The tablet that stands for a bucket has the lowest id, and its range contains all others.
-    containing = [t for t in before if t.lo <= tablet.lo and tablet.hi <= t.hi]
-    found = max(containing, key=lambda t: (t.id == tablet.id, t.id), default=None)
-    return (found and found.layer) or ""
+def _find_origins(
+    tablets: Sequence[TabletSnapshot], before: Sequence[SavedTablet]
+) -> dict[int, SavedTablet]:
+    """Return by id the saved tablet that each one continues: itself, or that from which it was split."""
+    same = {(each.id, each.lo, each.hi): each for each in before}
+    origins: dict[int, SavedTablet] = {}
+    covered: Counter[int] = Counter()
+    for tablet in tablets:
+        # The tablet that stands for a bucket has the lowest id, and its range contains all others.
+        containing = (t for t in before if t.lo <= tablet.lo and tablet.hi <= t.hi)
+        if origin := same.get((tablet.id, tablet.lo, tablet.hi)) or max(
+            containing, key=lambda t: t.id, default=None
+        ):
+            origins[tablet.id] = origin
+            covered[origin.id] += tablet.hi - tablet.lo
+    # The totals stay right only if each saved cell is continued exactly once.
+    return {number: t for number, t in origins.items() if covered[t.id] == t.hi - t.lo}
 
 
-def _position(tablet: TabletSnapshot, cell: SnapshotCell) -> float:
-    """Return the part of a tablet that comes before a cell, in the order of the hashes of the rows."""
-    return (row_hash(cell.row) - tablet.lo) / (tablet.hi - tablet.lo)
+def _with_layers(tablet: SavedTablet, stack: Stack, cell_bytes: int) -> SavedTablet:
+    if not stack.layers:
+        return replace(tablet, layer="", index=NO_INDEX)
+    top = stack.layers[0]
+    if len(stack.layers) == 1 and (top.lo, top.hi) == (tablet.lo, tablet.hi):
+        cell_bytes = top.index.cell_bytes
+    return replace(tablet, layer=top.name, index=top.index, cell_bytes=cell_bytes)
 
 
 @define
 class _Backup:
-    """A backup that is being written."""
+    """A backup that is being written. `tablets` and `totals` begin as those of the previous one."""
 
     _repository: Repository
-    _previous: Manifest | None
     _writer: BackupWriter
+    _environment: Environment
     _report: Callable[[str], None]
     _progress: ShowProgress
     _features: Sequence[type[Feature]]
     tablets: list[SavedTablet] = field(factory=list)
-    digest: Digest = field(factory=Digest)
-    # Cells that need not be read again if they have not changed.
-    _known: dict[CellName, SavedCell] = field(factory=dict)
+    totals: Totals = field(factory=Totals)
+    # Finds the packed cells of an earlier backup whose layers are not continued.
+    _find_packed: Callable[[bytes], SavedCell | None] | None = None
+    _references: ChangedReferences = field(init=False)
+    # Between slices, the snapshot is kept alive and the next page arrives.
+    _pace: Pace = field(init=False)
 
-    async def write(self, snapshot: Snapshot) -> dict[CellName, Gap]:
+    def __attrs_post_init__(self) -> None:
+        self._references = ChangedReferences(self._features)
+        self._pace = Pace(self._environment)
+
+    async def write(
+        self, snapshot: Snapshot, previous: Manifest | None, *, trusts_versions: bool
+    ) -> dict[CellName, Gap]:
         """Write all tablets, and return the missing cells."""
-        self.tablets, self.digest = [], Digest()
-        before = self._previous.tablets if self._previous else []
-        states = set(map(_state, snapshot.tablets))
-        unchanged = {_state(t): t for t in before if _state(t) in states and t.layer is not None}
-        for cell in self._previous_cells(t for t in before if _state(t) not in unchanged):
-            if cell.packed is not None:
-                self._known.setdefault((cell.row, cell.col), cell)
-        report_every = math.ceil(len(snapshot.tablets) / _MAX_REPORTS)
-        for number, tablet in enumerate(snapshot.tablets, 1):
-            if _state(tablet) in unchanged:
-                self._keep_tablet(unchanged[_state(tablet)])
-            else:
-                await self._add_tablet(snapshot, tablet, _previous_layer(tablet, before))
-            self._show_progress(snapshot, 0)
-            if number % report_every == 0:
-                total, cells = len(snapshot.tablets), self.digest.cells
-                self._report(f"tablet {number} of {total}: {cells:,} cells so far")
-        self._writer.finish_pack()
-        return find_gaps(self._cells, self._repository.value, self._features)
+        if previous is None or previous.pack_uses is None or previous.missing:
+            self._references.give_up()
+        with closing(Scratch(SavedCell)) as packed:
+            if previous is not None and previous.pack_uses is None:
+                await self._collect_packed(previous.name, previous.tablets, packed, 1)
+                self._repository.check_totals(previous, self.totals)
+                self.totals = Totals()
+            elif previous is not None:
+                await self._repository.check_sample(previous, self._environment.random, self._pace)
+                self.tablets, self.totals = previous.tablets, Totals(previous)
+            await self._write_tablets(snapshot, packed, trusts_versions)
+        return self._find_gaps()
 
     async def write_again(self, snapshot: Snapshot) -> dict[CellName, Gap]:
-        """Replace all tablets by those of a later snapshot, close it, and return the missing cells."""
+        """Continue with a later snapshot, close it, and return the missing cells."""
+        earlier = self._repository.indexed(self.tablets)
+        self._references.give_up()
         try:
-            saved = {
-                (cell.row, cell.col): cell
-                for cell in self._cells()
-                if cell.packed is not None or cell.row.startswith(BLOB_ROWS)
-            }
-            self._known |= saved
-            self._writer.discard_tablets()
-            gaps = await self.write(snapshot)
+            with closing(Scratch(SavedCell)) as packed:
+                await self._write_tablets(snapshot, packed, trusts_versions=True)
+        except HistoryDiffers:
+            raise SnapshotLost("a tablet has lost changes during the backup") from None
         finally:
             await snapshot.close()
-        deleted = [saved[name] for name, gap in gaps.items() if gap.is_absent and name in saved]
+        gaps = self._find_gaps()
+        deleted = sorted(
+            (pack(*name), cell)
+            for name, gap in gaps.items()
+            if gap.is_absent and name[0].startswith(BLOB_ROWS) and (cell := earlier.get(*name))
+        )
         if not deleted:
             return gaps
-        self._add_deleted_chunks(deleted)
-        return find_gaps(self._cells, self._repository.value, self._features)
+        empty = earlier.stack(_DELETED_CHUNKS)
+        layer = self._writer.start_layer(_DELETED_CHUNKS.id, empty, 0, self._pace)
+        await layer.add(deleted)
+        for _, cell in deleted:
+            self.totals.add_saved(cell)
+        self.tablets.append(_with_layers(_DELETED_CHUNKS, await layer.finish(), 0))
+        return self._find_gaps()
+
+    def _find_gaps(self) -> dict[CellName, Gap]:
+        repository = self._repository
+        if self._references.are_intact(repository.indexed(self.tablets).get, repository.value):
+            return {}
+        cells = partial(repository.all_cells, self._writer.name, self.tablets)
+        return find_gaps(cells, repository.value, self._features)
+
+    async def _collect_packed(
+        self, name: str, tablets: Sequence[SavedTablet], packed: Scratch[SavedCell], times: int
+    ) -> None:
+        """Put the packed cells of saved tablets into `packed`, and add all cells `times` to the totals."""
+        for cells in chunks(self._repository.all_cells(name, tablets)):
+            packed.add((pack(c.row, c.col), c) for c in cells if c.packed is not None)
+            self._find_packed = packed.get
+            for cell in cells:
+                self.totals.add_saved(cell, times)
+            self._references.add(cells, [])
+            await self._pace.step()
+
+    async def _write_tablets(
+        self, snapshot: Snapshot, packed: Scratch[SavedCell], trusts_versions: bool
+    ) -> None:
+        origins = _find_origins(snapshot.tablets, self.tablets)
+        continued = {each.id for each in origins.values()}
+        ended = [each for each in self.tablets if each.id not in continued]
+        await self._collect_packed(self._writer.name, ended, packed, -1)
+        before, self.tablets = self._repository.indexed(self.tablets), []
+        report_every = math.ceil(len(snapshot.tablets) / _MAX_REPORTS)
+        for number, tablet in enumerate(snapshot.tablets, 1):
+            saved = origins.get(tablet.id)
+            if saved is None or _state(saved) != _state(tablet) or not trusts_versions:
+                origin = saved or SavedTablet(*_state(tablet))
+                stack = evolve(before.stack(origin), lo=tablet.lo, hi=tablet.hi)
+                saved = await self._write_tablet(snapshot, tablet, origin, stack, trusts_versions)
+            self.tablets.append(saved)
+            self._show_progress(snapshot, 0)
+            if number % report_every == 0:
+                total, cells = len(snapshot.tablets), self.totals.cells
+                self._report(f"tablet {number} of {total}: {cells:,} cells so far")
+        self._writer.finish_pack()
+        self._find_packed = None
 
     def _show_progress(self, snapshot: Snapshot, part_of_tablet: float) -> None:
         part = (len(self.tablets) + part_of_tablet) / len(snapshot.tablets)
-        self._progress(f"Backing up: {size_text(self.digest.bytes)}", part)
+        self._progress(f"Backing up: {size_text(self.totals.bytes)}", part)
 
-    def _cells(self) -> Iterator[SavedCell]:
-        return self._repository.all_cells(self._writer.name, self.tablets)
+    async def _write_tablet(
+        self,
+        snapshot: Snapshot,
+        tablet: TabletSnapshot,
+        origin: SavedTablet,
+        before: Stack,
+        trusts_versions: bool,
+    ) -> SavedTablet:
+        compared_at, width = self._environment.now(), tablet.hi - tablet.lo
+        if (
+            trusts_versions
+            and before.layers
+            and tablet.floors
+            and origin.version <= tablet.version
+            and abs(compared_at - origin.compared_at) < _COMPARE_AFTER_S
+        ):
+            compared_at = origin.compared_at
+            pages = changes_since(snapshot, tablet, before, origin.version)
+        else:
+            is_new = not before.layers and self._find_packed is None
+            pages = compare_all(snapshot, tablet, before, needs_values=is_new)
+        cell_bytes = origin.cell_bytes * width // (origin.hi - origin.lo)
+        layer = self._writer.start_layer(tablet.id, before, cell_bytes, self._pace)
+        # The next backup compares the cells above the floor. Among the others, they would be in every frame.
+        floor = 0 if before.layers else max(tablet.floors, default=0)
+        recent: Run = []
+        async for changes in pages:
+            await self._pace.step()
+            run = await self._save_values(snapshot, tablet, changes)
+            removed = [old for _, old, _ in changes if old is not None]
+            added = [cell for _, cell in run if cell.size != DELETED]
+            for cell in removed:
+                self.totals.add_saved(cell, -1)
+            for cell in added:
+                self.totals.add_saved(cell)
+            cell_bytes += sum(map(size_of, added)) - sum(map(size_of, removed))
+            self._references.add(removed, added)
+            if floor and len(recent) < _MAX_RECENT_CELLS:
+                recent += [item for item in run if item[1].version > floor]
+                run = [item for item in run if item[1].version <= floor]
+            await layer.add(run)
+            if run:
+                self._show_progress(snapshot, (hash_of(run[-1][0]) - tablet.lo) / width)
+        if recent:
+            layer = self._writer.start_layer(
+                tablet.id, await layer.finish(), cell_bytes, self._pace
+            )
+            await layer.add(recent)
+        saved = SavedTablet(*_state(tablet), compared_at=compared_at)
+        return _with_layers(saved, await layer.finish(), cell_bytes)
 
-    def _previous_cells(self, tablets: Iterable[SavedTablet]) -> Iterable[SavedCell]:
-        previous = self._previous
-        return self._repository.all_cells(previous.name, tablets) if previous else ()
+    async def _save_values(
+        self, snapshot: Snapshot, tablet: TabletSnapshot, changes: Sequence[Change]
+    ) -> Run:
+        """Pack the large values, and return the new cells and the deletion marks."""
 
-    def _add_deleted_chunks(self, cells: Iterable[SavedCell]) -> None:
-        self._writer.start_tablet(_DELETED_CHUNKS)
-        for cell in cells:
-            self._add(cell)
-        self.tablets.append(replace(_DELETED_CHUNKS, layer=self._writer.finish_tablet()))
-
-    def _keep_tablet(self, tablet: SavedTablet) -> None:
-        for saved in self._previous_cells([tablet]):
-            self._writer.use_pack_of(saved)
-            self.digest.add_saved(saved)
-        self.tablets.append(tablet)
-
-    async def _add_tablet(
-        self, snapshot: Snapshot, tablet: TabletSnapshot, previous_layer: str
-    ) -> None:
-        saved = SavedTablet(*_state(tablet))
-        self._writer.start_tablet(saved, previous_layer)
-        async for page in snapshot.cells(tablet, MIN_PACKED_BYTES):
-            unread: list[SnapshotCell] = []
-            for cell in filter(is_saved, page):
-                known = self._known.get((cell.row, cell.col))
-                if cell.size < MIN_PACKED_BYTES:
-                    self._add(SavedCell(cell.row, cell.col, cell.version, cell.size, cell.value))
-                elif known is not None and (known.version, known.size) == (cell.version, cell.size):
-                    self._add(known)
-                else:
-                    unread.append(cell)
-            for cells in chunks(unread, _CONCURRENT_READS):
-                await self._read_and_add(snapshot, tablet, cells)
-                self._show_progress(snapshot, _position(tablet, cells[0]))
-            if page:
-                self._show_progress(snapshot, _position(tablet, page[-1]))
-        self.tablets.append(replace(saved, layer=self._writer.finish_tablet()))
-
-    async def _read_and_add(
-        self, snapshot: Snapshot, tablet: TabletSnapshot, cells: Sequence[SnapshotCell]
-    ) -> None:
         async def read(cell: SnapshotCell) -> bytes | None:
             try:
                 return await snapshot.value(tablet, cell.row, cell.col)
             except CellDeleted:
                 return None
 
-        for cell, value in zip(cells, await gather(map(read, cells)), strict=True):
-            if value is not None:
-                packed, value_hash = self._writer.pack(value), hashlib.sha256(value).digest()
-                self._add(
-                    SavedCell(cell.row, cell.col, cell.version, len(value), b"", packed, value_hash)
-                )
+        saved: dict[bytes, SavedCell] = {}
+        unread: list[tuple[bytes, SnapshotCell]] = []
+        for key, old, cell in changes:
+            if cell is None:
+                if old is not None:
+                    saved[key] = SavedCell(old.row, old.col, tablet.version, DELETED)
+            elif cell.size < MIN_PACKED_BYTES:
+                saved[key] = SavedCell(cell.row, cell.col, cell.version, cell.size, cell.value)
+            elif self._find_packed and (known := self._find_packed(key)) and is_same(known, cell):
+                saved[key] = known
+            elif len(cell.value) == cell.size:
+                saved[key] = self._pack(cell, cell.value)
+            else:
+                saved[key] = SavedCell(
+                    cell.row, cell.col, tablet.version, DELETED
+                )  # unless it can be read
+                unread.append((key, cell))
+        for part in chunks(unread, _CONCURRENT_READS):
+            values = await gather(read(cell) for _, cell in part)
+            for (key, cell), value in zip(part, values, strict=True):
+                if value is not None:
+                    saved[key] = self._pack(cell, value)
+        return list(saved.items())
 
-    def _add(self, cell: SavedCell) -> None:
-        self._writer.add(cell)
-        self.digest.add_saved(cell)
+    def _pack(self, cell: SnapshotCell, value: bytes) -> SavedCell:
+        packed, value_hash = self._writer.pack(value), hashlib.sha256(value).digest()
+        return SavedCell(cell.row, cell.col, cell.version, len(value), b"", packed, value_hash)

@@ -152,7 +152,8 @@ class Directory:
         }
 
     def read(self, name: str, offset: int, size: int) -> bytes:
-        with (self._root / name).open("rb") as file:
+        # This runs for each value, and a `Path` would take most of the time.
+        with open(f"{self._root}/{name}", "rb") as file:
             file.seek(offset)
             return file.read(size)
 

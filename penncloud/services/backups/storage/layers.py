@@ -4,6 +4,10 @@ A layer is a file that is never changed. Its first frame is a `_Header`, which n
 other frames have the cells that differ from the layers below, and marks for the deleted ones. A backup names
 the top layer of each tablet. Both parts of a split tablet continue on its layers, each with its own rows.
 
+The cells are sorted by the store's keys, and the last frames have an index of the others. So merging needs
+little memory, and finding a cell reads about one frame. The index is the value of deletion marks without
+a row, which 0.4 and 0.5 ignore.
+
 A new layer also takes the place of the upper ones if they have become many, and of all if most of their
 content is outdated. So reading stays cheap, and space is freed when the old backups are removed.
 
@@ -13,17 +17,24 @@ which is zstd-compressed msgpack.
 
 from __future__ import annotations
 
-import hashlib
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, TypeAlias, TypeVar
+import heapq
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from operator import attrgetter, itemgetter
+from typing import Any, Final, TypeAlias, TypeVar
+from zlib import crc32
 
 import google_crc32c
 import msgspec
 import zstandard
-from attrs import frozen
+from attrs import evolve, frozen
 
+from penncloud.platform.cache import Cache
+from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.services.backups.storage.files import BackupDamaged, Files, NewFile, read_part
-from penncloud.store.placement.tablets import row_hash
+from penncloud.store.lsm.keys import ABOVE_ALL, hash_key, pack
+from penncloud.store.lsm.merging import merged_runs
+from penncloud.store.server.backup_messages import DELETED, SnapshotCell
 
 _MAX_FRAME_BYTES: Final = 64 * 1024 * 1024
 _FRAME_HEADER_BYTES: Final = 8
@@ -34,9 +45,11 @@ _T = TypeVar("_T")
 MAX_LAYERS: Final = 32
 # Outdated bytes in the layers of a tablet, relative to the current ones. A split makes half of them outdated.
 MAX_OUTDATED: Final = 2
-_FRAME_CELLS: Final = 1000
-# The size of a `SavedCell` that marks a deletion.
-_DELETED: Final = -1
+# A frame ends at this `size_of` its cells. Larger ones compress better, but make lookups slower.
+_FRAME_BYTES: Final = 64 * 1024
+_CELL_BYTES: Final = 16
+_INDEXED_PER_FRAME: Final = 1000
+_CACHE_BYTES: Final = 48 * 1024 * 1024
 
 CellName: TypeAlias = tuple[bytes, bytes]
 
@@ -46,9 +59,11 @@ def encode_frame(content: object) -> bytes:
     return len(payload).to_bytes(4, "big") + checksum(payload) + payload
 
 
-def read_frames(files: Files, name: str, kind: type[_T], *, skip: int = 0) -> Iterator[_T]:
-    """Yield the contents of the frames of a file, except for the first `skip`. Raises BackupDamaged."""
-    decoder, offset = msgspec.msgpack.Decoder(kind), 0
+def read_frames(
+    files: Files, name: str, kind: type[_T], *, skip: int = 0, offset: int = 0
+) -> Iterator[_T]:
+    """Yield the contents of the frames from `offset` on, without the first `skip`. Raises BackupDamaged."""
+    decoder = msgspec.msgpack.Decoder(kind)
     try:
         while header := read_part(files, name, offset, _FRAME_HEADER_BYTES):
             size = int.from_bytes(header[:4], "big")
@@ -72,14 +87,15 @@ def checksum(data: bytes) -> bytes:
     return crc.to_bytes(4, "big")
 
 
-class PackedValue(msgspec.Struct, array_like=True, frozen=True):
+class PackedValue(msgspec.Struct, array_like=True, frozen=True, gc=False):
     """Location of a value: the name of the pack and the offset of the checksum."""
 
     pack: str
     offset: int
+    compressed_size: int = 0  # 0 if it is not compressed
 
 
-class SavedCell(msgspec.Struct, array_like=True, frozen=True):
+class SavedCell(msgspec.Struct, array_like=True, frozen=True, gc=False):
     """A cell with either `value` or `packed`. `value_hash` is the SHA-256 of a packed value."""
 
     row: bytes
@@ -91,127 +107,266 @@ class SavedCell(msgspec.Struct, array_like=True, frozen=True):
     value_hash: bytes = b""
 
 
+# Cells with their keys, in order.
+Run: TypeAlias = list[tuple[bytes, SavedCell]]
+
+
+class IndexPlace(msgspec.Struct, frozen=True):
+    """Where a layer's index begins, how many frames it lists, and the `size_of` their cells."""
+
+    offset: int
+    frames: int
+    cell_bytes: int
+
+
+class Frame(msgspec.Struct, array_like=True, frozen=True, gc=False):
+    """An entry of the index. `newest` is the greatest version, and `tags` has the `_tag` of each key."""
+
+    last_key: bytes
+    offset: int
+    newest: int
+    tags: bytes
+
+
 class _Header(msgspec.Struct, frozen=True):
     """The name of the layer below or "", and the range of the tablet for which the layer was written."""
 
     below: str
     lo: int
     hi: int
+    below_index: IndexPlace | None = None
+
+
+NO_INDEX: Final = IndexPlace(0, 0, 0)
 
 
 @frozen
 class Layer:
-    files: Files
     name: str
     lo: int
     hi: int
+    index: IndexPlace
+
+
+_key: Final = itemgetter(0)
+_last_key: Final = attrgetter("last_key")
 
 
 def layer_path(name: str) -> str:
     return f"layers/{name}.cells"
 
 
-def find_layers(files: Files, top: str) -> Iterator[Layer]:
+def find_layers(files: Files, top: str, index: IndexPlace | None = None) -> Iterator[Layer]:
     """Yield a layer and those below it; none for "". Raises BackupDamaged."""
     seen = set()
     while top:
         header = next(read_frames(files, layer_path(top), _Header), None)
         if header is None or top in seen:
             raise BackupDamaged.of(files, layer_path(top), "not a valid layer")
-        yield Layer(files, top, header.lo, header.hi)
+        yield Layer(top, header.lo, header.hi, index or NO_INDEX)
         seen.add(top)
-        top = header.below
+        top, index = header.below, header.below_index
 
 
-def current_cells(layers: Sequence[Layer], lo: int, hi: int) -> Iterator[SavedCell]:
-    """Yield the cells of the rows with lo <= hash < hi. The top layer is the first. Raises BackupDamaged."""
-    covered: set[CellName] = set()
-    for layer in layers:
-        is_wider, is_lowest = (layer.lo, layer.hi) != (lo, hi), layer is layers[-1]
-        for cell in _stored_cells(layer):
-            name = cell.row, cell.col
-            if name in covered or (is_wider and not lo <= row_hash(cell.row) < hi):
+def keys_of(cells: Iterable[SavedCell | SnapshotCell]) -> list[bytes]:
+    keys, row, prefix = [], None, b""
+    for cell in cells:
+        if cell.row != row:
+            row, prefix = cell.row, pack(cell.row, b"")
+        keys.append(prefix + cell.col)
+    return keys
+
+
+def size_of(cell: SavedCell) -> int:
+    """Return about how much a cell takes in a layer, before compression."""
+    return _CELL_BYTES + len(cell.row) + len(cell.col) + len(cell.value or cell.value_hash)
+
+
+def _tag(key: bytes) -> bytes:
+    """Most changed cells are new. A frame without their tag need not be read to know that."""
+    return (crc32(key) & 0xFFFF).to_bytes(2, "big")
+
+
+class LayerReader:
+    """Reads indexes and frames. The methods raise BackupDamaged."""
+
+    def __init__(self, files: Files) -> None:
+        self._files = files
+        self._cache: Cache[tuple[str, int], Any] = Cache("backup_layers", _CACHE_BYTES, budget=None)
+
+    def index(self, layer: Layer) -> list[Frame]:
+        place, path = layer.index, layer_path(layer.name)
+        frames: list[Frame] | None = self._cache.get((path, place.offset))
+        if frames is None:
+            frames = []
+            try:
+                for part in read_frames(self._files, path, list[SavedCell], offset=place.offset):
+                    for mark in part:
+                        frames += msgspec.msgpack.decode(mark.value, type=list[Frame])
+            except msgspec.MsgspecError as error:
+                raise BackupDamaged.of(self._files, path, str(error)) from error
+            if len(frames) != place.frames:
+                raise BackupDamaged.of(self._files, path, "incomplete index")
+            size = sum(200 + len(each.last_key) + len(each.tags) for each in frames)
+            # An index that did not fit would be read again for each cell.
+            self._cache.put((path, place.offset), frames, size_bytes=min(size, _CACHE_BYTES // 4))
+        return frames
+
+    def cells(self, layer: Layer, frame: Frame) -> list[SavedCell]:
+        path = layer_path(layer.name)
+        for cells in read_frames(self._files, path, list[SavedCell], offset=frame.offset):
+            return cells
+        raise BackupDamaged.of(self._files, path, "incomplete frame")
+
+    def find(self, layer: Layer, key: bytes, tag: bytes) -> SavedCell | None:
+        """Return the cell or the deletion mark that one layer has for a key."""
+        frames = self.index(layer)
+        number = bisect_left(frames, key, key=_last_key)
+        if number == len(frames) or tag not in frames[number].tags:
+            return None
+        place = layer.name, frames[number].offset
+        cells: list[SavedCell] | None = self._cache.get(place)
+        if cells is None:
+            cells = self.cells(layer, frames[number])
+            self._cache.put(place, cells, size_bytes=_FRAME_BYTES + 200 * len(cells))
+        cell = cells[bisect_left(cells, key, key=lambda each: pack(each.row, each.col))]
+        return cell if pack(cell.row, cell.col) == key else None
+
+
+@frozen
+class Stack:
+    """The cells of the rows with lo <= hash < hi. The top layer is the first. Raises BackupDamaged."""
+
+    reader: LayerReader
+    layers: Sequence[Layer]
+    lo: int
+    hi: int
+
+    def get(self, key: bytes) -> SavedCell | None:
+        """Return the cell of a key in the range."""
+        tag = _tag(key)
+        for layer in self.layers:
+            if (cell := self.reader.find(layer, key, tag)) is not None:
+                return None if cell.size == DELETED else cell
+        return None
+
+    def runs(self, floor: int = -1) -> Iterator[Run]:
+        """Yield the cells with versions above `floor`, in order."""
+        for run in self.runs_with_marks(floor):
+            yield [item for item in run if item[1].size != DELETED]
+
+    def runs_with_marks(self, floor: int = -1) -> Iterator[Run]:
+        return merged_runs([self._runs(layer, self.frames(layer), floor) for layer in self.layers])
+
+    def newest(self, count: int, at_most: int) -> dict[bytes, SavedCell]:
+        """Return some of the cells with the greatest versions up to `at_most`."""
+        frames = ((layer, frame) for layer in self.layers for frame in self.frames(layer))
+        found: Run = []
+        for layer, frame in heapq.nsmallest(count, frames, lambda x: abs(x[1].newest - at_most)):
+            for run in self._runs(layer, [frame], -1):
+                found += [x for x in run if x[1].version <= at_most and x[1].size != DELETED]
+        newest = heapq.nlargest(count, found, key=lambda item: item[1].version)
+        return {key: cell for key, cell in newest if self.get(key) == cell}
+
+    def frames(self, layer: Layer) -> list[Frame]:
+        """Return the frames of a layer that can have cells in the range."""
+        frames, (low, high) = self.reader.index(layer), self._bounds(layer)
+        start = bisect_left(frames, low, key=_last_key)
+        return frames[start : bisect_left(frames, high, key=_last_key) + 1]
+
+    def _runs(self, layer: Layer, frames: Iterable[Frame], floor: int) -> Iterator[Run]:
+        low, high = self._bounds(layer)
+        for frame in frames:
+            if frame.newest <= floor:
                 continue
-            if not is_lowest:
-                covered.add(name)
-            if cell.size != _DELETED:
-                yield cell
+            cells = [cell for cell in self.reader.cells(layer, frame) if cell.version > floor]
+            keys = keys_of(cells)
+            part = slice(bisect_left(keys, low), bisect_left(keys, high))
+            if run := list(zip(keys[part], cells[part], strict=True)):
+                yield run
+
+    def _bounds(self, layer: Layer) -> tuple[bytes, bytes]:
+        if (layer.lo, layer.hi) == (self.lo, self.hi):
+            return b"", ABOVE_ALL
+        return hash_key(self.lo), hash_key(self.hi)
 
 
-def _stored_cells(layer: Layer) -> Iterator[SavedCell]:
-    for frame in read_frames(layer.files, layer_path(layer.name), list[SavedCell], skip=1):
-        yield from frame
+class Cursor:
+    """Takes sorted cells piece by piece."""
+
+    def __init__(self, runs: Iterator[Run]) -> None:
+        self._runs = filter(None, runs)
+        self._run: Run = []
+
+    def up_to(self, last: bytes) -> Iterator[Run]:
+        """Yield the remaining cells with keys of at most `last`. No run is empty."""
+        while run := self._run or next(self._runs, []):
+            end = bisect_right(run, last, key=_key)
+            self._run = run[end:]
+            if not end:
+                return
+            yield run[:end]
 
 
-def _layers_to_keep(
-    layers: Sequence[Layer], lo: int, hi: int, file_sizes: Mapping[str, int]
-) -> Sequence[Layer]:
-    """Return the layers on which the next one is written."""
-    stored_bytes = sum(_size(cell) for layer in layers for cell in _stored_cells(layer))
-    current_bytes = sum(map(_size, current_cells(layers, lo, hi)))
-    if stored_bytes - current_bytes > MAX_OUTDATED * current_bytes:
-        return ()
+def _count_replaced(layers: Sequence[Layer], current_bytes: int) -> int:
+    """Return how many of the upper layers are merged into the next one."""
+    sizes = [layer.index.cell_bytes for layer in layers]
+    if sum(sizes) - current_bytes > MAX_OUTDATED * current_bytes:
+        return len(layers)
     if len(layers) < MAX_LAYERS:
-        return layers
+        return 0
     # A layer is only written again if those above it have reached its size together.
-    sizes = [file_sizes.get(layer_path(layer.name), 0) for layer in layers]
     count = 2
     while count < len(layers) and sizes[count] <= sum(sizes[:count]):
         count += 1
-    return layers[count:]
-
-
-def _size(cell: SavedCell) -> int:
-    return len(cell.row) + len(cell.col) + len(cell.value) + len(cell.value_hash)
-
-
-def _fingerprint(cell: SavedCell) -> bytes:
-    return hashlib.sha256(msgspec.msgpack.encode(cell)).digest()
+    return count
 
 
 class LayerWriter:
-    """Receives all cells of a tablet, and writes those that differ from `previous` as the layer `name`.
+    """Writes changes to `previous` as the layer `name`. `current_bytes` is the `size_of` its cells.
 
-    `file_sizes` has the sizes of the layers' files. All methods raise the errors of `Files`, and the
-    constructor also BackupDamaged.
+    All methods raise the errors of `Files`, and BackupDamaged.
     """
 
     def __init__(
-        self,
-        files: Files,
-        name: str,
-        lo: int,
-        hi: int,
-        *,
-        previous: Sequence[Layer],
-        file_sizes: Mapping[str, int],
+        self, files: Files, name: str, previous: Stack, current_bytes: int, pace: Pace
     ) -> None:
-        kept = _layers_to_keep(previous, lo, hi, file_sizes)
+        count = _count_replaced(previous.layers, current_bytes)
         self.written_bytes = 0
         self._files = files
         self._name = name
-        self._header = _Header(kept[0].name if kept else "", lo, hi)
-        # The cells of the layers below that have not been added yet. Contents are compared, because a
-        # restored database can have a version again with another value.
-        self._remaining = {(c.row, c.col): _fingerprint(c) for c in current_cells(kept, lo, hi)}
-        self._frame: list[SavedCell] = []
+        self._pace = pace
+        self._kept = evolve(previous, layers=previous.layers[count:])
+        self._replaced = Cursor(evolve(previous, layers=previous.layers[:count]).runs_with_marks())
+        self._frame: Run = []
+        self._frame_bytes = self._cell_bytes = 0
+        self._index: list[Frame] = []
         self._file: NewFile | None = None
 
-    def add(self, cell: SavedCell) -> None:
-        before = self._remaining.pop((cell.row, cell.col), None)
-        if before is None or before != _fingerprint(cell):
-            self._append(cell)
+    async def add(self, changes: Run) -> None:
+        """Add cells and deletion marks that follow the earlier ones."""
+        for run in self._replaced.up_to(changes[-1][0]) if changes else ():
+            end = bisect_right(changes, run[-1][0], key=_key)
+            self._append(sorted(dict(run + changes[:end]).items()))
+            changes = changes[end:]
+            await self._pace.step()
+        self._append(changes)
 
-    def finish(self) -> str:
-        """Return the name of the top layer. If nothing has changed, there is no new file."""
-        for row, col in self._remaining:
-            self._append(SavedCell(row, col, 0, _DELETED))
-        self._remaining = {}
+    async def finish(self) -> Stack:
+        """Return the tablet's layers. If nothing has changed, there is no new one."""
+        for run in self._replaced.up_to(ABOVE_ALL):
+            self._append(run)
+            await self._pace.step()
         self._write_frame()
         if self._file is None:
-            return self._header.below
+            return self._kept
+        index, self._index = self._index, []
+        place = IndexPlace(self.written_bytes, len(index), self._cell_bytes)
+        for frames in chunks(index, _INDEXED_PER_FRAME):
+            self._write([SavedCell(b"", b"", 0, DELETED, msgspec.msgpack.encode(frames))])
         self._file.commit()
-        return self._name
+        top = Layer(self._name, self._kept.lo, self._kept.hi, place)
+        return evolve(self._kept, layers=[top, *self._kept.layers])
 
     def delete(self) -> None:
         """Delete what has been written."""
@@ -219,18 +374,34 @@ class LayerWriter:
             self._file.abort()
             self._files.delete(layer_path(self._name))
 
-    def _append(self, cell: SavedCell) -> None:
-        self._frame.append(cell)
-        if len(self._frame) >= _FRAME_CELLS:
-            self._write_frame()
+    def _append(self, run: Run) -> None:
+        for item in run:
+            key, cell = item
+            if cell.size == DELETED and self._kept.get(key) is None:
+                continue
+            self._frame.append(item)
+            self._frame_bytes += size_of(cell)
+            if self._frame_bytes >= _FRAME_BYTES:
+                self._write_frame()
 
     def _write_frame(self) -> None:
-        frame, self._frame = self._frame, []
-        if not frame:
+        if not self._frame:
             return
-        data = encode_frame(frame)
         if self._file is None:
             self._file = self._files.create(layer_path(self._name))
-            data = encode_frame(self._header) + data
+            lo, hi, below = self._kept.lo, self._kept.hi, self._kept.layers
+            self._write(
+                _Header(below[0].name, lo, hi, below[0].index) if below else _Header("", lo, hi)
+            )
+        keys, cells = zip(*self._frame, strict=True)
+        newest = max(map(attrgetter("version"), cells))
+        self._index.append(Frame(keys[-1], self.written_bytes, newest, b"".join(map(_tag, keys))))
+        self._write(cells)
+        self._cell_bytes += self._frame_bytes
+        self._frame, self._frame_bytes = [], 0
+
+    def _write(self, content: object) -> None:
+        assert self._file is not None
+        data = encode_frame(content)
         self._file.write(data)
         self.written_bytes += len(data)

@@ -8,8 +8,8 @@
     packs/NAME[.N].pack        values of at least `MIN_PACKED_BYTES` that backup NAME has added
     backups/NAME/ID.cells      instead of layers in backups of 0.3 and before: all cells of tablet ID
 
-A value in a pack is preceded by its CRC-32C (4 bytes). With a key, all files but FORMAT and LOCK are
-encrypted, see `encryption`.
+A value in a pack is preceded by its CRC-32C (4 bytes), and can be compressed. With a key, all files but
+FORMAT and LOCK are encrypted, see `encryption`.
 
 Backups share layers and packs. Nevertheless each backup can be restored, verified and removed without the
 others. A layer or pack is deleted when no backup refers to it.
@@ -22,14 +22,20 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import re
-from collections.abc import Callable, Container, Iterable, Iterator
-from itertools import chain
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from itertools import chain, groupby
+from operator import attrgetter, itemgetter
 from pathlib import Path
+from random import Random
 from typing import Final, TypeAlias
 
 import msgspec
+import zstandard
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.plan.state import StoredPlan
 from penncloud.services.backups.storage.encryption import EncryptedFiles
@@ -44,15 +50,18 @@ from penncloud.services.backups.storage.files import (
     write_file,
 )
 from penncloud.services.backups.storage.layers import (
+    IndexPlace,
+    LayerReader,
     LayerWriter,
     PackedValue,
     SavedCell,
+    Stack,
     checksum,
-    current_cells,
     find_layers,
     layer_path,
-    read_frames,
 )
+from penncloud.services.backups.storage.legacy import cells_without_index, cells_without_layers
+from penncloud.store.lsm import keys
 
 # Smaller values are stored with their cells.
 MIN_PACKED_BYTES: Final = 4096
@@ -62,6 +71,12 @@ _FORMAT: Final = b"penncloud backup 1\n"
 _ENCRYPTED_FORMAT: Final = b"penncloud encrypted backup 1\nkey %s\n"
 _LATEST: Final = "LATEST"
 _CHECKSUM_BYTES: Final = 4
+# Frames that `check_sample` reads, of about 64 KiB each.
+_SAMPLE_FRAMES: Final = 256
+# Cells whose values are read pack by pack.
+_REORDERED_CELLS: Final = 20_000
+# A long value is compressed only if so many of its bytes become smaller.
+_TRIED_BYTES: Final = 64 * 1024
 
 # Receives the name of the current step, and the part of it that is done, from 0 to 1.
 ShowProgress: TypeAlias = Callable[[str, float], None]
@@ -91,6 +106,9 @@ class SavedTablet(msgspec.Struct, frozen=True):
     epoch: int
     version: int
     layer: str | None = None
+    index: IndexPlace | None = None  # of the top layer; None in backups of 0.5 and before
+    cell_bytes: int = 0  # see `layers.size_of`; after a split, it is an estimate
+    compared_at: float = 0.0  # when all cells were last read from the store
 
 
 class Manifest(msgspec.Struct, frozen=True):
@@ -113,6 +131,8 @@ class Manifest(msgspec.Struct, frozen=True):
     configuration: str = ""
     plan: StoredPlan | None = None
     domains: tuple[str, ...] = ()  # of mail, the main one first; none if they were not known
+    # For each pack: how many cells have their values there, and the least size that it must have.
+    pack_uses: dict[str, tuple[int, int]] | None = None
 
 
 class _ManifestFile(msgspec.Struct, frozen=True):
@@ -122,6 +142,7 @@ class _ManifestFile(msgspec.Struct, frozen=True):
     """
 
     layered: Manifest | None = None
+    checksum: str = ""  # see `_totals_checksum`
 
 
 class Digest:
@@ -136,21 +157,63 @@ class Digest:
         self.bytes = 0
         self._sum = 0
 
-    def add(self, row: bytes, col: bytes, size: int, value_hash: bytes) -> None:
-        """Add a cell whose value has `size` bytes and the SHA-256 `value_hash`."""
+    def add(self, row: bytes, col: bytes, size: int, value_hash: bytes, times: int = 1) -> None:
+        """Add a cell whose value has `size` bytes and the SHA-256 `value_hash`. -1 `times` removes it."""
         name = len(row).to_bytes(4, "big") + row + len(col).to_bytes(4, "big") + col
-        cell_hash = hashlib.sha256(name + value_hash).digest()
-        self._sum = (self._sum + int.from_bytes(cell_hash, "big")) % 2**256
-        self.cells += 1
-        self.bytes += size
-
-    def add_saved(self, cell: SavedCell) -> None:
-        """Add a cell without reading its packed value."""
-        value_hash = cell.value_hash or hashlib.sha256(cell.value).digest()
-        self.add(cell.row, cell.col, cell.size, value_hash)
+        self._sum += times * int.from_bytes(hashlib.sha256(name + value_hash).digest(), "big")
+        self.cells += times
+        self.bytes += times * size
 
     def hex(self) -> str:
-        return f"{self._sum:064x}"
+        return f"{self._sum % 2**256:064x}"
+
+
+class Totals(Digest):
+    """What a manifest says about all cells. A backup continues that of the `previous` one."""
+
+    def __init__(self, previous: Manifest | None = None) -> None:
+        super().__init__()
+        self.pack_uses: dict[str, tuple[int, int]] = {}
+        if previous is not None:
+            self.cells, self.bytes = previous.cells, previous.bytes
+            self._sum = int(previous.digest, 16)
+            self.pack_uses.update(previous.pack_uses or {})
+
+    def add_saved(self, cell: SavedCell, times: int = 1) -> None:
+        """Add or remove a cell without reading its packed value."""
+        value_hash = cell.value_hash or hashlib.sha256(cell.value).digest()
+        self.add(cell.row, cell.col, cell.size, value_hash, times)
+        if (packed := cell.packed) is not None:
+            count, size = self.pack_uses.pop(packed.pack, (0, 0))
+            if count + times:
+                end = packed.offset + _CHECKSUM_BYTES + (packed.compressed_size or cell.size)
+                self.pack_uses[packed.pack] = count + times, max(size, end)
+
+
+class SavedCells:
+    """Finds single cells in tablets that have indexes. Raises BackupDamaged."""
+
+    def __init__(self, files: Files, tablets: Sequence[SavedTablet]) -> None:
+        self._files = files
+        self._reader = LayerReader(files)
+        self._stacks: dict[int, Stack] = {}
+        # The tablets with the chunks of a bucket can have any row.
+        self._chunks = [each for each in tablets if each.id <= 0]
+        self._tablets = sorted((each for each in tablets if each.id > 0), key=attrgetter("lo"))
+
+    def stack(self, tablet: SavedTablet) -> Stack:
+        layers = list(find_layers(self._files, tablet.layer or "", tablet.index))
+        return Stack(self._reader, layers, tablet.lo, tablet.hi)
+
+    def get(self, row: bytes, col: bytes) -> SavedCell | None:
+        key = keys.pack(row, col)
+        end = bisect_right(self._tablets, keys.hash_of(key), key=attrgetter("lo"))
+        for tablet in self._tablets[end - 1 : end] + self._chunks:
+            if tablet.id not in self._stacks:
+                self._stacks[tablet.id] = self.stack(tablet)
+            if (cell := self._stacks[tablet.id].get(key)) is not None:
+                return cell
+        return None
 
 
 class Repository:
@@ -159,6 +222,7 @@ class Repository:
     def __init__(self, target: Path | Files, key: RecoveryKey | None = None) -> None:
         self._plain = Directory(target) if isinstance(target, Path) else target
         self._files = self._plain if key is None else EncryptedFiles(self._plain, key)
+        self._decompressor = zstandard.ZstdDecompressor()
         self.key = key
         self.label = self._plain.label
 
@@ -296,10 +360,12 @@ class Repository:
         if text is None:
             raise NoSuchBackup(f"{self.label} contains no complete backup {name}")
         try:
-            layered = msgspec.json.decode(text, type=_ManifestFile).layered
-            manifest = layered or msgspec.json.decode(text, type=Manifest)
+            file = msgspec.json.decode(text, type=_ManifestFile)
+            manifest = file.layered or msgspec.json.decode(text, type=Manifest)
         except (msgspec.MsgspecError, UnicodeError) as error:
             raise BackupDamaged.of(self._files, _manifest_path(name), str(error)) from error
+        if file.checksum != _totals_checksum(manifest):
+            manifest = msgspec.structs.replace(manifest, pack_uses=None)
         if self.key is None:
             # Without a key, these fields are not authenticated.
             manifest = msgspec.structs.replace(manifest, configuration="", plan=None)
@@ -309,53 +375,86 @@ class Repository:
     def cells(self, name: str, tablet: SavedTablet) -> Iterator[SavedCell]:
         """Yield the cells of a tablet, in no particular order. Raises BackupDamaged."""
         if tablet.layer is None:
-            path = f"backups/{name}/{tablet.id}.cells"
-            return chain.from_iterable(read_frames(self._files, path, list[SavedCell]))
-        layers = list(find_layers(self._files, tablet.layer))
-        return current_cells(layers, tablet.lo, tablet.hi)
+            return cells_without_layers(self._files, name, tablet.id)
+        if tablet.index is None:
+            return cells_without_index(self._files, tablet.layer, tablet.lo, tablet.hi)
+        runs = self.indexed([tablet]).stack(tablet).runs()
+        return map(itemgetter(1), chain.from_iterable(runs))
+
+    def indexed(self, tablets: Sequence[SavedTablet]) -> SavedCells:
+        return SavedCells(self._files, tablets)
 
     def all_cells(self, name: str, tablets: Iterable[SavedTablet]) -> Iterator[SavedCell]:
         """Yield the cells of several tablets. Raises BackupDamaged."""
-        for tablet in tablets:
-            yield from self.cells(name, tablet)
+        return chain.from_iterable(self.cells(name, tablet) for tablet in tablets)
+
+    def cells_by_pack(self, manifest: Manifest) -> Iterator[SavedCell]:
+        """Yield all cells in an order for reading their values. Most rows stay together.
+
+        Neighbouring rows are in the packs of many backups, and a bucket is downloaded in large blocks.
+        """
+        for cells in chunks(self.all_cells(manifest.name, manifest.tablets), _REORDERED_CELLS):
+            rows = [list(row) for _, row in groupby(cells, attrgetter("row"))]
+            yield from chain.from_iterable(sorted(rows, key=_first_pack))
 
     def value(self, cell: SavedCell) -> bytes:
         """Return the value of a cell. Raises BackupDamaged."""
         if cell.packed is None:
             return cell.value
         path, offset = _pack_path(cell.packed.pack), cell.packed.offset
-        stored = read_part(self._files, path, offset, _CHECKSUM_BYTES + cell.size)
+        size = cell.packed.compressed_size or cell.size
+        stored = read_part(self._files, path, offset, _CHECKSUM_BYTES + size)
         value = stored[_CHECKSUM_BYTES:]
-        if len(value) != cell.size or checksum(value) != stored[:_CHECKSUM_BYTES]:
-            raise BackupDamaged.of(self._files, path, f"the value at offset {offset} is damaged")
-        return value
+        if len(value) == size and checksum(value) == stored[:_CHECKSUM_BYTES]:
+            if not cell.packed.compressed_size:
+                return value
+            with contextlib.suppress(zstandard.ZstdError):
+                if zstandard.frame_content_size(value) == cell.size:
+                    return self._decompressor.decompress(value)
+        raise BackupDamaged.of(self._files, path, f"the value at offset {offset} is damaged")
 
     def verify(self, manifest: Manifest, progress: ShowProgress = no_progress) -> Digest:
         """Read a backup completely and return its digest. Raises BackupDamaged."""
         digest, step = Digest(), f"Checking {manifest.name}"
-        for cell in self.all_cells(manifest.name, manifest.tablets):
-            digest.add(cell.row, cell.col, cell.size, hashlib.sha256(self.value(cell)).digest())
+        for cells in chunks(self.cells_by_pack(manifest), 100):
+            for cell in cells:
+                digest.add(cell.row, cell.col, cell.size, hashlib.sha256(self.value(cell)).digest())
             progress(step, digest.bytes / max(1, manifest.bytes))
         self._check_digest(manifest, digest)
         return digest
 
-    def verify_cells(self, manifest: Manifest, read_packs: Container[str] = ()) -> None:
+    def verify_cells(self, manifest: Manifest, read_packs: Container[str]) -> None:
         """Like `verify`, but of other packs than `read_packs`, check only that they are long enough."""
-        digest = Digest()
-        ends: dict[str, int] = {}
-        for cell in self.all_cells(manifest.name, manifest.tablets):
+        totals = Totals()
+        for cell in self.cells_by_pack(manifest):
             if cell.packed is not None and cell.packed.pack in read_packs:
-                digest.add(cell.row, cell.col, cell.size, hashlib.sha256(self.value(cell)).digest())
-                continue
-            digest.add_saved(cell)
-            if cell.packed is not None:
-                end = cell.packed.offset + _CHECKSUM_BYTES + cell.size
-                ends[cell.packed.pack] = max(end, ends.get(cell.packed.pack, 0))
-        self._check_digest(manifest, digest)
+                totals.add(cell.row, cell.col, cell.size, hashlib.sha256(self.value(cell)).digest())
+            else:
+                totals.add_saved(cell)
+        self.check_totals(manifest, totals)
+
+    def check_totals(self, manifest: Manifest, totals: Totals) -> None:
+        """Raise BackupDamaged unless the digest is right, and all packs are long enough."""
+        self._check_digest(manifest, totals)
         sizes = self._files.sizes("packs")
-        for pack, end in ends.items():
-            if sizes.get(_pack_path(pack), 0) < end:
-                raise BackupDamaged.of(self._files, _pack_path(pack), "missing or truncated")
+        for name, (_, size) in totals.pack_uses.items():
+            if sizes.get(_pack_path(name), 0) < size:
+                raise BackupDamaged.of(self._files, _pack_path(name), "missing or truncated")
+
+    async def check_sample(self, manifest: Manifest, random: Random, pace: Pace) -> None:
+        """Check the sizes of the files of a backup with indexes, and some frames. Raises BackupDamaged."""
+        self.check_totals(manifest, Totals(manifest))
+        sizes, reader, left = self._files.sizes("layers"), LayerReader(self._files), _SAMPLE_FRAMES
+        for tablet in random.sample(manifest.tablets, len(manifest.tablets)):
+            for layer in find_layers(self._files, tablet.layer or "", tablet.index):
+                if sizes.get(layer_path(layer.name), 0) <= layer.index.offset:
+                    raise BackupDamaged.of(self._files, layer_path(layer.name), "truncated")
+                frames = reader.index(layer) if left else []
+                start = random.randint(0, max(0, len(frames) - left))
+                for frame in frames[start : start + left]:
+                    reader.cells(layer, frame)
+                    left -= 1
+                await pace.step()
 
     def _check_digest(self, manifest: Manifest, digest: Digest) -> None:
         if digest.hex() != manifest.digest:
@@ -363,11 +462,25 @@ class Repository:
                 f"{self.label}: the contents of backup {manifest.name} have changed"
             )
 
-    def create(self, name: str) -> BackupWriter:
+    def create(self, name: str, *, compresses: bool = False) -> BackupWriter:
         """Return a writer for a new backup whose name is unused. Call `open_to_write` before."""
         if not self.names():
             self._record_latest("")
-        return BackupWriter(self._files, name, self._record_latest)
+        return BackupWriter(self._files, name, self._record_latest, compresses)
+
+
+def _totals_checksum(manifest: Manifest) -> str:
+    """Return a checksum of what the next backup takes over without counting it again."""
+    tablets = [(t.id, t.lo, t.hi, t.epoch, t.version, t.layer) for t in manifest.tablets]
+    totals = manifest.cells, manifest.bytes, manifest.digest, manifest.pack_uses, tablets
+    return checksum(msgspec.json.encode(totals)).hex()
+
+
+def _first_pack(cells: Iterable[SavedCell]) -> str:
+    for cell in cells:
+        if cell.packed is not None:
+            return cell.packed.pack
+    return ""
 
 
 def _manifest_path(name: str) -> str:
@@ -387,54 +500,30 @@ def _complete(files: Iterable[str]) -> list[str]:
 class BackupWriter:
     """Writes one backup, tablet by tablet. Every method raises the errors of `Files`."""
 
-    def __init__(self, files: Files, name: str, on_complete: Callable[[str], None]) -> None:
+    def __init__(
+        self, files: Files, name: str, on_complete: Callable[[str], None], compresses: bool
+    ) -> None:
         self.name = name
         self._files = files
         self._on_complete = on_complete
-        self._layer_sizes = files.sizes("layers")
+        self._compressor = zstandard.ZstdCompressor(level=1) if compresses else None
         self._packed_bytes = 0
         # The last one is being written, if there is a `_pack`.
         self._new_packs: list[str] = []
         self._pack: NewFile | None = None
         self._offset = 0
-        self._used_packs: set[str] = set()
-        # The last one is that of the current tablet.
         self._layers: list[LayerWriter] = []
+        self._layers_of: Counter[int] = Counter()
 
-    def start_tablet(self, tablet: SavedTablet, previous_layer: str = "") -> None:
-        """Begin a tablet. Only its differences from `previous_layer` are stored. Raises BackupDamaged."""
-        previous = list(find_layers(self._files, previous_layer))
-        name = f"{self.name}.{tablet.id}"
-        self._layers.append(
-            LayerWriter(
-                self._files,
-                name,
-                tablet.lo,
-                tablet.hi,
-                previous=previous,
-                file_sizes=self._layer_sizes,
-            )
-        )
-
-    def finish_tablet(self) -> str:
-        """Return the top layer of the current tablet."""
-        return self._layers[-1].finish()
-
-    def discard_tablets(self) -> None:
-        """Delete the tablets. Their packed values can be used by the next ones."""
-        while self._layers:
-            self._layers.pop().delete()
-        self._used_packs.clear()
-
-    def add(self, cell: SavedCell) -> None:
-        """Add a cell to the current tablet."""
-        self._layers[-1].add(cell)
-        self.use_pack_of(cell)
-
-    def use_pack_of(self, cell: SavedCell) -> None:
-        """Record that the backup needs the pack with the cell's value."""
-        if cell.packed is not None:
-            self._used_packs.add(cell.packed.pack)
+    def start_layer(
+        self, tablet: int, previous: Stack, current_bytes: int, pace: Pace
+    ) -> LayerWriter:
+        """Begin a layer, see `LayerWriter`. A tablet can get several."""
+        number = self._layers_of[tablet]
+        self._layers_of[tablet] += 1
+        name = f"{self.name}.{tablet}" + (f".{number}" if number else "")
+        self._layers.append(LayerWriter(self._files, name, previous, current_bytes, pace))
+        return self._layers[-1]
 
     def pack(self, value: bytes) -> PackedValue:
         """Write a value to a pack of this backup and return its location."""
@@ -442,13 +531,25 @@ class BackupWriter:
             number = len(self._new_packs)
             self._new_packs.append(f"{self.name}.{number}" if number else self.name)
             self._pack, self._offset = self._files.create(_pack_path(self._new_packs[-1])), 0
-        location = PackedValue(self._new_packs[-1], self._offset)
+        compressed = self._compress(value)
+        location = PackedValue(self._new_packs[-1], self._offset, len(compressed))
+        value = compressed or value
         self._pack.write(checksum(value) + value)
         self._offset += _CHECKSUM_BYTES + len(value)
         self._packed_bytes += len(value)
         if self._offset >= PACK_BYTES:
             self.finish_pack()
         return location
+
+    def _compress(self, value: bytes) -> bytes:
+        """Return the compressed value, or nothing if that saves less than a tenth."""
+        if self._compressor is None:
+            return b""
+        start = value[:_TRIED_BYTES]
+        compressed = self._compressor.compress(start)
+        if len(compressed) > 0.9 * len(start):
+            return b""
+        return compressed if len(start) == len(value) else self._compressor.compress(value)
 
     def finish_pack(self) -> None:
         """Complete the current pack, so that its values can be read."""
@@ -461,9 +562,10 @@ class BackupWriter:
         self.finish_pack()
         new_bytes = self._packed_bytes + sum(layer.written_bytes for layer in self._layers)
         manifest = msgspec.structs.replace(
-            manifest, packs=sorted(self._used_packs), new_bytes=new_bytes
+            manifest, packs=sorted(manifest.pack_uses or ()), new_bytes=new_bytes
         )
-        text = msgspec.json.format(msgspec.json.encode(_ManifestFile(manifest)), indent=2)
+        file = _ManifestFile(manifest, _totals_checksum(manifest))
+        text = msgspec.json.format(msgspec.json.encode(file), indent=2)
         # If the write fails, the manifest may exist nevertheless. Then `abort` must not delete its files.
         self._layers, self._new_packs = [], []
         write_file(self._files, _manifest_path(self.name), text + b"\n")
@@ -475,6 +577,7 @@ class BackupWriter:
         with contextlib.suppress(OSError, PennCloudError):
             if self._pack is not None:
                 self._pack.abort()
-            self.discard_tablets()
+            for layer in self._layers:
+                layer.delete()
             for pack in self._new_packs:
                 self._files.delete(_pack_path(pack))

@@ -19,8 +19,9 @@ from typing import Final
 from attrs import define, field, frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.backups.plan.state import ADVANCE, RESTORE_ROWS
-from penncloud.services.backups.storage.create import is_saved
+from penncloud.services.backups.storage.changes import is_saved
 from penncloud.services.backups.storage.repository import (
     Digest,
     Manifest,
@@ -38,11 +39,15 @@ from penncloud.store.placement.tablets import Tablet, TabletMap, row_hash
 from penncloud.store.table import DeleteCell, PutCell, SubOperation, Table
 from penncloud.store.wire.limits import MAX_MUTATIONS, MAX_VALUE_BYTES
 
-_CONCURRENT_MUTATIONS: Final = 16
+# Most rows are small, and many of them share a round trip and a sync of the log.
+_CONCURRENT_SMALL: Final = 512
+_SMALL_BYTES: Final = 64 * 1024
+_OPERATION_BYTES: Final = 1024
+_CONCURRENT_LARGE: Final = 16
 _MUTATION_BYTES: Final = 1024 * 1024
 # While versions are advanced: tablets at the same time, and mutations of each.
 _CONCURRENT_TABLETS: Final = 4
-_CONCURRENT_ADVANCES: Final = 64
+_CONCURRENT_ADVANCES: Final = 256
 # A cluster under this load may answer slowly.
 _DEADLINE_S: Final = 120.0
 _REPORT_EVERY: Final = 100_000
@@ -91,25 +96,24 @@ async def restore_backup(
         BACKUPS_ROW.open(target.table).with_deadline(_DEADLINE_S).put(RESTORED, f"{target.now():f}")
     )
     await _delete_contents(target)
+    if 2 * len((await target.tablet_map()).tablets) < len(manifest.tablets):
+        # The parts of a tablet inherit its version. After the splits, each would need its own mutations.
+        await _advance_versions(manifest, target)
     writer = _BatchWriter(target)
     owned: dict[bytes, Feature] = {}
+    kinds = [kind for feature in target.features for kind in feature.rows if kind.is_owned]
+    prefixes = tuple(kind.pattern.partition("{")[0].encode() for kind in kinds)
     row, written_bytes = b"", 0
-    for saved in manifest.tablets:
-        for cell in repository.cells(manifest.name, saved):
-            if cell.row != row:
-                row = cell.row
-                for feature in target.features:
-                    if feature.has_owned_row(row):
-                        owned[row] = feature
-            value = repository.value(cell)
-            await writer.add(cell.row, PutCell(cell.col, value), len(value))
-            written_bytes += len(value)
-            target.progress("Restoring", written_bytes / max(1, manifest.bytes))
+    for cells in chunks(repository.cells_by_pack(manifest), 100):
+        for cell in cells:
+            if cell.row != row and (row := cell.row).startswith(prefixes):
+                owned.update((row, each) for each in target.features if each.has_owned_row(row))
+            await writer.add(row, PutCell(cell.col, repository.value(cell)), cell.size)
+            written_bytes += cell.size
+        target.progress("Restoring", written_bytes / max(1, manifest.bytes))
     await writer.finish()
     target.report(f"{writer.cells:,} cells written")
-    tablets = (await target.tablet_map()).tablets
-    advances = (_advance_version(target, x, minimum_version(manifest, x)) for x in tablets)
-    await gather_limited(_CONCURRENT_TABLETS, advances)
+    await _advance_versions(manifest, target)
     await _verify(manifest, target)
     # The moment of the backup can be in the middle of a conversion or a job.
     await migrations.Migrations(target.table).start_over()
@@ -126,7 +130,10 @@ def check_data_version(
     for saved in manifest.tablets:
         if not saved.lo <= row_hash(row) < saved.hi:
             continue
-        for cell in repository.cells(manifest.name, saved):
+        cells = repository.cells(manifest.name, saved)
+        if saved.index is not None:
+            cells = filter(None, [repository.indexed([saved]).get(row, migrations.VERSION.name)])
+        for cell in cells:
             if (cell.row, cell.col) == (row, migrations.VERSION.name):
                 begun = migrations.decode_version(repository.value(cell)).begun
                 if begun > latest:
@@ -173,7 +180,8 @@ class _BatchWriter:
     _row: bytes = b""
     _batch: list[SubOperation] = field(factory=list)
     _batch_bytes: int = 0
-    _mutations: TaskPool = field(factory=lambda: TaskPool(_CONCURRENT_MUTATIONS))
+    _small: TaskPool = field(factory=lambda: TaskPool(_CONCURRENT_SMALL))
+    _large: TaskPool = field(factory=lambda: TaskPool(_CONCURRENT_LARGE))
 
     async def add(self, row: bytes, operation: SubOperation, size: int = 0) -> None:
         """Add an operation with a value of `size` bytes. Raises the error of an earlier mutation."""
@@ -189,13 +197,16 @@ class _BatchWriter:
 
     async def finish(self) -> None:
         """Wait until all changes have been executed, and raise the first error."""
-        if self._mutations.failure is None:
+        try:
             await self._flush()
-        await self._mutations.finish()
+        finally:
+            await gather((self._small.finish(), self._large.finish()))
 
     async def _flush(self) -> None:
         if self._batch:
-            await self._mutations.start(self._mutate, self._row, self._batch)
+            size = self._batch_bytes + len(self._batch) * _OPERATION_BYTES
+            pool = self._small if size <= _SMALL_BYTES else self._large
+            await pool.start(self._mutate, self._row, self._batch)
             self._batch, self._batch_bytes = [], 0
 
     async def _mutate(self, row: bytes, operations: list[SubOperation]) -> None:
@@ -214,6 +225,12 @@ def unused_row(tablet: Tablet) -> bytes:
     """Return the name of a row that belongs to this tablet and is not used otherwise."""
     rows = (RESTORE_ROWS.row(str(number)) for number in count())
     return next(row for row in rows if tablet.lo <= row_hash(row) < tablet.hi)
+
+
+async def _advance_versions(manifest: Manifest, target: Target) -> None:
+    tablets = (await target.tablet_map()).tablets
+    advances = (_advance_version(target, x, minimum_version(manifest, x)) for x in tablets)
+    await gather_limited(_CONCURRENT_TABLETS, advances)
 
 
 async def _advance_version(target: Target, tablet: Tablet, minimum: int) -> None:

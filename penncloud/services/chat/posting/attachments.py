@@ -324,6 +324,9 @@ class Attachments:
 
 
 class AttachmentReferences(ReferenceFinder):
+    referring = (_FILES, _UNSENT)
+    remembered = ()
+
     def find(self, cell: BackupCell) -> Reference | None:
         file = (cell.value(_FILES) or cell.value(_UNSENT)) if cell.row_of(CHANNEL_ROWS) else None
         if file is None:

@@ -165,6 +165,9 @@ async def _digest(tree: Tree[Read], file: Entry) -> bytes:
 class FileReferences(ReferenceFinder):
     """The blobs that a backup needs for files, their versions, the trash and unfinished uploads."""
 
+    referring = (ENTRIES, TRASHED, VERSIONS, PARTS)
+    remembered = (UPLOADS,)
+
     def __init__(self) -> None:
         # Owners and keys. The parts of other uploads belong to a file, or are being deleted.
         self._open_uploads: set[tuple[str, str]] = set()

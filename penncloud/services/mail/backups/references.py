@@ -10,7 +10,6 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from penncloud.services.base.blobs import BlobRef
 from penncloud.services.base.records import Codec, Columns, Layout, json_of
 from penncloud.services.base.references import BackupCell, Reference, ReferenceFinder
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
@@ -49,28 +48,24 @@ _ITEMS: Final = Layout().columns("item/ID", json_of(_QueueItem), "some fields of
 
 
 class MailReferences(ReferenceFinder):
-    def __init__(self) -> None:
-        self._inline_bodies: set[str] = set()
-        self._large_bodies: dict[str, BlobRef] = {}
-
-    def remember(self, cell: BackupCell) -> None:
-        if message_id := cell.row_of(BODY_ROWS):
-            if cell.is_in(RAW):
-                self._inline_bodies.add(message_id)
-            elif (body := cell.value(BODY)) and body.blob:
-                self._large_bodies[message_id] = body.blob
+    referring = (*_MESSAGES.values(), _ITEMS)
+    remembered = ()
+    contents = (RAW,)
+    links = (BODY,)
 
     def find(self, cell: BackupCell) -> Reference | None:
         if owner := cell.row_of(MAILBOX_ROWS):
             for each in filter(None, map(cell.value, _MESSAGES.values())):
-                return self._body(each.id, f"{owner}: message {each.subject!r} ({each.id})")
+                return _body(cell, each.id, f"{owner}: message {each.subject!r} ({each.id})")
         elif cell.row_of(QUEUE_ROWS) and (item := cell.value(_ITEMS)):
-            return self._body(item.message_id, f"mail queue: item {item.id}")
+            return _body(cell, item.message_id, f"mail queue: item {item.id}")
         return None
 
-    def _body(self, message_id: str, needed_by: str) -> Reference | None:
-        if message_id in self._large_bodies:
-            return Reference(needed_by, self._large_bodies[message_id])
-        if message_id in self._inline_bodies:
-            return None
-        return Reference.missing(needed_by, BODY_ROWS, message_id, RAW)
+
+def _body(cell: BackupCell, message_id: str, needed_by: str) -> Reference | None:
+    if cell.other(BODY_ROWS, message_id, RAW):
+        return None
+    link = cell.other(BODY_ROWS, message_id, BODY)
+    if link and (body := link.value(BODY)) and body.blob:
+        return Reference(needed_by, body.blob)
+    return Reference.missing(needed_by, BODY_ROWS, message_id, RAW)

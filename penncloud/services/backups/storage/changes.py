@@ -1,0 +1,127 @@
+"""Finds the cells of a tablet that differ from the previous backup.
+
+The store forgets deletions, except those of cells that existed at certain versions, its *floors* (see
+`store.lsm.changes`). So the cells above the last floor before the previous backup are compared. PostgreSQL,
+buckets and servers of 0.5 have no floors, and all their cells are compared.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import closing
+from itertools import takewhile
+from typing import Final, TypeAlias
+
+from penncloud.platform.scheduling.long_work import chunks
+from penncloud.services.backups.storage.layers import Cursor, Run, SavedCell, Stack, keys_of
+from penncloud.services.backups.storage.repository import MIN_PACKED_BYTES
+from penncloud.services.backups.storage.scratch import Scratch
+from penncloud.services.base.concurrency import gather
+from penncloud.store.client.snapshot import Snapshot, TabletSnapshot
+from penncloud.store.client.table_directory import ROW as SERVERS
+from penncloud.store.lsm.keys import ABOVE_ALL
+from penncloud.store.server.backup_messages import DELETED, SnapshotCell
+from penncloud.store.table import BACKUP_ROW
+from penncloud.store.wire.limits import MAX_VALUE_BYTES
+
+_WITNESSES: Final = 16
+
+# A key, its cell in the previous backup, and that in the snapshot, whose value may be truncated.
+Change: TypeAlias = tuple[bytes, SavedCell | None, SnapshotCell | None]
+
+
+class HistoryDiffers(Exception):
+    """The tablet has lost mutations that the previous backup has, and has used their versions again."""
+
+
+def is_saved(cell: SnapshotCell) -> bool:
+    """Return whether a cell is part of backups: it does not describe the cluster and its servers."""
+    return cell.row not in (BACKUP_ROW, SERVERS)
+
+
+async def changes_since(
+    snapshot: Snapshot, tablet: TabletSnapshot, before: Stack, version: int
+) -> AsyncIterator[list[Change]]:
+    """Yield the changes after the `version` that `before` has, in order. Raises HistoryDiffers.
+
+    A tablet that goes back, as with a forced primary or an old copy of a disk, loses its newest cells first.
+    So the newest of the cells that are not compared must still be there.
+    """
+    floor = max(each for each in tablet.floors if each <= version)
+    witnesses = before.newest(_WITNESSES, floor) if floor else {}
+    async for pairs in _pairs(before.runs(floor), snapshot.changes(tablet, floor, version)):
+        changes: list[Change] = []
+        for key, old, cell in pairs:
+            if cell is None:
+                # After lost mutations, a cell with a lower version can cover `old`.
+                if before.get(key) == old:
+                    changes.append((key, old, None))
+            elif cell.size == DELETED or cell.version > version:
+                witnesses.pop(key, None)
+                changes.append((key, before.get(key), None if cell.size == DELETED else cell))
+            elif old is None or old.version != cell.version or old.size != cell.size:
+                raise HistoryDiffers
+        yield changes
+    found = await gather(snapshot.version(tablet, c.row, c.col) for c in witnesses.values())
+    if found != [cell.version for cell in witnesses.values()]:
+        raise HistoryDiffers
+
+
+async def compare_all(
+    snapshot: Snapshot, tablet: TabletSnapshot, before: Stack, *, needs_values: bool
+) -> AsyncIterator[list[Change]]:
+    """Yield the differences, in order. `needs_values`: most large values are not in a pack yet."""
+    if tablet.is_sorted:
+        pages = snapshot.cells(tablet, MAX_VALUE_BYTES if needs_values else MIN_PACKED_BYTES)
+    else:
+        pages = _sorted_pages(snapshot, tablet)
+    async for pairs in _pairs(before.runs(), pages):
+        yield [(key, old, cell) for key, old, cell in pairs if not is_same(old, cell)]
+
+
+async def _pairs(
+    runs: Iterator[Run], pages: AsyncIterator[Sequence[SnapshotCell]]
+) -> AsyncIterator[list[Change]]:
+    """Yield each key that either side has, in order. Any number of saved cells can lie within one page."""
+    saved = Cursor(runs)
+    async for page in pages:
+        cells = _keyed(page)
+        for run in saved.up_to(next(reversed(cells), b"")):
+            pairs: list[Change] = [(key, old, cells.pop(key, None)) for key, old in run]
+            last = run[-1][0]
+            pairs += [(key, None, cells.pop(key)) for key in list(takewhile(last.__gt__, cells))]
+            yield sorted(pairs)
+        yield [(key, None, cell) for key, cell in cells.items()]
+    for run in saved.up_to(ABOVE_ALL):
+        yield [(key, old, None) for key, old in run]
+
+
+def is_same(old: SavedCell | None, cell: SnapshotCell | None) -> bool:
+    # Values are compared, because a restored database can have a version again with another value.
+    return (
+        old is not None
+        and cell is not None
+        and old.version == cell.version
+        and old.size == cell.size
+        and (old.packed is not None or old.value == cell.value)
+    )
+
+
+def _keyed(page: Sequence[SnapshotCell]) -> dict[bytes, SnapshotCell]:
+    cells = list(filter(is_saved, page))
+    return dict(zip(keys_of(cells), cells, strict=True))
+
+
+async def _sorted_pages(
+    snapshot: Snapshot, tablet: TabletSnapshot
+) -> AsyncIterator[Sequence[SnapshotCell]]:
+    with closing(Scratch(SnapshotCell)) as cells:
+        async for page in snapshot.cells(tablet, MIN_PACKED_BYTES):
+            cells.add(
+                (key, SnapshotCell(c.row, c.col, c.version, c.size, b""))
+                if c.size >= MIN_PACKED_BYTES
+                else (key, c)
+                for key, c in _keyed(page).items()
+            )
+        for page in chunks(cells.values()):
+            yield page

@@ -1,0 +1,52 @@
+"""Backups of 0.5 and before: their cells are not sorted, and their packs are not compressed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from penncloud.services.backups.storage.files import Files
+from penncloud.services.backups.storage.layers import (
+    CellName,
+    SavedCell,
+    find_layers,
+    layer_path,
+    read_frames,
+)
+from penncloud.services.base.migrations import DataTooNew, Migrations
+from penncloud.store.placement.tablets import row_hash
+from penncloud.store.server.backup_messages import DELETED
+from penncloud.store.table import Table
+
+_DATA_VERSION_OF_0_5: Final = 9
+
+
+async def may_compress(table: Table) -> bool:
+    """Return whether 0.5, which knows no compressed packs, could not restore this data anyway."""
+    try:
+        return (await Migrations(table).version()).begun > _DATA_VERSION_OF_0_5
+    except DataTooNew:
+        return True
+
+
+def cells_without_layers(files: Files, backup: str, tablet: int) -> Iterator[SavedCell]:
+    """Yield the cells of a tablet in a backup of 0.3 or before."""
+    for frame in read_frames(files, f"backups/{backup}/{tablet}.cells", list[SavedCell]):
+        yield from frame
+
+
+def cells_without_index(files: Files, top: str, lo: int, hi: int) -> Iterator[SavedCell]:
+    """Yield the cells of the rows with lo <= hash < hi, in a layer and those below it."""
+    layers = list(find_layers(files, top))
+    covered: set[CellName] = set()
+    for layer in layers:
+        is_wider, is_lowest = (layer.lo, layer.hi) != (lo, hi), layer is layers[-1]
+        for frame in read_frames(files, layer_path(layer.name), list[SavedCell], skip=1):
+            for cell in frame:
+                name = cell.row, cell.col
+                if name in covered or (is_wider and not lo <= row_hash(cell.row) < hi):
+                    continue
+                if not is_lowest:
+                    covered.add(name)
+                if cell.size != DELETED:
+                    yield cell

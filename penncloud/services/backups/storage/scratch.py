@@ -1,0 +1,60 @@
+"""Cells that may not fit into memory."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Iterator
+from typing import Any, Generic, TypeVar
+
+import msgspec
+
+from penncloud.platform.errors import ConfigurationError
+
+_T = TypeVar("_T")
+
+
+class Scratch(Generic[_T]):
+    """Values by key. Beyond 16 MB, they are in a temporary file without a name. Add all before you read.
+
+    The methods raise ConfigurationError if that file cannot be written.
+    """
+
+    def __init__(self, kind: type[_T]) -> None:
+        self._decode = msgspec.msgpack.Decoder(kind).decode
+        self._is_indexed = False
+        self._database = sqlite3.connect("")
+        self._database.execute("PRAGMA cache_size = -16000")
+        self._database.execute("CREATE TABLE items (key, value)")
+
+    def add(self, items: Iterable[tuple[bytes, _T]]) -> None:
+        encoded = ((key, msgspec.msgpack.encode(value)) for key, value in items)
+        try:
+            self._database.executemany("INSERT INTO items VALUES (?, ?)", encoded)
+        except sqlite3.OperationalError as error:
+            raise _no_space(error) from error
+
+    def get(self, key: bytes) -> _T | None:
+        found = self._select("SELECT value FROM items WHERE key = ?", key).fetchone()
+        return self._decode(found[0]) if found else None
+
+    def values(self) -> Iterator[_T]:
+        """Yield one value for each key, in the order of the keys."""
+        for (value,) in self._select("SELECT value FROM items GROUP BY key ORDER BY key"):
+            yield self._decode(value)
+
+    def close(self) -> None:
+        self._database.close()
+
+    def _select(self, query: str, *values: bytes) -> Any:
+        try:
+            if not self._is_indexed:
+                # Sorting once is much faster than inserting at random places.
+                self._database.execute("CREATE INDEX keys ON items (key)")
+                self._is_indexed = True
+            return self._database.execute(query, values)
+        except sqlite3.OperationalError as error:
+            raise _no_space(error) from error
+
+
+def _no_space(error: sqlite3.Error) -> ConfigurationError:
+    return ConfigurationError(f"cannot write a temporary file in TMPDIR or /var/tmp: {error}")

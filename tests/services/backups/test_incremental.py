@@ -1,0 +1,231 @@
+"""Backups of a real storage engine read only what has changed."""
+
+import os
+import random
+from itertools import count
+
+import msgspec
+from twisted.internet.defer import Deferred, maybeDeferred, succeed
+
+from penncloud.platform.config import Cluster
+from penncloud.rpc.protocol import Calls
+from penncloud.services.backups.storage import layers, repository
+from penncloud.services.backups.storage.contents import ContentsMissing
+from penncloud.services.backups.storage.create import create_backup
+from penncloud.services.backups.storage.files import Directory
+from penncloud.services.backups.storage.legacy import cells_without_index
+from penncloud.services.backups.storage.restore import restore_backup
+from penncloud.services.cloud import DECLARATIONS
+from penncloud.store.client.snapshot import ClusterSnapshot
+from penncloud.store.lsm.options import EngineOptions
+from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap, row_hash
+from penncloud.store.server.backup import EXPIRY_S, BackupServer
+from penncloud.store.server.backup_messages import HeldTablet
+from tests.harness.memory_table import WRITES, MemoryTable
+from tests.services.backups import test_backups
+from tests.store.lsm.machine import Machine, delete, put
+
+
+class Store:
+    """An engine with its `BackupServer`. It stands in for the router and the connection, too."""
+
+    def __init__(self):
+        self.machine = Machine(options=EngineOptions(large_value_bytes=8000))
+        self.machine.open()
+        self.machine.run(self.machine.engine.create_tablet(1, 0, HASH_SPACE))
+        self.tablets = [HeldTablet(1, 0, HASH_SPACE, 1)]
+        self.versions = {1: 0}
+        self.sent_cells = self.reads = 0
+        self._ids = count(2)
+
+    def write(self, *effects):
+        for each in self.tablets:
+            if own := [x for x in effects if each.lo <= row_hash(x.row) < each.hi]:
+                self.versions[each.id] += 1
+                self.machine.write(each.id, self.versions[each.id], *own)
+
+    def flush(self):
+        for each in self.tablets:
+            self.machine.run(self.machine.engine.checkpoint(each.id))
+
+    def compact(self):
+        self.machine.run(self.machine.engine.compact(self.tablets[0].id))
+
+    def purge(self):
+        self.machine.run(self.machine.engine.purge())
+
+    def restart(self):
+        self.machine.reopen()
+        self.tablets = [msgspec.structs.replace(x, epoch=x.epoch + 1) for x in self.tablets]
+        for each in self.tablets:
+            self.machine.engine.commit(each.id, self.versions[each.id])
+
+    def split(self):
+        old, left, right = self.tablets.pop(), next(self._ids), next(self._ids)
+        middle = (old.lo + old.hi) // 2
+        self.machine.run(self.machine.engine.split_tablet(old.id, middle, left, right))
+        self.tablets += HeldTablet(left, old.lo, middle, 1), HeldTablet(right, middle, old.hi, 1)
+        self.versions[left] = self.versions[right] = self.versions[old.id]
+
+    def contents(self):
+        return {k: v for t in self.tablets for k, (_, v) in self.machine.cells(t.id).items()}
+
+    def take_snapshot(self, environment):
+        class Connected(ClusterSnapshot):
+            def _client(_, server):
+                return self
+
+        self._calls, engine = Calls(), self.machine.engine
+        server = BackupServer(
+            environment.reactor, engine, self, lambda: self.tablets, lambda: succeed(None)
+        )
+        server.serve(self._calls)
+        return Connected.take(environment, Cluster(), self)
+
+    async def tablet_map(self):
+        return TabletMap(1, [Tablet(t.id, t.lo, t.hi, t.epoch, "s", ("s",)) for t in self.tablets])
+
+    async def call(self, message, kind, timeout_s):
+        handler, call = self._calls.calls.decode(msgspec.Raw(msgspec.msgpack.encode(message)), None)
+        answer = await maybeDeferred(handler, None, call)
+        self.reads += 1
+        self.sent_cells += len(getattr(answer, "cells", ()))
+        return answer
+
+    def hold_mutations(self): ...
+
+    def release_mutations(self): ...
+
+
+def mail(number, size=100):
+    """Return the cells of an entry and of its body."""
+    name = f"{number:035x}"
+    entry = put("mail/ann", f"message/{number:08}", f'{{"id": "{name}"}}')
+    return entry, put(f"message/{name}", "raw", "x" * size)
+
+
+def deletions(*cells):
+    return [delete(cell.row.decode(), cell.col.decode()) for cell in cells]
+
+
+class IncrementalTests(test_backups.BackupTestCase):
+    def setUp(self):
+        super().setUp()
+        self.store, self.frames = Store(), 0
+        self.patch(os, "fsync", lambda _: None)
+        self.patch(layers, "_FRAME_BYTES", 1000)
+
+    def back_up(self, **options):
+        self.now += 60
+        self.store.sent_cells = self.store.reads = 0
+        snapshot = self.run_now(self.store.take_snapshot(self.environment))
+        arguments = snapshot, self.repository, self.environment, "c", self.messages.append
+        try:
+            return self.store.machine.run(
+                create_backup(*arguments, features=DECLARATIONS, **options)
+            )
+        finally:
+            self.run_now(snapshot.close())
+
+    def check(self, made):
+        self.repository.remove(*self.repository.names()[:-1])
+        digest = self.repository.verify(made)
+        self.assertEqual((digest.cells, digest.bytes), (made.cells, made.bytes))
+        cells = list(self.repository.all_cells(made.name, made.tablets))
+        saved = {(cell.row, cell.col): self.repository.value(cell) for cell in cells}
+        self.assertEqual(saved, self.store.contents())
+        self.assertEqual(set(made.packs), {cell.packed.pack for cell in cells if cell.packed})
+        files = Directory(self.directory)
+        of_0_5 = [c for t in made.tablets for c in cells_without_index(files, t.layer, t.lo, t.hi)]
+        self.assertEqual(set(of_0_5), set(cells))
+
+    def add_mail(self, numbers, size=100):
+        self.store.write(*(cell for number in numbers for cell in mail(number, size)))
+
+    def test_costs_follow_the_changes_after_flushes_restarts_and_splits(self):
+        store, frames, read = self.store, [], layers.LayerReader.cells
+        self.add_mail(range(3000))
+        store.flush()
+        self.add_mail(range(3000, 3100))
+        self.back_up()
+        self.patch(repository, "_SAMPLE_FRAMES", 4)
+        self.patch(layers.LayerReader, "cells", lambda *x: frames.append(x) or read(*x))
+        for number, event in enumerate((store.flush, store.restart, store.split)):
+            self.add_mail([5000 + number])
+            store.write(*deletions(*mail(number)))
+            event()
+            frames.clear()
+            made = self.back_up()
+            self.assertLess(store.sent_cells, 250, "of 6,200")
+            self.assertLess(len(frames), 100, "of 700")
+        self.check(made)
+
+    def test_any_history_is_saved(self):
+        chance, store = random.Random(1), self.store
+        self.patch(layers, "MAX_LAYERS", 4)
+        events = [store.flush] * 6 + [store.compact, store.purge, store.restart, store.split]
+        for _ in range(40):
+            for _ in range(4):
+                names = {(f"r{chance.randrange(12)}", str(chance.randrange(8))) for _ in range(4)}
+                value = chance.randbytes(10) * chance.choice((0, 20, 20, 500, 900))
+                store.write(
+                    *(
+                        put(*x, value) if chance.random() < 0.6 else delete(*x)
+                        for x in sorted(names)
+                    )
+                )
+                if chance.random() < 0.2:
+                    chance.choice(events)()
+            self.check(self.back_up(compresses=True))
+        self.assertEqual([each for each in self.messages if "everything" in each], [])
+
+    def test_tablet_that_has_gone_back_is_noticed(self):
+        for first in (0, 100):
+            self.store = Store()
+            for number in range(first, first + 5):
+                self.add_mail([number])
+            self.store.flush()
+            if first:
+                self.add_mail([200])
+            self.check(self.back_up())
+
+    def test_missing_body_of_an_old_or_new_message_is_noticed(self):
+        self.add_mail(range(5))
+        self.back_up()
+        self.store.write(*deletions(mail(1)[1]))
+        self.assertRaises(ContentsMissing, self.back_up)
+        self.store.write(*deletions(mail(1)[0]), mail(9)[0])
+        self.assertRaises(ContentsMissing, self.back_up)
+
+    def test_damage_is_not_inherited(self):
+        self.add_mail(range(20), 5000)
+        for pattern, damage in (
+            ("layers/*", lambda data: data[:99] + b"damage" + data[105:]),
+            ("packs/*", lambda data: data[:-1]),
+            ("backups/*/*", lambda data: data.replace(b'"cells": 40', b'"cells": 41')),
+        ):
+            self.back_up()
+            path = max(self.directory.glob(pattern))
+            path.write_bytes(damage(path.read_bytes()))
+            self.check(self.back_up())
+
+    def test_bodies_come_in_pages_and_are_compressed(self):
+        self.add_mail(range(200), 5000)
+        made = self.back_up(compresses=True)
+        self.assertLess(self.store.reads, 10)
+        self.assertLess(made.new_bytes, made.bytes / 10)
+
+    def test_snapshot_stays_while_other_servers_are_read(self):
+        self.store.write(put("r", "c", "value"))
+        snapshot = self.run_now(self.store.take_snapshot(self.environment))
+        self.environment.reactor.pump([EXPIRY_S / 10] * 30)
+        self.assertEqual(self.run_now(snapshot.value(snapshot.tablets[0], b"r", b"c")), b"value")
+
+    def test_restore_sends_many_rows_before_it_waits(self):
+        self.add_mail(range(300))
+        table = MemoryTable()
+        sent = table.record(WRITES)
+        table.before(WRITES, lambda x: Deferred() if x.row.startswith(b"message/") else None)
+        work = restore_backup(self.repository, self.back_up(), self.target(table), replace=False)
+        self.assertNoResult(Deferred.fromCoroutine(work))
+        self.assertGreater(len(sent), 300)
