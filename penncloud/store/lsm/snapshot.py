@@ -26,8 +26,9 @@ class Snapshot:
         self.version = tablet.committed
         self._tablet = tablet
         self._state = tablet.state
-        # The versions after which the memtables and each table begin, or 0.
-        self._beginnings = [tablet.state.version, *(ref.after for ref in tablet.state.tables)]
+        # The versions after which the memtables and each table begin, or 0. Not the oldest table: a merge can
+        # drop all tombstones and leave it as it is.
+        self._beginnings = [tablet.state.version, *(ref.after for ref in tablet.state.tables[:-1])]
         self._low, self._high = hash_key(tablet.state.lo), hash_key(tablet.state.hi)
         self._memtables = list(tablet.frozen)
         self.tables = [table.retain() for table in tablet.tables]
