@@ -3,7 +3,7 @@
 A cloud in one process gets mail in steps, each for a new user. A step ends when its jobs have ended and the
 store is idle. Space is what the file system has allocated for the data directory. Written bytes are
 `write_bytes` of the server and its children, so the directory must be on a disk, not in memory. The first
-step also fills the log, whose size is fixed, and does not count in the result.
+step does not count in the result. The log grows to about 100 MB, which short runs still show.
 
 `--scale 10` divides the size of the memtables by ten, and has the 16 tablets of a grown cloud. Flushes and
 compactions then work as with ten times the mail, but their fixed costs weigh ten times as much in `written`.
@@ -70,7 +70,7 @@ def _deliver(servers: Servers, user: str, corpus: Corpus, numbers: range, connec
         for at in range(0, len(own), 50):
             with smtplib.SMTP("127.0.0.1", servers.smtp_port, "localhost", timeout=120) as smtp:
                 for message in map(corpus.message, own[at : at + 50]):
-                    smtp.sendmail("", [f"{user}@localhost"], message)
+                    smtp.sendmail("", [f"{user}@penncloud"], message)
                     size += len(message)
         return size
 
