@@ -2,6 +2,7 @@
 
     python -m bench.documents             # 30 people, 5 keys a second each, 100 kB; 100,000 edits
     python -m bench.documents --single    # on a cloud of one process
+    python -m bench.documents --against df7ab23f    # also an earlier commit, with the same clients
 
 It starts a local cluster, and everybody uses its load balancer. Then Yjs's own server, which npm installs,
 gets the same load. A delay lasts from when a key was due until the last of the others has received it.
@@ -24,19 +25,18 @@ from typing import Final
 
 import pycrdt
 
-from bench.day.setups import in_child
+from bench.day.setups import in_child, start
 from bench.directories import temporary_directory
 from bench.documents.contents import TEXT_BYTES, prepare, sample_text
 from bench.documents.opening import opening_ms, wear
 from bench.documents.peer import running_peer
 from bench.documents.sockets import connected
 from bench.documents.typists import Keystrokes, PageTypist, PeerTypist, Typist
-from bench.idle import server_pids, server_usage
-from penncloud.platform.config import Coordinator
+from bench.idle import server_usage
+from bench.revisions import WORKING_TREE, Revision, checked_out
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.harness.fuzzing.shared_texts import new_text
 from tests.journeys.browser import find_chromium
-from tests.processes.cluster import RunningCluster
 
 _PATIENCE_S: Final = 120.0
 
@@ -51,6 +51,7 @@ def main() -> None:
     add("--edits", type=int, default=100_000, help="before the opening; 0 skips it")
     add("--openings", type=int, default=9)
     add("--single", action="store_true")
+    add("--against", default="none", metavar="REV", help="a commit to compare with")
     add("--no-peer", action="store_true")
     add("--set", action="append", default=[], metavar="SECTION.KEY=VALUE", help="configuration")
     arguments = parser.parse_args()
@@ -59,28 +60,28 @@ def main() -> None:
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with temporary_directory() as directory:
-        _measure_cloud(arguments, Path(directory))
+        print("PennCloud")
+        _measure_cloud(arguments, Path(directory) / "ours", WORKING_TREE)
+        if arguments.against != "none":
+            with checked_out(arguments.against) as revision:
+                print(f"PennCloud at {revision.name}")
+                _measure_cloud(arguments, Path(directory) / "earlier", revision)
         if not arguments.no_peer and shutil.which("npm"):
             with running_peer(Path(directory) / "peer") as (port, pid):
                 asyncio.run(_measure_peer(arguments, port, pid))
 
 
-def _measure_cloud(arguments: argparse.Namespace, directory: Path) -> None:
-    # The defaults, which `RunningCluster` would change.
-    defaults = "http.workers=auto", f"coordinator.initial_tablets={Coordinator().initial_tablets}"
-    options = ["--single"] if arguments.single else [f"--set={each}" for each in defaults]
-    options += [f"--set={each}" for each in arguments.set]
-    cluster, prepared = RunningCluster(str(directory / "data"), options), directory / "people.json"
-    try:
-        cluster.start()
+def _measure_cloud(arguments: argparse.Namespace, directory: Path, revision: Revision) -> None:
+    # Frontends have workers as on machines of their own.
+    setup, settings = ("single", []) if arguments.single else ("cluster", ["http.workers=auto"])
+    options = [f"--set={each}" for each in (*settings, *arguments.set)]
+    directory.mkdir()
+    with start(setup, directory, revision, options) as servers:
+        cluster, prepared = servers.cluster, directory / "people.json"
         in_child(partial(prepare, cluster.layout.root, arguments.people, prepared))
         sessions, paths = json.loads(prepared.read_text("utf-8"))
-        port = (cluster.document.lb or cluster.document.http)[0].port
+        port, pids = servers.web_port, servers.pids
         cookies = [f"{SESSION_COOKIE}={each}" for each in sessions]
-        # With --single, all names stand for one process.
-        names = {pid: name for name, pid in reversed(server_pids(cluster.layout.root).items())}
-        pids = {name: pid for pid, name in names.items()}
-        print("PennCloud")
         asyncio.run(
             _measure(arguments, PageTypist, [(port, paths["shared"], x) for x in cookies], pids)
         )
@@ -94,8 +95,6 @@ def _measure_cloud(arguments: argparse.Namespace, directory: Path) -> None:
             print(
                 f"  opening: new {new:.0f} ms, after {count:,} edits {worn:.0f} ms ({worn / new:.2f} x)"
             )
-    finally:
-        cluster.kill_all()
 
 
 async def _measure_peer(arguments: argparse.Namespace, port: int, pid: int) -> None:
