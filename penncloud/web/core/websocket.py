@@ -71,9 +71,9 @@ class TextSocket:
         WebSocketResource(self).render_GET(checked)
 
     def send(self, text: str) -> None:
-        if self.is_open:
-            with suppress(LocalProtocolError):  # The client has begun to close.
-                self._websocket.sendTextMessage(text)
+        # The transport tells whether the client has begun to close.
+        if self.is_open and not (transport := self._channel.transport).disconnecting:
+            transport.write(_text_frame(text.encode()))
 
     def close(self, reason: CloseReason) -> None:
         if self.is_open:
@@ -165,6 +165,16 @@ class _LimitedChannel(UpgradeHook, Protocol):
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         self._protocol.connectionLost(reason)
+
+
+def _text_frame(data: bytes) -> bytes:
+    """RFC 6455, 5.2. Twisted's sending takes an eighth of the main thread in `bench.documents --single`."""
+    size = len(data)
+    if size < 126:
+        return b"\x81%c%b" % (size, data)
+    if size < 2**16:
+        return b"\x81\x7e%b%b" % (size.to_bytes(2), data)
+    return b"\x81\x7f%b%b" % (size.to_bytes(8), data)
 
 
 def _handshake_headers(request: WebRequest) -> Headers:

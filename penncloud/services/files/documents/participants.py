@@ -64,6 +64,7 @@ class Participant:
     hello: Hello | None
     update: Update | None = None
     status: Status | None = None
+    status_basis: object = None  # from which `status` was computed
     stamp: Hashable = None
     recheck_s: float = 0.0
 
@@ -97,14 +98,15 @@ class Participants:
         reads: dict[Hashable, Callable[[], Awaitable[Any]]] = {
             address: partial(read_file_state, self._documents.trees, address)
         }
-        for each in checked:
-            if isinstance(guest := each.document.visitor, Guest):
-                reads[guest, address] = partial(self._can_edit, guest, address)
+        guests = {x: who for x in checked if isinstance(who := x.document.visitor, Guest)}
+        for guest in guests.values():
+            reads[guest, address] = partial(self._can_edit, guest, address)
         found = dict(zip(reads, await self._cache.get_many(reads), strict=True))
         file = found[address]
-        stamps = ((x, (file.stamp, found.get((x.document.visitor, address)))) for x in checked)
-        due = [(x, stamp) for x, stamp in stamps if stamp != x.stamp]
-        await gather_limited(_CHECKED_AT_ONCE, (self._open_again(*each) for each in due))
+        stamps = dict.fromkeys(checked, file.stamp)
+        stamps |= {x: (file.stamp, found[guest, address]) for x, guest in guests.items()}
+        if due := [(x, stamp) for x, stamp in stamps.items() if stamp != x.stamp]:
+            await gather_limited(_CHECKED_AT_ONCE, (self._open_again(*each) for each in due))
         for each in checked:
             if each.login is not None:
                 await each.login.is_valid()  # It ends the connection otherwise.

@@ -48,7 +48,7 @@ class Presence:
         self._own: dict[str, Person] = {}
         self._stored: dict[str, Person] = {}
         self._stored_s = -math.inf
-        self._has_others = False
+        self.has_others = False  # whether another process has people
         self._expired: list[str] = []
 
     def update(
@@ -61,14 +61,16 @@ class Presence:
         people: dict[str, Person] = {}
         for each in others[len(self._expired) :]:
             people |= each.value.people
-        old, self._own, self._has_others = self.people, dict(own), bool(people)
+        old, self._own, self.has_others = self.people, dict(own), bool(people)
         self.people = people = people | self._own
+        if people == old:
+            return {}
         return {key: people.get(key) for key in old | people if old.get(key) != people.get(key)}
 
     @property
     def due_s(self) -> float:
         """The reactor's time at which the cell has to be written."""
-        has_moved = self._has_others and self._own != self._stored
+        has_moved = self.has_others and self._own != self._stored
         has_news = has_moved or self._own.keys() != self._stored.keys()
         return self._stored_s + (MOVES_S if has_news else RENEW_S)
 

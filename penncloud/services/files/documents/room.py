@@ -3,10 +3,14 @@
 A room works in rounds, whose cost hardly depends on the number of people: it reads the updates of other
 processes, checks all rights, stores the waiting updates with one mutation, and sends everybody the same
 message. Whatever it stores or sends has arrived before the check.
+
+While keys follow each other closely, most rounds omit the read: the result of the mutation tells whether
+another process has appended. Usually none has, see `platform.http.websockets.affinity_key`.
 """
 
 from __future__ import annotations
 
+import math
 import zlib
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,7 +21,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
-from penncloud.platform.scheduling.long_work import paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.follower import Follower
 from penncloud.services.base.records import Loaded
 from penncloud.services.base.rights import Edit
@@ -38,12 +42,20 @@ from penncloud.services.files.documents.updates import BadUpdate
 from penncloud.services.files.tree.entries import NoSuchEntry, ReadOnly
 from penncloud.store.table import Conflict
 
-# The shortest and the longest time from the beginning of a round to that of the next.
-ROUND_S: Final = 0.04
+# The longest time from the beginning of a round to that of the next.
 QUIET_S: Final = 5.0
-# A crowd keeps the rounds of all processes going. A keystroke waits for up to two of them.
-_CROWD: Final = 15
+# On average a key waits for half an interval, and then for its round. Rounds are as rare as this sum allows.
+_DELAY_S: Final = 0.02
+ROUND_S: Final = 0.032
+_SHORTEST_ROUND_S: Final = 0.02
+# A round sends to each editor, and causes a round in each other process. So these make rounds rarer.
+_PER_EDITOR_S: Final = 0.0006
+_SPREAD_ROUND_S: Final = 0.04
+_SPREAD_CROWD: Final = 15
 _CROWD_ROUND_S: Final = 0.075
+# For so long after a read, a round with updates omits it. Only comments and others' cursors wait for it.
+READ_S: Final = 0.2
+_SENT_AT_ONCE: Final = 50
 # Larger updates are stored one at a time.
 _BATCH_BYTES: Final = 100_000
 _MIN_GENERATION_S: Final = 60.0
@@ -79,6 +91,8 @@ class Room:
             failed=self._ended.errback,
         )
         self._loaded: tuple[Replica, LateEdits] | None = None
+        self._cells: Loaded | None = None  # of the last read
+        self._read_s = -math.inf
         self._is_saved = False
         self._saving: Deferred[None] | None = None
         self._needs_renewal = False
@@ -137,7 +151,7 @@ class Room:
 
     async def _serve(self, replica: Replica, late_edits: LateEdits) -> None:
         """Raises Conflict or TextSpoiled if the replica has become unusable."""
-        follower = self._follower
+        follower, began_s = self._follower, self._clock.seconds()
         follower.read_soon(QUIET_S)
         follower.watch((self._row.name, *watched_rows(self._trees, replica.head.owner)))
         etag = await self._exchange(replica, late_edits)
@@ -147,10 +161,18 @@ class Room:
         self.participants.recheck(self.wake)
         if self._presence.due_s <= self._clock.seconds():
             await self._presence.store(replica)
-        follower.interval_s = ROUND_S if len(self._presence.people) < _CROWD else _CROWD_ROUND_S
+        follower.interval_s = self._interval_s(self._clock.seconds() - began_s)
         has_updates = not replica.is_full and any(each.update for each in self.participants)
         due_s = min(self._presence.due_s, self._save_times.due_s)
         follower.read_soon(0.0 if has_updates else due_s - self._clock.seconds())
+
+    def _interval_s(self, duration_s: float) -> float:
+        people, own = len(self._presence.people), max(1, len(self.participants))
+        shortest_s = min(max(2 * (_DELAY_S - duration_s), _SHORTEST_ROUND_S), ROUND_S)
+        if self._presence.has_others:
+            # The processes of a crowd share the rounds, so one editor elsewhere hardly slows the rest.
+            shortest_s = _SPREAD_ROUND_S * (people / own if people >= _SPREAD_CROWD else 1)
+        return min(max(shortest_s, own * _PER_EDITOR_S), _CROWD_ROUND_S)
 
     async def _exchange(self, replica: Replica, late_edits: LateEdits) -> str:
         """Store and send what has arrived. Return the ETag of the file."""
@@ -158,20 +180,36 @@ class Room:
         jobs = self._trees.storage.common.jobs
         if waiting:
             await jobs.report_change(SAVING, self._id)
-        loaded, allowed, etag = await self._read(replica)
+        recent = self._recent_cells() if waiting and not replica.is_full else None
+        loaded, allowed, etag = await self._read(replica, recent)
         if waiting and not replica.is_full:
-            reads = replica.reads
+            reads, position = replica.reads, replica.position
             await self._store({x: waiting[x] for x in allowed if x in waiting}, replica, late_edits)
             await jobs.report_change(SAVING, self._id)  # The first run may have begun meanwhile.
-            if replica.has_gap or replica.reads != reads:
+            may_lag = recent is not None and replica.position == position
+            if may_lag or replica.has_gap or replica.reads != reads:
                 loaded, allowed, etag = await self._read(replica)
+        if loaded is recent:
+            self._follower.read_soon(READ_S)
         await self._send_news(replica, loaded, allowed)
         return etag
 
-    async def _read(self, replica: Replica) -> tuple[Loaded, list[Participant], str]:
-        """Catch up. Return the other cells, the participants who may see all that, and the file's ETag."""
+    def _recent_cells(self) -> Loaded | None:
+        """Return the result of the last read if this round needs no other."""
+        is_recent = self._clock.seconds() < self._read_s + READ_S and not self._presence.has_others
+        return self._cells if is_recent and not any(x.hello for x in self.participants) else None
+
+    async def _read(
+        self, replica: Replica, loaded: Loaded | None = None
+    ) -> tuple[Loaded, list[Participant], str]:
+        """Catch up, unless `loaded` is given.
+
+        Return the other cells, the participants who may see all that, and the file's ETag.
+        """
         early = set(self.participants)  # A later one can know more than the following read.
-        loaded = await replica.catch_up([COMMENT_CHANGES], [PRESENT.first(MAX_PROCESSES)])
+        if loaded is None:
+            loaded = await replica.catch_up([COMMENT_CHANGES], [PRESENT.first(MAX_PROCESSES)])
+            self._cells, self._read_s = loaded, self._clock.seconds()
         await self._trees.table.poll_watches()  # for the ends of logins
         allowed, file = await self.participants.check(replica.head.address)
         return loaded, [each for each in allowed if each in early], file.etag
@@ -208,23 +246,18 @@ class Room:
     ) -> None:
         people = self._presence.update({x.key: x.person for x in allowed}, loaded.page(PRESENT))
         common = self._common_messages(replica, people)
-        head, comments = replica.head, loaded[COMMENT_CHANGES].value_or(0)
-        async for each in paced(self._environment, allowed):
-            for text in [self._state(replica, each, each.hello)] if each.hello else common:
-                each.connection.send(text)
-            seen = each.document
-            status = messages.Status(
-                seen.file.name,
-                seen.file.folder,
-                seen.address.key,
-                seen.can_edit,
-                head.codec,
-                head.lacks_space,
-                comments,
-            )
-            if status != each.status:
-                each.connection.send(encode(status))
-            each.hello, each.status = None, status
+        head = replica.head
+        shared = head.codec, head.lacks_space, loaded[COMMENT_CHANGES].value_or(0)
+        # Computing a state can take long. The others get their confirmation and the news in one packet.
+        groups = [*chunks([x for x in allowed if not x.hello], _SENT_AT_ONCE)]
+        groups += [[each] for each in allowed if each.hello]
+        async for group in paced(self._environment, groups):
+            for each in group:
+                for text in [self._state(replica, each, each.hello)] if each.hello else common:
+                    each.connection.send(text)
+                each.hello = None
+                if each.status_basis != (each.document, shared):
+                    _send_status(each, shared)
         self._sent = messages.Hello("", head.generation, replica.text.state_vector())
 
     def _common_messages(self, replica: Replica, people: dict[str, Person | None]) -> list[str]:
@@ -264,6 +297,7 @@ class Room:
                 self._end_all(tr("the file has been replaced: {reason}", reason=error))
             except PennCloudError as error:
                 _log.info("a document is not saved yet: {error}", error=str(error))
+        self._cells = None  # The head has changed.
 
 
 async def _accept(
@@ -282,6 +316,16 @@ async def _accept(
         if isinstance(error, TextSpoiled):
             raise
     return None
+
+
+def _send_status(participant: Participant, shared: tuple[str, bool, int]) -> None:
+    seen = participant.document
+    status = messages.Status(
+        seen.file.name, seen.file.folder, seen.address.key, seen.can_edit, *shared
+    )
+    if status != participant.status:
+        participant.connection.send(encode(status))
+    participant.status, participant.status_basis = status, (seen, shared)
 
 
 def _answer(sender: Participant, text: str) -> None:

@@ -92,24 +92,32 @@ class SharedText:
             self._integrate(step)
         self._ids.add(update)
 
-    async def apply_paced(self, update: bytes, max_cpu_s: float = math.inf) -> None:
-        """Like `apply`, but give way to other work. Raises TextSpoiled if insertions take too long."""
+    async def apply_paced(self, update: bytes) -> None:
+        """Like `apply`, but give way to other work."""
+        await self._integrate_paced(update, math.inf)
+        await self._parse(self._ids.add, update)
+
+    async def _integrate_paced(self, update: bytes, max_cpu_s: float) -> None:
+        """Raises TextSpoiled if insertions take too long."""
         latest_s = self.cpu_s + max_cpu_s
         async for step in paced(self._environment, await self.steps_of(update)):
             if self.cpu_s > latest_s and inserting_client(step) is not None:
                 raise TextSpoiled(tr("this change is too large"))
             self._integrate(step)
-        await self._parse(self._ids.add, update)
 
     async def steps_of(self, update: bytes) -> list[bytes]:
         return await self._parse(in_steps, update)
 
     async def accept(self, update: bytes) -> Id | None:
         """Apply the update of an editor. Return its first new id, if any. Raises BadUpdate, TextSpoiled."""
-        first, size_bytes = await self._parse(self._ids.check, update), len(self._text)
-        await self.apply_paced(update, MAX_UPDATE_CPU_S)
+        checked, size_bytes = await self._parse(self._ids.check, update), len(self._text)
+        if checked.is_one_step:
+            self._integrate(update)
+        else:
+            await self._integrate_paced(update, MAX_UPDATE_CPU_S)
+        await self._parse(lambda _: self._ids.merge(checked.ids), update)
         self._check_growth(size_bytes)
-        return first
+        return checked.first
 
     def replace(self, replacements: Sequence[Replacement]) -> bytes:
         """Change the text, and return the update. Raises TooLong."""

@@ -131,6 +131,12 @@ class _Reader:
                 yield client, start, (end := start + length)
 
 
+class CheckedUpdate(NamedTuple):
+    first: Id | None  # its first new id
+    ids: KnownIds  # that it adds
+    is_one_step: bool  # see `in_steps`
+
+
 @define
 class KnownIds:
     """The next clock of each client of a text, and the ids of the second halves of its surrogate pairs."""
@@ -144,29 +150,38 @@ class KnownIds:
             self.halves.update(x for x in each.second_halves() if not self.has(x))
             self.clocks[each.client] = max(self._clock(each.client), each.clock + each.length)
 
-    def check(self, update: bytes) -> Id | None:
-        """Raise BadUpdate unless an update fits the text. Return its first new id, if it has one."""
+    def merge(self, new: KnownIds) -> None:
+        self.halves.update(each for each in new.halves if not self.has(each))
+        for client, clock in new.clocks.items():
+            self.clocks[client] = max(self._clock(client), clock)
+
+    def check(self, update: bytes) -> CheckedUpdate:
+        """Raise BadUpdate unless an update fits the text."""
         if len(update) > MAX_UPDATE_BYTES:
             raise BadUpdate(tr("this change is too large"))
-        insertions = list(_Reader(update).insertions(1, MAX_INSERTIONS))
+        reader = _Reader(update)
+        insertions = list(reader.insertions(1, MAX_INSERTIONS))
         # After an insertion, its two neighbours are no longer next to each other.
         if len({(each.left, each.right) for each in insertions}) < len(insertions):
             raise BadUpdate
         joined = [x for x in insertions if x.left == (x.client, x.clock - 1)]
         if len(joined) * sum(len(each.text.encode()) for each in joined) > _MAX_COPIED_BYTES:
             raise BadUpdate(tr("this change is too large"))
-        return self._check_ids(update, MAX_DELETIONS)
+        return self._check_ids(insertions, reader, MAX_DELETIONS)
 
     def fits(self, update: bytes) -> bool:
         """Return whether an update of any size refers only to whole characters of the text."""
+        reader = _Reader(update)
         try:
-            self._check_ids(update, _MAX_NUMBER)
+            self._check_ids(list(reader.insertions(1, _MAX_NUMBER)), reader, _MAX_NUMBER)
         except BadUpdate:
             return False
         return True
 
-    def _check_ids(self, update: bytes, max_deletions: int) -> Id | None:
-        reader, new, first = _Reader(update), KnownIds(), None
+    def _check_ids(
+        self, insertions: list[_Insertion], rest: _Reader, max_deletions: int
+    ) -> CheckedUpdate:
+        new, first, deletions = KnownIds(), None, 0
 
         def check_boundary(client: int, clock: int, following: int = 0) -> None:
             if clock + following > max(self._clock(client), new._clock(client)):
@@ -174,7 +189,7 @@ class KnownIds:
             if (client, clock) in self.halves or (client, clock) in new.halves:
                 raise BadUpdate(tr("this change divides a character"))
 
-        for each in reader.insertions(1, _MAX_NUMBER):
+        for each in insertions:
             check_boundary(each.client, each.clock)
             if each.left:
                 check_boundary(each.left[0], each.left[1] + 1)
@@ -185,12 +200,14 @@ class KnownIds:
             if first is None and each.clock + each.length > self._clock(each.client):
                 first = each.client, self._clock(each.client)
                 check_boundary(*first)
-        for client, start, end in reader.deletions(max_deletions):
+        for client, start, end in rest.deletions(max_deletions):
+            deletions += 1
             check_boundary(client, start)
             check_boundary(client, end)
-        if reader.at != len(update):
+        if rest.at != len(rest.data):
             raise BadUpdate
-        return first
+        is_one_step = len(insertions) <= _STEP_INSERTIONS and deletions <= _FEW_DELETIONS
+        return CheckedUpdate(first, new, is_one_step)
 
     def covers(self, state_vector: bytes) -> bool:
         """Return whether a state vector is valid, and names only known ids."""

@@ -1,6 +1,7 @@
 """What the rounds of a room cost, and rooms that race with each other or with a sync client."""
 
 from itertools import count
+from statistics import median
 from types import SimpleNamespace
 
 from attrs import evolve
@@ -8,6 +9,7 @@ from twisted.internet.task import deferLater
 
 from penncloud.services.files.documents import shared_text
 from penncloud.services.files.documents.participants import RECHECK_S
+from penncloud.services.files.documents.rows import COMMENT_CHANGES
 from penncloud.services.files.documents.saving import INTERVAL_S
 from penncloud.services.files.documents.shared_text import SharedText, TextSpoiled
 from penncloud.services.files.documents.updates import MAX_INSERTIONS
@@ -38,11 +40,11 @@ class RoomTests(DocumentCase):
             self.wait(0.5)
         self.assertIn(b"x", self.content())
 
-    def test_crowd_has_fewer_rounds(self):
+    def test_crowd_at_several_processes_has_fewer_rounds(self):
         ann, counts = self.editor("ann"), []
-        for others in (0, 15):
+        for others in (1, 14):
             for _ in range(others):
-                self.editor("bob")
+                self.editor("bob", frontend=1)
             reads = self.table.record(READS)
             for number in range(10):
                 ann.send("cursor", cursor=str(number))
@@ -95,6 +97,59 @@ class RoomTests(DocumentCase):
         ann.type("three")
         self.wait()
         self.assertEqual(bob.text, ann.text)
+
+
+class FastTypingTests(DocumentCase):
+    def type_in_turn(self, editors, keys):
+        """Press a key every 7 ms. Return the milliseconds until the first editor has each."""
+        reader, *writers = editors
+        before, arrivals_ms = reader.text.count("x"), []
+        for now_ms in range(7 * keys + 60):
+            if now_ms % 7 == 0 and now_ms < 7 * keys:
+                writer = writers[now_ms // 7 % len(writers)]
+                writer.type("x")
+                writer.exchange()
+            self.servers.clock.advance(0.001)
+            reader.exchange()
+            arrivals_ms += [now_ms] * (reader.text.count("x") - before - len(arrivals_ms))
+        self.assertEqual(len(arrivals_ms), keys)
+        return [each - 7 * number for number, each in enumerate(arrivals_ms)]
+
+    def test_keys_of_a_crowd_share_writes_need_few_reads_and_arrive_soon(self):
+        editors = [self.editor("bob") for _ in range(16)]
+        for write_s, max_writes in (0.004, 17), (0.012, 25):
+            self.wait()
+            slow = self.table.before(WRITES, lambda _, s=write_s: deferLater(self.servers.clock, s))
+            reads, writes = self.table.record(READS), self.table.record(WRITES)
+            self.assertLessEqual(median(self.type_in_turn(editors, 58)), 30)
+            slow.stop()
+            self.assertLessEqual(sum(x.row.startswith(b"document/") for x in writes), max_writes)
+            self.assertLessEqual(sum(x.row.startswith(b"document/") for x in reads), 9)
+
+    def test_change_beside_the_last_key_is_read_afterwards(self):
+        ann = self.editor("ann")
+        ann.type("a")
+        self.wait(0.05)
+        ann.type("b")
+        ann.exchange()
+        row = self.cloud.documents.row(self.document_id)
+        self.successResultOf(row.mutate([COMMENT_CHANGES.add(1)]))
+        self.wait(0.4)
+        self.assertEqual(ann.status["comments"], 1)
+
+    def test_round_without_a_read_checks_rights_and_waits_for_the_store(self):
+        ann, bob, reader = self.editor("ann"), self.editor("bob"), self.editor("ann")
+        ann.type("a")
+        self.wait(0.1)
+        self.successResultOf(self.shares.unshare(self.folder.id, "bob"))
+        slow = self.table.before(WRITES, lambda _: deferLater(self.servers.clock, 0.5))
+        ann.type("secret")
+        bob.type("late")
+        self.wait()
+        self.assertEqual((len(ann.unconfirmed), reader.text), (1, "one\ntwo\na"))
+        slow.stop()
+        self.check_text("one\ntwo\nasecret", reader)
+        self.assertNotIn("secret", bob.text)
 
 
 class SlowUpdateTests(DocumentCase):
