@@ -19,7 +19,6 @@ from typing import Any, Final
 from attrs import field, frozen
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.interfaces import IDelayedCall, IPushProducer
-from twisted.internet.protocol import Protocol, connectionDone
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 from zope.interface import implementer
@@ -39,7 +38,6 @@ from penncloud.lb.site import (
     BodilessRequest,
 )
 from penncloud.platform.addresses import normal_host
-from penncloud.platform.connections.timeouts import Timeout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import LARGE_TRANSFER_BYTES, use_large_buffers
@@ -47,6 +45,7 @@ from penncloud.platform.http.direct_http import Client
 from penncloud.platform.http.http_head import Head
 from penncloud.platform.http.http_server import ClientChannel
 from penncloud.platform.http.public_address import RELAY_HEADER, SAYS_HTTPS
+from penncloud.platform.http.websockets import WebSocketRelay, affinity_key
 from penncloud.platform.monitoring import tracing
 from penncloud.rpc.registration import BALANCER_HOST_HEADER
 from penncloud.store.client.directory import NodeInfo
@@ -62,9 +61,6 @@ _SAFE_METHODS: Final = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PROPFIND", b"RE
 # If the connection were closed at once, the client might not receive the response.
 _MAX_DISCARDED_BYTES: Final = 16 * 1024 * 1024
 _MAX_DISCARD_S: Final = 5.0
-# Frontends send pings. If none passes for so long, the frontend's machine has failed or the client does not
-# read.
-_WEBSOCKET_SILENCE_S: Final = 300.0
 
 
 class NoResponse(PennCloudError):
@@ -193,8 +189,10 @@ class Proxy:
         return name if is_other else self.host
 
     def choose(self, head: Head, failed: Collection[str] = ()) -> NodeInfo | None:
-        """Return the client's frontend, or for a lasting request one of this machine."""
+        """Return the client's or the document's frontend, or for a lasting request one of this machine."""
         frontends = self.frontends
+        if (key := affinity_key(head)) and (common := frontends.choose_common(key, failed)):
+            return common
         chosen = frontends.choose(_assigned_id(head), head.first(b"Authorization"), failed)
         is_remote = chosen is not None and frontends.is_remote(chosen)
         if is_remote and len(self.clients) <= MAX_OWN_CONNECTIONS and is_lasting(head):
@@ -205,6 +203,8 @@ class Proxy:
         """Return the cookie that assigns a client to its frontend, or b"" if the assignment stays."""
         assigned = _assigned_id(head)
         if frontend.id == assigned or (self.frontends.is_running(assigned) and is_lasting(head)):
+            return b""
+        if affinity_key(head):
             return b""
         cookie = f"{FRONTEND_COOKIE}={frontend.id}; Path=/; HttpOnly; SameSite=Lax"
         is_secure |= SAYS_HTTPS in head.first(RELAY_HEADER)
@@ -484,34 +484,3 @@ class _ResponseTimeout:
             self._responding.cancel()
         else:
             self._start()
-
-
-class WebSocketRelay(Protocol):
-    """The client's connection after status 101. Each side is read only as fast as the other accepts data."""
-
-    transport: Any
-
-    def __init__(self, clock: Any, frontend_transport: Any) -> None:
-        self._frontend = frontend_transport
-        self._clock = clock
-
-    def connectionMade(self) -> None:
-        self.transport.registerProducer(self._frontend, True)
-        self._frontend.registerProducer(self.transport, True)
-        self._timeout = Timeout(self._clock, self.transport.abortConnection)
-        self._timeout.start(_WEBSOCKET_SILENCE_S)
-
-    def dataReceived(self, data: bytes) -> None:
-        self._frontend.write(data)
-
-    def send_to_client(self, data: bytes) -> None:
-        self._timeout.start(_WEBSOCKET_SILENCE_S)
-        self.transport.write(data)
-
-    def close(self) -> None:
-        """Send what the frontend has written, and close the connection."""
-        self.transport.unregisterProducer()
-        self.transport.loseConnection()
-
-    def connectionLost(self, reason: Failure = connectionDone) -> None:
-        self._timeout.close()

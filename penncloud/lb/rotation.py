@@ -171,6 +171,12 @@ class Frontends(ServerRotation):
             assigned_id, credentials, [*failed, *self.backing_off()]
         ) or self._choose(assigned_id, credentials, failed)
 
+    def choose_common(self, key: bytes, failed: Collection[str]) -> NodeInfo | None:
+        """Return the frontend that all balancers choose for a key, also while it is suspected."""
+        excluded = [*failed, *self.backing_off()]
+        running = [x for x in self._nodes.values() if x.enabled and self.is_running(x.id)]
+        return _rendezvous(key, [node for node in running if node.id not in excluded])
+
     def _choose(
         self, assigned_id: str, credentials: bytes, excluded: Collection[str]
     ) -> NodeInfo | None:
@@ -178,9 +184,10 @@ class Frontends(ServerRotation):
             return self._nodes[assigned_id]
         if not credentials:
             return self.next(excluded)
-        candidates = [node for node in self.available if node.id not in excluded]
-        if len(candidates) == 1:
-            return candidates[0]
-        return max(
-            candidates, key=lambda n: sha256(credentials + n.id.encode()).digest(), default=None
-        )
+        return _rendezvous(credentials, [x for x in self.available if x.id not in excluded])
+
+
+def _rendezvous(key: bytes, candidates: Sequence[NodeInfo]) -> NodeInfo | None:
+    if len(candidates) == 1:
+        return candidates[0]
+    return max(candidates, key=lambda n: sha256(key + n.id.encode()).digest(), default=None)

@@ -12,6 +12,7 @@ import os
 import signal
 import sys
 from importlib import import_module
+from socket import socket
 from typing import Any
 
 from penncloud.platform.process import choose_reactor, freeze_heap, loading_code
@@ -37,8 +38,10 @@ from penncloud.platform.monitoring.metrics import families_of, process_registry
 from penncloud.platform.process import end_with_parent, real_environment, use_monotonic_clock
 from penncloud.taps._service import stop_with_error, with_credentials
 from penncloud.taps.http import connect_backend
+from penncloud.web.core.handover import Handover
 from penncloud.web.server import SiteServer
 from penncloud.web.workers import (
+    INBOX_FD,
     LISTENING_FD,
     REPORT_INTERVAL_S,
     Report,
@@ -67,12 +70,20 @@ class Worker:
             dns=DnsClient(configured_resolver(reactor, configuration.resolver)),
         )
         self._reports = LoopingCall(self._report)
+        if configuration.inboxes:  # A main process of version 0.5 has none.
+            inbox, *ends = (socket(fileno=INBOX_FD + x) for x in range(1 + configuration.inboxes))
+            for each in (inbox, *ends):
+                each.set_inheritable(False)
+            site = self._server.site
+            site.handover = Handover(reactor, site, inbox, ends, configuration.number - 1)
 
     def start(self) -> None:
         Deferred.fromCoroutine(self._start()).addErrback(self._start_failed)
 
     async def _start(self) -> None:
         self._backend.start()
+        if handover := self._server.site.handover:
+            handover.start()
         await self._server.start(LISTENING_FD)
         self._reports.start(REPORT_INTERVAL_S)
 

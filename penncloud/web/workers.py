@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from socket import socket
 from typing import Any, Final
 
 import msgspec
@@ -41,9 +42,12 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.monitoring import tracing
 from penncloud.platform.monitoring.metrics import Family
 from penncloud.rpc.registration import Worker
+from penncloud.web.core.handover import new_inbox
 
 # File descriptor of the listening socket in a worker.
 LISTENING_FD: Final = 3
+# That of its inbox, see `handover`. It sends to the inbox of worker N at this descriptor plus N.
+INBOX_FD: Final = 4
 REPORT_INTERVAL_S: Final = 5.0
 # A worker without a report for this time is killed. systemd has the same limit for whole servers.
 REPORT_TIMEOUT_S: Final = 20.0
@@ -76,6 +80,7 @@ class WorkerConfiguration(msgspec.Struct, frozen=True):
     role: Http
     proxy_token: str
     resolver: str = ""
+    inboxes: int = 0
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -177,6 +182,7 @@ class WorkerPool:
         self._proxy_token = proxy_token
         self._resolver = resolver
         self._listening: IListeningPort | None = None
+        self._inboxes: list[tuple[socket, socket]] = []
         self._workers: list[_Worker] = []
         self._renewal = DeferredLock()
         self._is_stopping = False
@@ -220,6 +226,7 @@ class WorkerPool:
         Raises ConfigurationError if one cannot start.
         """
         self._listening = await hold_port(self._reactor, self._role.host, self._role.port)
+        self._inboxes = [new_inbox() for _ in range(self._count)]
         workers = [self._add(number, self._role) for number in range(1, self._count + 1)]
         self._checks.start(REPORT_INTERVAL_S, now=False)
         try:
@@ -246,6 +253,9 @@ class WorkerPool:
         await DeferredList(stopping)
         if kill.active():
             kill.cancel()
+        while self._inboxes:
+            for end in self._inboxes.pop():
+                end.close()
         if self._listening is not None:
             await maybeDeferred(self._listening.stopListening)
 
@@ -299,7 +309,7 @@ class WorkerPool:
     def _add(self, number: int, role: Http) -> _Worker:
         worker = _Worker(number)
         configuration = WorkerConfiguration(
-            number, self._cluster, role, self._proxy_token, self._resolver
+            number, self._cluster, role, self._proxy_token, self._resolver, self._count
         )
         policy = RestartPolicy(_MIN_RESTART_S, _MAX_RESTART_S, _STEADY_S, role.drain_s + GRACE_S)
 
@@ -333,7 +343,10 @@ class WorkerPool:
             ended(status)
 
         child = _WorkerProcess(self._reactor, configuration, reported, exited)
-        child.spawn(self._command, descriptors={LISTENING_FD: descriptor_of(self._listening)})
+        ends = self._inboxes[worker.number - 1][0], *(sending for _, sending in self._inboxes)
+        descriptors = {at: end.fileno() for at, end in enumerate(ends, INBOX_FD)}
+        descriptors[LISTENING_FD] = descriptor_of(self._listening)
+        child.spawn(self._command, descriptors=descriptors)
         worker.child = child
         worker.last_report_s = self._reactor.seconds()
         return child

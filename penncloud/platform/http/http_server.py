@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from twisted.internet.interfaces import IDelayedCall, IPushProducer, ISSLTransport, ITCPTransport
+from twisted.internet.interfaces import (
+    IDelayedCall,
+    IPushProducer,
+    ISSLTransport,
+    ITCPTransport,
+    IUNIXTransport,
+)
 from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 from twisted.web.http_headers import Headers
@@ -114,7 +120,10 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
         self.idle_timeout = Timeout(self.site.reactor, self.timeoutConnection)
         self._parser = HeadParser()
         self.requests: list[ClientRequest] = []
-        if ITCPTransport.providedBy(self.transport):
+        # Twisted's UNIX connections claim to be TCP, too.
+        if ITCPTransport.providedBy(self.transport) and not IUNIXTransport.providedBy(
+            self.transport
+        ):
             self.transport.setTcpNoDelay(True)
         self.setTimeout(self.timeOut)
         self.transport.registerProducer(self, True)

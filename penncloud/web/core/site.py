@@ -19,14 +19,16 @@ from penncloud.platform.children.supervisor import GRACE_S
 from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.http.direct_http import Client, DirectFrontend, Forwarding
-from penncloud.platform.http.http_head import Head
-from penncloud.platform.http.http_server import ClientChannel, ClientSite
+from penncloud.platform.http.http_head import Head, field_name
+from penncloud.platform.http.http_server import ClientChannel, ClientRequest, ClientSite
 from penncloud.platform.http.public_address import PublicAddress
+from penncloud.platform.http.websockets import affinity_key
 from penncloud.platform.monitoring import tracing
 from penncloud.platform.monitoring.metrics import WAIT_BOUNDS_MS
 from penncloud.rpc.registration import CERTIFICATE_PATH, PROXY_TOKEN_HEADER, SERVING_TARGET
 from penncloud.web.core.application import Application
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.handover import Handover
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import SECURITY_HEADERS, HostNames, is_same_token
 
@@ -42,6 +44,7 @@ _METHODS: Final = frozenset(
 _POLLED_PATHS: Final = (b"/healthz", CERTIFICATE_PATH.encode())
 # The console updates itself with this query. Looking at the graphs must not change them.
 _CONSOLE_UPDATE: Final = b"?live=1"
+_PROXY_TOKEN: Final = field_name(PROXY_TOKEN_HEADER)
 
 
 class WebChannel(ClientChannel):
@@ -125,6 +128,7 @@ class WebSite(ClientSite, DirectFrontend):
         self.public_address = public_address
         self.slow_s = slow_s
         self._proxy_token = proxy_token
+        self.handover: Handover | None = None  # of a worker
         self.channels: set[WebChannel] = set()
         # On the connections of the balancer in this process.
         self._direct_requests: set[WebRequest] = set()
@@ -164,7 +168,11 @@ class WebSite(ClientSite, DirectFrontend):
 
     def create_request(
         self, channel: ClientChannel, head: Head, forwarding: Forwarding | None = None
-    ) -> WebRequest:
+    ) -> ClientRequest:
+        if self.handover and (key := affinity_key(head)) and self._has_proxy_token(head):
+            channel.trust_balancer()
+            if relayed := self.handover.create_request(channel, head, key):
+                return relayed
         request = WebRequest(channel, head, self, forwarding)
         if forwarding is None:
             self._check_proxy_token(request)
@@ -184,13 +192,17 @@ class WebSite(ClientSite, DirectFrontend):
         except WebError as error:
             request.refuse(self.application.error_response(request, error) or b"")
 
-    def _check_proxy_token(self, request: WebRequest) -> None:
-        received = request.getHeader(PROXY_TOKEN_HEADER.decode())
-        request.requestHeaders.removeHeader(PROXY_TOKEN_HEADER)
-        if received is not None and any(
-            is_same_token(received, each)
+    def _has_proxy_token(self, head: Head) -> bool:
+        received = head.fields.get(_PROXY_TOKEN)
+        return received is not None and any(
+            is_same_token(received[-1].decode(errors="replace"), each)
             for each in self.environment.proxy_tokens(self._proxy_token)
-        ):
+        )
+
+    def _check_proxy_token(self, request: WebRequest) -> None:
+        is_proxied = self._has_proxy_token(request.head)
+        request.requestHeaders.removeHeader(PROXY_TOKEN_HEADER)
+        if is_proxied:
             request.proxied_client = Client(
                 request.getHeader("x-forwarded-for") or request.channel.address,
                 request.getHeader(b"x-forwarded-proto") == b"https",
@@ -230,6 +242,8 @@ class WebSite(ClientSite, DirectFrontend):
         does not fail. A second call can only shorten the time. WebSockets are always closed at once.
         """
         self.is_ending = True
+        if self.handover:
+            self.handover.stop()
         for each in [*self.channels, *(request.channel for request in self._direct_requests)]:
             if each.is_upgraded:
                 each.forceAbortClient()

@@ -12,7 +12,7 @@ import { showPeople } from "./people.js";
 import { askForName, documentUrl, files, isGuest, root, storageKey } from "./place.js";
 import { SharedDocument } from "./shared-document.js";
 
-const shared = new SharedDocument(() => documentUrl("socket"), storageKey);
+const shared = new SharedDocument((query) => documentUrl("socket", query), storageKey);
 const { promise, resolve } = Promise.withResolvers();
 
 /** Resolves to `{shared, view}` when the text has arrived. Side panels add their extensions with `StateEffect.appendConfig`. */

@@ -37,13 +37,14 @@ export class SharedDocument extends EventTarget {
   #cursor = "";
   #cursorTimer = null;
 
-  /** `url` returns the path of the socket. `storageKey` names the user and the document. */
+  /** `url` returns the path of the socket with a query. `storageKey` names the user and the document. */
   constructor(url, storageKey) {
     super();
     this.#outbox = new Outbox(`${storageKey}:`);
     this.#outbox.stored.names().forEach((tab) => this.#outbox.takeOver(tab));
     this.#texts = new Drafts(`text:${storageKey}:`, { isText: true });
-    this.#connection = new Connection(url, {
+    // The editors of a document go to one process. After a refusal, that one may be full.
+    this.#connection = new Connection(() => url(this.ending ? { anywhere: 1 } : {}), {
       opened: () => this.#greet(),
       received: (message) => this.#receive(message),
       closed: () => this.#disconnect(),
