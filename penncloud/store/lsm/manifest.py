@@ -79,7 +79,7 @@ class Manifest(msgspec.Struct, frozen=True):
 
     `next_file` is the number of the next new file. `log_from` is the first log segment to read at startup
     (0: all segments). What was deleted before the Unix time `purged_at` is in no file. `scrubbed` is the
-    table and offset at which an unfinished round of `scrub` continues.
+    tablet and the hash at which an unfinished round of `scrub` continues.
     """
 
     next_file: int = 1

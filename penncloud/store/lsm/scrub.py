@@ -6,12 +6,16 @@ file is replaced by a new checkpoint, with what the owner has in memory.
 
 The automatic rate is so low that an idle server does about the same work with any usual amount of data. A
 round can then take days, so the manifest records how far it has come.
+
+A round goes through each tablet in the order of keys, not table by table. Merges replace the tables more
+often than a round ends, and they do not read the large values.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import suppress
+import heapq
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 import msgspec
@@ -20,9 +24,11 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.errors import DiskError, PennCloudError
+from penncloud.store.lsm.block import Block, reference_of
 from penncloud.store.lsm.entry import size_of
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.flush import Flusher
+from penncloud.store.lsm.keys import hash_key, hash_of
 from penncloud.store.lsm.store import Store, read_blob
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.table_index import Place
@@ -102,22 +108,14 @@ class Scrubber:
         self._bytes_per_s = automatic_rate(self._stored_bytes()) if rate == "auto" else rate
         self._saved_at = store.clock.seconds()
         saved = store.manifest.scrubbed
-        first, offset = (0, 0) if saved is msgspec.UNSET or self.rounds else saved
-        for number in sorted(store.tables):
-            table = store.tables.get(number)
-            if table is not None and number >= first and not self._closed:
-                table.retain()
-                try:
-                    await self._check_table(table, offset if number == first else 0)
-                finally:
-                    store.release_table(table)
-        for number in sorted(store.tablets):
-            tablet = store.tablets.get(number)
-            if tablet is not None and not tablet.damaged:
-                await self._check_latest_values(tablet)
-                await self._check_meta(number, tablet.state.meta)
-            if self._closed:
-                return
+        number, row_hash = (0, 0) if saved is msgspec.UNSET or self.rounds else saved
+        while not self._closed:
+            await self._check_tablet(number, hash_key(row_hash))
+            # The halves of a tablet that is split meanwhile have higher numbers.
+            later = [each for each in store.tablets if each > number]
+            if not later:
+                break
+            number, row_hash = min(later), 0
         if store.manifest.scrubbed and not self._closed:
             await self._save(msgspec.UNSET)
 
@@ -131,38 +129,60 @@ class Scrubber:
             async with self._saving:
                 await self._store.edit(lambda old: msgspec.structs.replace(old, scrubbed=position))
 
-    def _must_stop(self, table: Table) -> bool:
+    def _must_stop(self, tables: Sequence[Table]) -> bool:
         """While a removed table is open, its deleted values cannot be purged."""
-        return self._closed or table.is_removed
+        return self._closed or any(table.is_removed for table in tables)
 
-    async def _check_table(self, table: Table, offset: int) -> None:
-        read_bytes = 0
-        for place in self._blocks(table, offset):
-            if self._must_stop(table):
-                return
-            if self._store.clock.seconds() - self._saved_at >= SAVE_S:
-                await self._save((table.number, place[0]))
-            references: list[bytes] = []
-            try:
-                if table.properties.values:
-                    references = table.references_at(place)
-                else:
-                    table.check_block(place)
-            except TableDamaged as error:
-                self._report(table, error)
-            read_bytes += place[1]
-            for reference in references:
-                if self._must_stop(table):
-                    return
-                try:
-                    self._store.values.read(reference)
-                except TableDamaged as error:
-                    self._report(table, error)
-                await self._limit_rate(size_of(reference), table)
-            if read_bytes >= _STEP_BYTES:
-                await self._limit_rate(read_bytes, table)
-                read_bytes = 0
-        await self._limit_rate(read_bytes, table)
+    async def _check_tablet(self, number: int, first: bytes | None) -> None:
+        store = self._store
+        while first is not None and not self._closed and number in store.tablets:
+            first = await self._check_tables(store.tablets[number], first)
+        tablet = store.tablets.get(number)
+        if tablet is not None and not tablet.damaged and not self._closed:
+            await self._check_latest_values(tablet)
+            await self._check_meta(number, tablet.state.meta)
+
+    async def _check_tables(self, tablet: TabletStore, first: bytes) -> bytes | None:
+        """Check the keys from `first` on. If a table is removed, return the key at which to continue."""
+        store, read_bytes = self._store, 0
+        first, last = max(first, hash_key(tablet.state.lo)), hash_key(tablet.state.hi)
+        tables = [table.retain() for table in tablet.tables]
+        try:
+            for key, size in heapq.merge(*(self._steps(table, first, last) for table in tables)):
+                if read_bytes >= min(_STEP_BYTES, self._bytes_per_s):
+                    if store.clock.seconds() - self._saved_at >= SAVE_S:
+                        # Not the key, which would stay in the manifest after its deletion.
+                        await self._save((tablet.tablet, hash_of(key)))
+                    await self._limit_rate(read_bytes, tables)
+                    read_bytes = 0
+                    if self._must_stop(tables):
+                        return key
+                read_bytes += size
+        finally:
+            for table in tables:
+                store.release_table(table)
+        await self._limit_rate(read_bytes)
+        return None
+
+    def _steps(self, table: Table, first: bytes, last: bytes) -> Iterator[tuple[bytes, int]]:
+        """Yield the key and size of each block and large value, and then check it."""
+        with self._reporting(table):
+            for start, place in table.blocks(first, last):
+                yield max(start, first), place[1]
+                for key, reference in self._check_block(table, place):
+                    if first <= key < last:
+                        yield key, size_of(reference)
+                        with self._reporting(table):
+                            self._store.values.read(reference)
+
+    def _check_block(self, table: Table, place: Place) -> list[tuple[bytes, bytes]]:
+        """Return the keys and references of its large values."""
+        with self._reporting(table):
+            if table.properties.values:
+                cells = Block(table.read_part(*place)).raw()
+                return [(key, found) for key, cell in cells if (found := reference_of(cell))]
+            table.check_block(place)
+        return []
 
     async def _check_latest_values(self, tablet: TabletStore) -> None:
         """Check the large values to which the memtables refer."""
@@ -181,16 +201,14 @@ class Scrubber:
                     tablet.add_corrupt_block(error)
                 await self._limit_rate(size_of(cell.reference))
 
-    def _blocks(self, table: Table, offset: int) -> Iterator[Place]:
+    @contextmanager
+    def _reporting(self, table: Table) -> Iterator[None]:
         try:
-            yield from table.places(offset)
+            yield
         except TableDamaged as error:
-            self._report(table, error)
-
-    def _report(self, table: Table, error: TableDamaged) -> None:
-        for tablet in list(self._store.tablets.values()):
-            if table in tablet.tables:
-                tablet.add_corrupt_block(error)
+            for tablet in list(self._store.tablets.values()):
+                if table in tablet.tables:
+                    tablet.add_corrupt_block(error)
 
     async def _check_meta(self, number: int, meta: int) -> None:
         try:
@@ -209,10 +227,10 @@ class Scrubber:
                     error=failure,
                 )
 
-    async def _limit_rate(self, read_bytes: int, table: Table | None = None) -> None:
-        """Pause for the time that `read_bytes` take at the rate of this round. `table` is held open."""
+    async def _limit_rate(self, read_bytes: int, tables: Sequence[Table] = ()) -> None:
+        """Pause for the time that `read_bytes` take at the rate of this round. `tables` are held open."""
         seconds = read_bytes / self._bytes_per_s
-        while seconds > 0 and not (self._closed if table is None else self._must_stop(table)):
+        while seconds > 0 and not self._must_stop(tables):
             await self._sleep(min(seconds, _MAX_PAUSE_S))
             seconds -= _MAX_PAUSE_S
 

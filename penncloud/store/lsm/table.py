@@ -219,14 +219,14 @@ class Table:
             page = self._child(page, following - 1, keep)
         return (page,)
 
-    def _stored_leaves(self, page: Page, offset: int = 0) -> Iterator[Page]:
-        """Read the leaves below `page` from the file. Those before `offset` are left out."""
-        if page.is_leaf:
-            yield page
-            return
-        for number, child_offset in enumerate(page.offsets):
-            if child_offset >= offset:
-                yield from self._stored_leaves(page.read_child(self, number), offset)
+    def _stored_blocks(
+        self, page: Page, first: bytes, last: bytes
+    ) -> Iterator[tuple[bytes, Place]]:
+        for number in page.between(first, last):
+            if page.is_leaf:
+                yield page.keys[number], page.place(number)
+            else:
+                yield from self._stored_blocks(page.read_child(self, number), first, last)
 
     # -- reading cells ------------------------------------------------------------------------
 
@@ -308,9 +308,9 @@ class Table:
         """Return the references to large values, in lists. Bypasses the cache."""
         if lists := self.properties.reference_lists:
             return (msgspec.msgpack.decode(self.read_part(*place)) for place in lists)
-        return map(self.references_at, self._places_between(b"", ABOVE_ALL))
+        return map(self._references_at, self._places_between(b"", ABOVE_ALL))
 
-    def references_at(self, place: Place) -> list[bytes]:
+    def _references_at(self, place: Place) -> list[bytes]:
         """Return the references of one data block."""
         content = self.read_part(*place)
         return references_in(content, [cell for _key, cell in Block(content).raw()])
@@ -343,17 +343,19 @@ class Table:
         for _cells in self.verified():
             pass
 
-    def places(self, offset: int = 0) -> Iterator[Place]:
-        """Return the place of each data block from `offset` on, and verify the other parts meanwhile."""
+    def places(self) -> Iterator[Place]:
+        """Return the place of each data block, and verify the other parts meanwhile."""
+        return (place for _key, place in self.blocks(b"", ABOVE_ALL))
+
+    def blocks(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, Place]]:
+        """Like `places`, for the blocks that may have keys in [first, last), with their lower bounds."""
         self._read_footer()
         if self.properties.root is not msgspec.UNSET:
             self.check_block(self._filter_at)
             self.check_block(self._index_at)
         for listed in self.properties.reference_lists or ():
             self.check_block(listed)
-        for leaf in self._stored_leaves(self._read_root(), offset):
-            places = zip(leaf.offsets, leaf.lengths, strict=True)
-            yield from (place for place in places if place[0] >= offset)
+        yield from self._stored_blocks(self._read_root(), first, last)
 
     def check_block(self, place: Place) -> None:
         """Verify the checksum of a data block in the file. Bypasses the cache."""

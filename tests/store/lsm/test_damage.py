@@ -71,6 +71,19 @@ class DamageTests(SynchronousTestCase):
         machine.settle(1.5 * _REST_S)
         self.assertIn("checksum", machine.engine.damage(1))
 
+    def test_scrub_reaches_all_values_although_merges_replace_their_tables(self) -> None:
+        """A round takes several times as long as the interval of purges."""
+        machine = self.machine
+        machine.write(2, 2, *(put("file", f"{n:02}", "v" * 10_000) for n in range(30)))
+        machine.run(machine.engine.checkpoint(2))
+        path = f"lsm/values/{max(machine.disk.listdir('lsm/values'))}"
+        machine.disk.flip_bit(path, 8 * machine.disk.size_bytes(path) - 1)
+        for _ in range(8):
+            machine.settle(100)
+            if not self.reported:
+                machine.run(machine.engine.compact(2))
+        self.assertIn("checksum of a value", machine.engine.damage(2))
+
     def test_automatic_rate_grows_only_to_end_a_round_in_time(self) -> None:
         self.assertEqual({automatic_rate(10**8), automatic_rate(10**11)}, {MIN_BYTES_PER_S})
         self.assertEqual(automatic_rate(10**12), 10**12 // ROUND_S)
