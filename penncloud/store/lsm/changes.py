@@ -41,7 +41,7 @@ from penncloud.store.lsm.merge_job import surviving
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.values import REFERENCE
 
-# No server has shorter values in value files.
+# Shorter values are hashed as they are. If only one server has them in value files, the whole copy is sent.
 _SHORT_VALUE_BYTES: Final = 512
 
 

@@ -325,7 +325,7 @@ class Engine:
         return self._compactor.is_running
 
     def compact(self, tablet: int) -> Deferred[None]:
-        """Merge all tables of a tablet into one. Fires when this is done."""
+        """Merge the tables of a tablet into one or two without dead cells. Fires when this is done."""
         try:
             self._store.tablet(tablet).check_intact()
         except PennCloudError:

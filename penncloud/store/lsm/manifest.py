@@ -28,7 +28,8 @@ class TableRef(msgspec.Struct, frozen=True, omit_defaults=True):
     file: int
     bytes: int
     cells: int
-    # The older tables have the cells of the tablet as they were at this version. 0: unknown.
+    # This table and the newer ones have all cells above this version, and the tombstones of all cells that
+    # existed at it. 0: unknown. Not valid for the oldest table, which a merge of the others can leave alone.
     after: int = 0
 
 
