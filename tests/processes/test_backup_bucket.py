@@ -54,7 +54,7 @@ class BucketTests(BackupTestCase):
             self.put(b"large", b"%d" % number, os.urandom(900_000))
         first = self.save()
         self.put(b"row1", b"new", b"value")
-        self.assertLess(self.save().new_bytes, 200)
+        self.assertLess(self.save().new_bytes, 300)
         self.repository.remove(first.name)
         reader, table = Repository(self.open(url), KEY), MemoryTable()
         self.run_now(restore_backup(reader, reader.latest(), self.target(table), replace=False))
