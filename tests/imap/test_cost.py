@@ -403,6 +403,16 @@ class EquivalenceTests(CostCase):
             self.use_shortcuts(True)
             self.assertEqual(await self.send(client, command), expected, command)
 
+    async def test_untidy_address_is_found_only_in_its_own_field(self):
+        for address in ('"kim"@example.org', "kim(at home)@example.org", "kim @ example.org"):
+            await self.world.deliver(f"From: al@example.org\r\nTo: {address}\r\n\r\n".encode())
+        await self.index()
+        client = await self.world.client()
+        await self.send(client, "SELECT INBOX")
+        self.use_shortcuts(True)
+        for key, found in (("TO kim@example.org", " 1 2 3"), ("FROM kim@ex", ""), ("CC <", "")):
+            self.assertEqual(await self.send(client, f"SEARCH {key}"), [f"* SEARCH{found}"], key)
+
     def check_description(self, answer, flags):
         self.assertIn(f"* {len(flags)} EXISTS", answer)
         unread = [str(number) for number, each in enumerate(flags, 1) if SEEN not in each]

@@ -149,13 +149,15 @@ def _find_numbers(
                     found[field, word].append(bytes(terms[term]))
     certain, possible = {}, {}
     for text, parts in words.items():
-        whole, *others = (
-            [each for field in text.fields for each in found[field, word]]
-            for word in (text.text, *parts)
-        )
-        # With several words, their order and the characters between them matter.
-        certain[text] = _numbers(whole)
-        possible[text] = incomplete | (certain[text] if text.text in parts else _with_all(others))
+        whole = {field: found[field, text.text] for field in text.fields}
+        in_any_address = whole.pop("address", [])  # It does not tell From from To.
+        certain[text] = _numbers(chain(*whole.values()))
+        if text.text in parts:
+            possible[text] = incomplete.union(certain[text], _numbers(in_any_address))
+        else:  # With several words, their order and the characters between them matter.
+            possible[text] = incomplete | _with_all(
+                [each for field in text.fields for each in found[field, word]] for word in parts
+            )
     if len(together := [each for each in required if each in words]) > 1:
         with_all = set.intersection(*(possible[each] for each in together))
         for text in together:
