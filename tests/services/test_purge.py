@@ -122,7 +122,8 @@ class PurgeCase(SynchronousTestCase):
         self.send(f"MOVE /dav/{MARKER}/{MARKER}{OWNER}", destination=f"/dav/{MARKER}/a.tmp")
         self.send(f"LOCK /dav/{MARKER}/a.md {LOCK}", timeout="Second-60")
         names = NameSearch(run_here, saved_bytes=0)
-        self.do(names.search(self.cloud.files.tree(OWNER), ROOT, "a", 1))
+        for user in (OWNER, EDITOR):
+            self.do(names.search(self.cloud.files.tree(user), ROOT, "a", 1))
 
     def open_document(self, *path):
         file = self.do(self.cloud.files.home(OWNER).resolve(path))

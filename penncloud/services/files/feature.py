@@ -35,13 +35,12 @@ from penncloud.services.files.lifecycle.export import export_files
 from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore
 from penncloud.services.files.link_administration import FileLinks
 from penncloud.services.files.notifications import FileNotifications
-from penncloud.services.files.search.name_search import NAME_ROWS
 from penncloud.services.files.search.word_index import WORD_ROWS
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX
 from penncloud.services.files.shares.links import LINK_INDEX, POINTER_ROWS
 from penncloud.services.files.sharing import NOTICE_LIMIT
-from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING
+from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING, NAME_ROWS
 from penncloud.services.identity.public_links import StolenLinks
 from penncloud.services.previews.renderer import Renderer
 

@@ -31,7 +31,6 @@ from penncloud.services.files.history.trash import all_trashed
 from penncloud.services.files.history.versions import all_versions
 from penncloud.services.files.home.partial_uploads import PARTS, UPLOADS
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.search.name_search import NAME_ROWS
 from penncloud.services.files.search.word_index import WordIndex
 from penncloud.services.files.shares.links import INDEX_LINKS, INDEXED_LINKS, LINK_INDEX, LINKS
 from penncloud.services.files.tree.cells import ENTRIES, NODES, entry_column, if_unchanged, put_node
@@ -46,7 +45,7 @@ from penncloud.services.files.tree.index import (
     latest_location,
 )
 from penncloud.services.files.tree.lookups import read_entries
-from penncloud.services.files.tree.rows import FILE_ROWS
+from penncloud.services.files.tree.rows import FILE_ROWS, NAME_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.store.table import (
     SubOperation,

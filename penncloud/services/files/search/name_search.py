@@ -27,7 +27,7 @@ from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.environment import RunInThread
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
-from penncloud.services.base.records import BYTES, INTEGER, WHOLE_ROW, Row, RowKind, digits
+from penncloud.services.base.records import BYTES, INTEGER, WHOLE_ROW, Row, digits
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.texts import is_open
 from penncloud.services.files.search.packed_names import (
@@ -40,6 +40,7 @@ from penncloud.services.files.tree.cells import MOUNTS, NODES
 from penncloud.services.files.tree.entries import ROOT, Entry
 from penncloud.services.files.tree.folder_sizes import sort_key
 from penncloud.services.files.tree.following import changed_names
+from penncloud.services.files.tree.rows import NAME_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.folding import fold
 from penncloud.store.table import Conflict, StorageFull
@@ -62,10 +63,6 @@ _MANY_NAMES: Final = 50
 # Looking up one name takes as long as reading so many in a row.
 _NAMES_PER_LOOKUP: Final = 20
 _LOOKUPS_AT_ONCE: Final = 8
-NAME_ROWS: Final = RowKind(
-    "file-names/{owner}",
-    "A copy of the names in a large tree, for the search. It can be created again.",
-)
 _SAVED: Final = NAME_ROWS.column("v3/version", INTEGER, "the version of the root in the copy")
 _PARTS: Final = NAME_ROWS.columns(
     "v3/part/OFFSET", BYTES, "a part of the copy, which is compressed", key=digits(12)

@@ -64,7 +64,7 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.files.tree.folder_sizes import add_to_sizes, size_columns
 from penncloud.services.files.tree.lookups import Locator
-from penncloud.services.files.tree.rows import FILES
+from penncloud.services.files.tree.rows import FILES, NAME_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import find_account
@@ -547,6 +547,10 @@ async def unmount(recipient: Tree[Edit], entry_id: str) -> None:
         if entry.is_folder:
             operations += [each.delete() for each in size_columns(entry.folder, entry.name)]
         operations += add_to_sizes((await recipient.folder(ROOT), 0))
+    # The owner's purge does not reach this copy of the name. The cleanup saves the others again.
+    if await (names := NAME_ROWS.open(recipient.table, recipient.user)).has_any():
+        await recipient.expect_change()
+        await names.delete_all()
     try:
         await recipient.writable_row().mutate(operations)
     except Conflict:

@@ -1,4 +1,4 @@
-"""The row of an owner's files, and the jobs that look after it. Each part declares its own columns."""
+"""The rows of an owner's files, and the jobs that look after them. Each part declares its own columns."""
 
 from __future__ import annotations
 
@@ -17,6 +17,10 @@ FILE_ROWS: Final = RowKind(
     " versions, the trash and the parts of uploads.",
     includes=[BLOB_CELLS, GRANT_CELLS, LOCK_CELLS],
     is_counted=True,
+)
+NAME_ROWS: Final = RowKind(
+    "file-names/{owner}",
+    "A copy of the names in a large tree, for the search. It can be created again.",
 )
 # Each request builds the columns of its path several times, so the latest are remembered.
 REMEMBERED_COLUMNS: Final = 512
