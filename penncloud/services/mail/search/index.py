@@ -88,7 +88,10 @@ class Progress(msgspec.Struct, frozen=True):
 
 
 class DatedSegment(Segment, frozen=True):
-    """A segment with the time of its newest message. Servers of 0.5 leave that out."""
+    """A segment with the time of its newest message.
+
+    A server of 0.5 drops the times of all segments when it writes the state. Each search then reads those.
+    """
 
     newest: int = 2**62
 
