@@ -189,6 +189,30 @@ class IncrementalTests(test_backups.BackupTestCase):
                 self.add_mail([200])
             self.check(self.back_up())
 
+    def check_forced_primary(self, lost, later):
+        """The backup has the `lost` mutations. Another copy continues with `later`; None is a flush."""
+        for steps in (lost, later):
+            store = self.store = Store()
+            self.add_mail(range(20))
+            store.flush()
+            if steps is later:
+                store.restart()
+            else:
+                self.back_up()
+            for step in steps:
+                store.write(step) if step else store.flush()
+            self.check(self.back_up())
+
+    def test_cell_whose_change_was_lost_stays(self):
+        self.check_forced_primary([mail(1, 5)[1]], [put("busy", "c", "")] * 2)
+
+    def test_cell_whose_deletion_was_lost_returns(self):
+        self.check_forced_primary(deletions(mail(1)[0]), [put("busy", "c", "")] * 2)
+
+    def test_cell_with_the_version_of_a_lost_change_is_saved(self):
+        busy = put("busy", "c", "")
+        self.check_forced_primary([busy], [put("new", "c", ""), None, busy])
+
     def test_missing_body_of_an_old_or_new_message_is_noticed(self):
         self.add_mail(range(5))
         self.back_up()

@@ -7,16 +7,16 @@ buckets and servers of 0.5 have no floors, and all their cells are compared.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import closing
 from itertools import takewhile
 from typing import Final, TypeAlias
 
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.backups.storage.layers import Cursor, Run, SavedCell, Stack, keys_of
-from penncloud.services.backups.storage.repository import MIN_PACKED_BYTES
+from penncloud.services.backups.storage.repository import MIN_PACKED_BYTES, SavedTablet
 from penncloud.services.backups.storage.scratch import Scratch
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import gather_limited
 from penncloud.store.client.snapshot import Snapshot, TabletSnapshot
 from penncloud.store.client.table_directory import ROW as SERVERS
 from penncloud.store.lsm.keys import ABOVE_ALL
@@ -40,31 +40,59 @@ def is_saved(cell: SnapshotCell) -> bool:
 
 
 async def changes_since(
-    snapshot: Snapshot, tablet: TabletSnapshot, before: Stack, version: int
+    snapshot: Snapshot, tablet: TabletSnapshot, before: Stack, origin: SavedTablet
 ) -> AsyncIterator[list[Change]]:
-    """Yield the changes after the `version` that `before` has, in order. Raises HistoryDiffers.
+    """Yield the changes since `origin`, whose cells `before` has, in order. Raises HistoryDiffers.
 
     A tablet that goes back, as with a forced primary or an old copy of a disk, loses its newest cells first.
-    So the newest of the cells that are not compared must still be there.
+    So in another epoch, versions are trusted only up to the newest cell that is still there. An old disk can
+    repeat an epoch, so the newest of the cells that are not compared are always checked.
     """
-    floor = max(each for each in tablet.floors if each <= version)
+    shared = version = origin.version
+    if (tablet.id, tablet.epoch) != (origin.id, origin.epoch):
+        shared = await _find_shared_version(snapshot, tablet, before, version)
+    floor = max(each for each in tablet.floors if each <= shared)
     witnesses = before.newest(_WITNESSES, floor) if floor else {}
-    async for pairs in _pairs(before.runs(floor), snapshot.changes(tablet, floor, version)):
+    pages = snapshot.changes(tablet, floor, version)
+    async for pairs in _pairs(before.runs_with_marks(floor), pages):
         changes: list[Change] = []
+        # If their last change was lost, these are not deleted but below the floor.
+        doubtful: list[SavedCell] = []
         for key, old, cell in pairs:
             if cell is None:
+                assert old is not None
+                if floor and shared < old.version <= version:
+                    doubtful.append(old)
                 # After lost mutations, a cell with a lower version can cover `old`.
-                if before.get(key) == old:
+                if old.size != DELETED and before.get(key) == old:
                     changes.append((key, old, None))
             elif cell.size == DELETED or cell.version > version:
                 witnesses.pop(key, None)
                 changes.append((key, before.get(key), None if cell.size == DELETED else cell))
             elif old is None or old.version != cell.version or old.size != cell.size:
                 raise HistoryDiffers
+        if any(await _read_versions(snapshot, tablet, doubtful)):
+            raise HistoryDiffers
         yield changes
-    found = await gather(snapshot.version(tablet, c.row, c.col) for c in witnesses.values())
+    found = await _read_versions(snapshot, tablet, witnesses.values())
     if found != [cell.version for cell in witnesses.values()]:
         raise HistoryDiffers
+
+
+async def _find_shared_version(
+    snapshot: Snapshot, tablet: TabletSnapshot, before: Stack, at_most: int
+) -> int:
+    """Return the version of one of the newest saved cells that the tablet still has, or 0."""
+    for cell in before.newest(_WITNESSES, at_most).values():
+        if await snapshot.version(tablet, cell.row, cell.col) == cell.version:
+            return cell.version
+    return 0
+
+
+async def _read_versions(
+    snapshot: Snapshot, tablet: TabletSnapshot, cells: Iterable[SavedCell]
+) -> list[int]:
+    return await gather_limited(_WITNESSES, (snapshot.version(tablet, c.row, c.col) for c in cells))
 
 
 async def compare_all(

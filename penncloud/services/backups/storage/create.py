@@ -352,7 +352,7 @@ class _Backup:
             and abs(compared_at - origin.compared_at) < _COMPARE_AFTER_S
         ):
             compared_at = origin.compared_at
-            pages = changes_since(snapshot, tablet, before, origin.version)
+            pages = changes_since(snapshot, tablet, before, origin)
         else:
             is_new = not before.layers and self._find_packed is None
             pages = compare_all(snapshot, tablet, before, needs_values=is_new)
