@@ -280,11 +280,10 @@ class Table:
                 block = self._block(leaf, number, is_one_row)
                 if reverse:
                     position = block.find(last) if number == numbers[-1] else len(block)
-                    read, bound = block.backward, first
                 else:
                     position = block.find(first) if number == numbers.start else 0
-                    read, bound = block.forward, last
-                while run := read(position, bound, limit):
+                read = block.backward if reverse else block.forward
+                while run := read(position, first if reverse else last, limit):
                     yield run
                     position += -len(run) if reverse else len(run)
                     if len(run) < limit:

@@ -442,7 +442,8 @@ class _Planner:
             ]
             if not chains:
                 break
-            for source, target in pairwise(min(chains, key=len)):
+            shortest = min(chains, key=len)
+            for source, target in pairwise(shortest):
                 moved = moves[source][target][0]
                 steps.append(MovePrimary(moved.id, target))
                 self.primaries[source] -= 1
