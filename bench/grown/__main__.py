@@ -1,6 +1,6 @@
 """Measures a cloud with years of data beside a small one, both with the default settings.
 
-    python -m bench.grown CORPUS                             # one process; two hours and 25 GB
+    python -m bench.grown CORPUS                             # one process; three hours and 25 GB
     python -m bench.grown CORPUS --machines 3 --scale 0.334
     python -m bench.grown CORPUS --keep DIR --only size,cold
 
@@ -9,7 +9,7 @@ chat messages. The largest account has 200,000 of the messages and 100,000 of th
 the same people with about a two-hundredth of that. A cost includes all servers, their child processes, and
 the command. Every answer is checked; the exit code is 1 if one is wrong.
 
-With --keep, later runs use the same clouds. Give them the same sizes, and leave out `deletion` until the last.
+With --keep, later runs use the same clouds. Give them the same sizes. Only the last can include `deletion`.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from bench.grown.measurements import Rows, Subject
 from bench.grown.site import running
 
 _SMALL_SCALE: Final = 0.005
-_STEPS: Final = "cold,size,everybody,idle,restart,absence,replacement,backup,restore,deletion"
+_STEPS: Final = "cold,size,everybody,idle,restart,absence,replacement,backup,deletion,purge,restore"
 
 
 def main() -> None:
@@ -100,8 +100,9 @@ def _print_costs(subjects: Sequence[Subject], arguments: argparse.Namespace) -> 
         "absence": partial(measurements.absence, seconds=arguments.away),
         "replacement": measurements.replacement,
         "backup": measurements.backup,
-        "restore": measurements.restore,
         "deletion": measurements.deletion,
+        "purge": measurements.purge,
+        "restore": measurements.restore,
     }
     if arguments.machines == 1:
         del steps["absence"], steps["replacement"]

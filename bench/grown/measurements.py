@@ -15,10 +15,13 @@ from typing import Final
 from attrs import frozen
 
 from bench.corpus import Corpus
+from bench.day.setups import call_with_cloud
 from bench.grown.data import Account, Organisation, import_mail
 from bench.grown.meter import MB, disk_mb, drop_from_page_cache, exact_cpu_s, measured
 from bench.grown.requests import REQUESTS, Visit
 from bench.grown.site import Machine, Site
+from penncloud.services.cloud import Cloud
+from penncloud.store.client.purge import purge_store
 
 Rows = Iterator[tuple[str, object]]
 
@@ -34,16 +37,16 @@ class Subject:
     organisation: Organisation
     corpus: Corpus
 
-    def visit(self, account: Account, seed: int = 0, at: Machine | None = None) -> closing[Visit]:
+    def visit(self, account: Account, seed: int = 0, at: Machine | None = None) -> Visit:
         posts = self.organisation.posts
-        return closing(Visit(at or self.site.first, account, posts, self.corpus, seed))
+        return Visit(at or self.site.first, account, posts, self.corpus, seed)
 
     def check(self, accounts: Sequence[Account], at: Machine | None = None) -> None:
         """Send each request for some accounts."""
 
         async def visit_all() -> None:
             for account in accounts:
-                with self.visit(account, at=at) as visit:
+                with closing(self.visit(account, at=at)) as visit:
                     for request in REQUESTS.values():
                         await request(visit)
 
@@ -55,7 +58,7 @@ class Subject:
 
         async def visit_all() -> None:
             for account in users:
-                with self.visit(account) as visit:
+                with closing(self.visit(account)) as visit:
                     await visit.log_in()
                     await visit.deliver()
                     await visit.post()
@@ -77,7 +80,7 @@ def cold_requests(subjects: Sequence[Subject], rounds: int) -> dict[str, list[tu
     samples = defaultdict(list)
 
     async def send(seed: int) -> None:
-        visits = [each.visit(each.organisation.accounts[0], seed).thing for each in subjects]
+        visits = [each.visit(each.organisation.accounts[0], seed) for each in subjects]
         for title, request in REQUESTS.items():
             for subject, visit in zip(subjects, visits, strict=True):
                 before_s, began = sum(map(exact_cpu_s, subject.site.pids())), time.monotonic()
@@ -140,7 +143,7 @@ def absence(subject: Subject, seconds: float) -> Rows:
 
     async def deliver_to_all() -> None:
         for account in subject.organisation.accounts:
-            with subject.visit(account) as visit:
+            with closing(subject.visit(account)) as visit:
                 await visit.deliver()
 
     site.machines[-1].lose_power()
@@ -193,7 +196,7 @@ def restore(subject: Subject) -> Rows:
     try:
         with measured(pids) as cost:
             machine.start_with("restore", str(site.directory / "backups"), *site.options)
-        subject.check(subject.organisation.accounts[:2], machine)
+        subject.check(subject.organisation.accounts[:1], machine)
     finally:
         machine.lose_power()
         shutil.rmtree(machine.layout.root, ignore_errors=True)
@@ -207,3 +210,20 @@ def deletion(subject: Subject) -> Rows:
             subject.site.first.run("user", "delete", account.name, "--yes")
         yield f"deleting {title} account", cost
     subject.check(accounts[:1])
+
+
+def purge(subject: Subject) -> Rows:
+    """Measure the merges that storage servers make some hours after deletions, and the next backup."""
+    site = subject.site
+    with measured(site.pids) as cost:
+        call_with_cloud(site.first, _purge_store)
+    yield "removing deleted data from the disk", cost
+    with measured(site.pids) as cost:
+        site.first.run("backup", str(site.directory / "backups"))
+    yield "incremental backup after that", cost
+
+
+async def _purge_store(cloud: Cloud) -> int:
+    if left := await purge_store(cloud.environment, cloud.cluster):
+        raise RuntimeError(f"not purged: {left}")
+    return 0
