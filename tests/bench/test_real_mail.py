@@ -1,0 +1,42 @@
+from __future__ import annotations
+
+import mailbox
+from pathlib import Path
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from bench.corpus import Corpus
+from bench.day import history
+from bench.revisions import WORKING_TREE
+
+
+class RealMailTests(SynchronousTestCase):
+    """The benchmarks that take a corpus, with a small generated one."""
+
+    def setUp(self):
+        self.directory = Path(self.mktemp()).absolute()
+        (good := self.directory / "easy-ham-1").mkdir(parents=True)
+        for number in range(50):
+            (good / f"{number}.txt").write_bytes(history.message("ada", number, 0))
+
+    def output_of(self, benchmark, *options):
+        return WORKING_TREE.run("-m", benchmark, str(self.directory), *options).decode()
+
+    def test_a_repetition_has_its_own_id_and_rare_words(self):
+        path = self.directory / "mail.mbox"
+        Corpus(self.directory).write_mbox(path, [3, 53])
+        self.addCleanup((file := mailbox.mbox(path)).close)
+        first, again = file
+        self.assertEqual(first["Subject"], again["Subject"])
+        self.assertNotEqual(first["Message-ID"], again["Message-ID"])
+        self.assertNotEqual(first.get_payload(), again.get_payload())
+
+    def test_a_cloud_is_built_and_answers_each_request(self):
+        sizes = "--scale=0", "--users=2", "--rounds=1"
+        output = self.output_of("bench.grown", *sizes, "--alone", "--only=cold,size")
+        self.assertRegex(output, r"\| finding a file \| [\d.]*[1-9]")
+        self.assertIn("| messages | 600 |", output)
+
+    def test_the_disk_space_of_mail_is_measured(self):
+        output = self.output_of("bench.mail_disk", "--steps=2", "--messages=20")
+        self.assertRegex(output, r"further byte.*\d\.\d")
