@@ -473,14 +473,16 @@ class Searcher:
         texts = [*search.texts, *search.field_texts]
         key = search.key
         narrowing = Narrowing(environment, self._index, selected, texts, required_texts(key.scope))
-        uids, certain = selected.uids, uid_array()
+        uids = known = selected.uids
+        certain = uid_array()
         if not selected.are_few(uids):
             uids = await narrowing.narrow(key.scope, uids)
             if key.is_exact or (key.is_indexed and not selected.are_few(uids)):
                 certain = await difference(environment, uids, narrowing.uncertain)
                 uids = await intersection(environment, uids, narrowing.uncertain)
-        if certain:  # The client may not know of some deletions.
-            certain = await intersection(environment, certain, (await narrowing.listing()).uids)
+        # The client may not know of some deletions.
+        if certain and (present := (await narrowing.listing()).uids) != known:
+            certain = await intersection(environment, certain, present)
         if (search.texts or search.reads_fields) and len(uids) > _MAX_WITHOUT_INDEX:
             await narrowing.look_up_texts()
         found = Found()

@@ -64,7 +64,7 @@ class SearchCommands:
         if "SAVE" in options:
             self._selected.search_result = await self._ranges(returned.uids, by_uid=True)
         if not options and not self._connection.is_rev2:
-            numbers = (self._number(uid, command.by_uid) for uid in found.uids)
+            numbers = found.uids if command.by_uid else (self._number(x, False) for x in found.uids)
             await self._say_numbers("SEARCH", numbers, found)
         elif options != ["SAVE"]:
             text = f'* ESEARCH (TAG "{command.tag}")' + (" UID" if command.by_uid else "")
@@ -148,7 +148,7 @@ class SearchCommands:
 
     async def _say_numbers(self, response: str, numbers: Iterable[int], found: Found) -> None:
         parts = paced(self._context.environment, chunks(numbers))
-        text = " ".join([f"* {response}", *[" ".join(map(str, each)) async for each in parts]])
+        text = "".join([f"* {response}", *[" %d" * len(x) % tuple(x) async for x in parts]])
         if found.modseqs:  # RFC 7162, 3.1.6 and 3.1.9
             text += f" (MODSEQ {max(found.modseqs)})"
         await self._connection.say(text)

@@ -15,7 +15,7 @@ from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import Ranges
 from penncloud.platform.environment import Environment
 from penncloud.platform.scheduling.long_work import paced
-from penncloud.services.mail.mailbox.cells import MAX_UID, SEEN
+from penncloud.services.mail.mailbox.cells import SEEN
 from penncloud.services.mail.mailbox.listings import Listing
 from penncloud.services.mail.mailbox.uid_arrays import (
     Uids,
@@ -27,7 +27,6 @@ from penncloud.services.mail.mailbox.uid_arrays import (
     within,
 )
 from penncloud.services.mail.search.field_lookups import find_in_field
-from penncloud.services.mail.search.folder_ids import find_listed, last_listed_uid
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.places import find_uids
 from penncloud.services.mail.search.substrings import IndexedMessages, Matches, Text, find_texts
@@ -36,9 +35,6 @@ from penncloud.services.mail.search.substrings import IndexedMessages, Matches, 
 _LOOKUP_COST: Final = 500
 # The same for finding the UID of a message that the index has found.
 _UID_COST: Final = 3
-# The same for beginning to read the ids of a folder. Then so many ids take as long as one entry.
-_LIST_COST: Final = 150
-_IDS_PER_ENTRY: Final = 150
 
 
 @frozen
@@ -112,12 +108,11 @@ _CHEAPEST_FIRST: Final = (
 
 @frozen
 class _Hits:
-    """The UIDs of `matches`, except in the `unknown` ranges."""
+    """The UIDs of `matches`."""
 
     matches: Matches
     certain: Uids
     possible: Uids
-    unknown: Ranges = ()
 
 
 def required_texts(scope: Scope) -> set[Text]:
@@ -207,31 +202,21 @@ class Narrowing:
         if hits is None:
             return uid_array(), uids
         possible = await intersection(environment, uids, hits.possible)
-        for ranges in (indexed.not_indexed, hits.unknown):
-            possible = await union(environment, possible, within(uids, ranges))
+        possible = await union(environment, possible, within(uids, indexed.not_indexed))
         return await intersection(environment, uids, hits.certain), possible
 
     async def _find_uids(self, matches: Matches, uids: Uids) -> _Hits | None:
         """Return None if reading the entries of the messages takes less time."""
         mailbox, folder_id = self._selected.mailbox, self._selected.id
-        groups = matches.certain, matches.possible
-        cost = sum(map(len, groups)) * _UID_COST
-        list_cost = _LIST_COST + (uids[-1] - uids[0]) // _IDS_PER_ENTRY
-        if list_cost < min(cost, len(uids)):
-            first, last = uids[0], min(uids[-1], await last_listed_uid(mailbox, folder_id))
-            unknown = [(0, first - 1), (last + 1, MAX_UID)]
-            if first <= last and list_cost + len(within(uids, unknown)) < cost:
-                self._spent += list_cost
-                if found := await find_listed(mailbox, folder_id, first, last, groups):
-                    return _Hits(matches, found[0], found[1], unknown)
+        environment, cost = self._environment, sum(len(each.ids) for each in matches) * _UID_COST
         if cost > len(uids):
             return None
         self._spent += cost
-        certain, possible = [
-            await sorted_uids(self._environment, await find_uids(mailbox, folder_id, ids))
-            for ids in groups
-        ]
-        return _Hits(matches, certain, possible)
+        found = []
+        for each in matches:
+            others = await sorted_uids(environment, await find_uids(mailbox, folder_id, each.ids))
+            found.append(await union(environment, each.uids, others))
+        return _Hits(matches, *found)
 
     async def _with_flag(self, flag: str, uids: Uids) -> Uids:
         listing, environment = await self.listing(), self._environment

@@ -13,7 +13,7 @@ from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import SEEN, message_size
 from penncloud.services.mail.mailbox.listings import Listings
 from penncloud.services.mail.message.summary import summarize
-from penncloud.services.mail.search import folder_ids
+from penncloud.services.mail.search import uid_maps
 from penncloud.services.mail.search.query import parse_query
 from penncloud.services.mail.upkeep.cleanup import clean_up
 from penncloud.store.table import scan_all
@@ -44,12 +44,12 @@ class CostCase(SessionTestCase):
         now_s = self.world.mail.environment.now()
         return f"{datetime.fromtimestamp(now_s - days_ago * DAY_S, UTC):%d-%b-%Y}"
 
-    def use_lists_and_filters(self):
+    def use_maps_and_filters(self):
         """Treat small folders like large ones."""
         self.patch(search_scope, "_LOOKUP_COST", 0)
-        self.patch(search_scope, "_LIST_COST", 0)
-        self.patch(folder_ids, "_MIN_NEW", 2)
-        self.patch(folder_ids, "_UIDS_PER_CELL", 25)
+        self.patch(uid_maps, "_MIN_DOCUMENTS", 3)
+        self.patch(uid_maps, "_MIN_NEW", 2)
+        self.patch(uid_maps, "_BATCH", 25)
         self.patch(segments, "_MIN_FILTERED_DOCUMENTS", 10)
 
     def count_reads(self):
@@ -187,6 +187,7 @@ class CountTests(CostCase):
         self.assertLess(reads["cells"], 30)
 
     async def test_search_in_any_field_reads_only_messages_with_the_text(self):
+        self.patch(uid_maps, "_MIN_DOCUMENTS", 10)
         reads, requests = self.count_reads(), []
         for name, size in SIZES.items():
             client, _ = await self.prepare(name, size)
@@ -199,7 +200,7 @@ class CountTests(CostCase):
         self.assertLessEqual(requests[1], requests[0] + 1)  # Entries are read in batches.
 
     async def test_search_with_many_hits_reads_none_of_them(self):
-        self.use_lists_and_filters()
+        self.use_maps_and_filters()
         client, _ = await self.prepare("bob", 100)
         await self.world.mailbox().editor.move("inbox", range(1, 102), "archive")
         await self.index()
@@ -376,8 +377,8 @@ class EquivalenceTests(CostCase):
             for _ in range(4):
                 await compare(f"UID SEARCH {self.key(chance)}")
 
-    async def test_random_searches_with_lists_and_filters(self):
-        self.use_lists_and_filters()
+    async def test_random_searches_with_maps_and_filters(self):
+        self.use_maps_and_filters()
         self.patch(search_scope, "_UID_COST", 10)
         self.patch(segments, "_BLOCK_BYTES", 200)
         chance = random.Random(3)

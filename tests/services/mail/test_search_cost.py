@@ -9,7 +9,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.base.text_index import segments
 from penncloud.services.base.text_index.merging import segments_to_merge
 from penncloud.services.base.text_index.segments import Segment
-from penncloud.services.mail.search import folder_ids, index, searcher
+from penncloud.services.mail.search import index, searcher, uid_maps
 from penncloud.services.mail.search.query import parse_query
 from penncloud.services.mail.search.substrings import Text, find_texts
 from tests.harness.costs import count_reads
@@ -68,6 +68,14 @@ class SearchCostTests(SearchCase):
             self.assertEqual(len(found.matches[text].certain), 1)
             self.assertLess(reads["cells"], 12, kind)
 
+    async def test_ending_of_an_address_takes_no_blocks(self):
+        self.patch(segments, "_BLOCK_BYTES", 100)
+        self.patch(segments, "_MIN_FILTERED_DOCUMENTS", 5)
+        await self.add_segment(10)
+        reads = count_reads(self.world.table, INDEX)
+        await find_texts(self.index, "inbox", [Text("anna@home.org", ("body",))])
+        self.assertLess(reads["cells"], 15)
+
     async def test_segments_of_the_previous_release_have_no_filters_and_times(self):
         for _ in range(2):
             await self.add_segment(2)
@@ -99,12 +107,51 @@ class SearchCostTests(SearchCase):
         self.assertEqual(await self.find("rest"), [str(x) for x in range(30, 0, -1)])
         self.assertEqual(await self.find("-rest1 -rest2 "), [str(x) for x in range(30, 0, -3)])
 
-    async def test_ids_of_a_deleted_folder_are_purged(self):
-        self.patch(folder_ids, "_MIN_NEW", 1)
-        folder = await self.box.folder_list.create("Old")
-        await self.deliver(message("one"), folder.id)
+
+class UidMapTests(SearchCase):
+    async def fill(self, folder_id="inbox"):
+        self.patch(uid_maps, "_MIN_DOCUMENTS", 2)
+        self.patch(uid_maps, "_MIN_NEW", 2)
+        for number in range(1, 7):
+            await self.deliver(message(str(number), "odd" if number % 2 else "even"), folder_id)
         await self.index.update()
-        self.assertEqual(await folder_ids.last_listed_uid(self.box, folder.id), 1)
+
+    async def odd(self, folder_id="inbox"):
+        text = Text("odd", ("body",))
+        return (await find_texts(self.index, folder_id, [text])).matches[text].certain
+
+    async def test_hits_take_one_cell_instead_of_their_documents(self):
+        self.patch(segments, "DOCUMENTS_PER_CELL", 1)
+        await self.fill()
+        await self.deliver(message("new", "even"))
+        await self.index.update()
+        reads = count_reads(self.world.table, INDEX)
+        found = await self.odd()
+        self.assertEqual((reads["cells"], [*found.uids], found.ids), (7, [1, 3, 5], set()))
+
+    async def test_copies_are_found_before_and_after_they_are_mapped(self):
+        await self.fill()
+        for folder_id, expected, first in (("inbox", [1, 3, 5], 7), ("archive", [], 1)):
+            for uid in range(first, first + 4):
+                await self.box.editor.copy("inbox", [3], folder_id)
+                await self.index.update()
+                expected.append(uid)
+                self.assertEqual([*(await self.odd(folder_id)).uids], expected)
+
+    async def test_ids_stand_in_for_a_map_that_is_too_large(self):
+        self.patch(uid_maps, "MAX_VALUE_BYTES", 1)
+        await self.fill()
+        self.assertEqual(len((await self.odd()).ids), 3)
+
+    async def test_maps_are_deleted_with_their_segment_or_folder(self):
+        def count():
+            return sum(b"/uids/" in each for each in self.world.table.columns(INDEX))
+
+        folder = await self.box.folder_list.create("Old")
+        await self.fill(folder.id)
+        await self.box.editor.copy(folder.id, range(1, 7), "inbox")
+        await self.index.rebuild()
+        self.assertEqual(count(), 2)
         await self.box.editor.delete_folder(folder.id)
         await self.index.purge()
-        self.assertEqual([x for x in self.world.table.columns(INDEX) if x.startswith(b"ids/")], [])
+        self.assertEqual(count(), 1)

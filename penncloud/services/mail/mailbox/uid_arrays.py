@@ -40,9 +40,10 @@ def contains(uids: Sequence[int], uid: int) -> bool:
 
 def within(uids: Uids, ranges: Iterable[tuple[int, int]]) -> Uids:
     """Return the UIDs in closed ranges, which are ascending and do not overlap."""
-    found = uid_array()
-    for low, high in ranges:
-        found += uids[bisect_left(uids, low) : bisect_right(uids, high)]
+    parts = (uids[bisect_left(uids, low) : bisect_right(uids, high)] for low, high in ranges)
+    found = next(parts, uid_array())
+    for each in parts:
+        found += each
     return found
 
 
@@ -100,6 +101,8 @@ def _intersection(one: Uids, other: Uids) -> Uids:
     small, large = sorted((one, other), key=len)
     if small == large:
         return small
+    if large[-1] - large[0] < len(large):  # It has no gaps.
+        return within(small, [(large[0], large[-1])])
     if len(small) * _LOOKUP_RATIO < len(large):
         return uid_array(uid for uid in small if contains(large, uid))
     return uid_array(filter(set(small).__contains__, large))

@@ -42,9 +42,9 @@ from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MESSAGES, Entry
 from penncloud.services.mail.mailbox.labels import Label
 from penncloud.services.mail.mailbox.listings import delete_listings, store_listings
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
-from penncloud.services.mail.search.folder_ids import delete_ids, has_large_folder, store_ids
 from penncloud.services.mail.search.places import SINGLE_LOOKUPS, find_places
 from penncloud.services.mail.search.terms import HAS_MORE, ONLY_PATH, id_term, path_terms, terms_of
+from penncloud.services.mail.search.uid_maps import store_maps
 from penncloud.store.table import Conflict, IfVersion, PutCell
 
 # Messages that are added at once, and segments that one update adds.
@@ -130,7 +130,7 @@ class MailIndex:
 
     def __init__(self, mailbox: Mailbox[Read]) -> None:
         self.environment = mailbox.environment
-        self._mailbox = mailbox
+        self.mailbox = mailbox
         self.row = mailbox.row.index
         self.segments = SegmentReader(self.row, self.environment)
         self._merger = SegmentMerger(self.row, self.environment, has_filters=True)
@@ -149,12 +149,12 @@ class MailIndex:
 
     async def snapshot(self) -> Snapshot:
         version, state = await self.read_state()
-        overview = await self._mailbox.overview()
+        overview = await self.mailbox.overview()
         return Snapshot(version, state, overview.folders, overview.labels)
 
     async def progress(self, state: IndexState, folder_id: str) -> Progress:
         """Return which messages of a folder are in the index. Raises NoSuchFolder."""
-        return _progress(state, await self._mailbox.folder(folder_id))
+        return _progress(state, await self.mailbox.folder(folder_id))
 
     # -- adding messages -------------------------------------------------------------------------
 
@@ -207,7 +207,7 @@ class MailIndex:
         last = progress[folder_id].last
         if last >= status.last_uid or len(entries) >= at_most:
             return
-        async for uid, entry in self._mailbox.entries(folder_id, last + 1, status.last_uid):
+        async for uid, entry in self.mailbox.entries(folder_id, last + 1, status.last_uid):
             entries[id_term(entry)] = entry
             last = uid
             if len(entries) >= at_most:
@@ -229,7 +229,7 @@ class MailIndex:
         while first > 1 and len(entries) < at_most:
             count = min(at_most - len(entries), CHUNK_ITEMS)
             older = MESSAGES.under(folder_id).before(first)
-            page = await self._mailbox.row.page(older, count, reverse=True)
+            page = await self.mailbox.row.page(older, count, reverse=True)
             entries.update((id_term(entry), entry) for _, entry in page.values())
             first = page[-1].key if page.more else 1
         progress[folder_id] = msgspec.structs.replace(progress[folder_id], first=first)
@@ -280,7 +280,7 @@ class MailIndex:
     async def read(self, message_id: str) -> bytes:
         """Return a message, or nothing if it is deleted or damaged."""
         try:
-            return b"".join([piece async for piece in self._mailbox.bodies.read(message_id)])
+            return b"".join([piece async for piece in self.mailbox.bodies.read(message_id)])
         except PennCloudError as error:
             if error.retryable:
                 raise
@@ -294,34 +294,32 @@ class MailIndex:
         Return whether more messages are to add.
         """
         known = await self.snapshot()
-        await store_listings(self._mailbox, known.folders)
-        if has_large_folder(known.folders):
-            await store_ids(self._mailbox)
+        await store_listings(self.mailbox, known.folders)
         for step in range(_SEGMENTS_PER_UPDATE):
             has_more = await self.add_new(_NEW_PER_SEGMENT, None if step else known)
             version, state = await self._merge_small()
             if not has_more:
                 break
         # The folders are read again, because messages may have arrived meanwhile.
-        if _has_garbage(state, known.folders) and _has_garbage(
-            state, await self._mailbox.folders()
-        ):
+        if _has_garbage(state, known.folders) and _has_garbage(state, await self.mailbox.folders()):
             for each in state.segments:
                 await self._merge([each])
             version, state = await self.read_state()
         await self._merger.delete_abandoned(_STATE.if_version(version), state.segments)
+        if not has_more:  # Otherwise the segments will soon be merged.
+            await store_maps(self.mailbox, state.segments)
         return has_more
 
     @retry_on_conflict
     async def purge(self) -> None:
         """Rewrite each segment that has a deleted message."""
-        await store_ids(self._mailbox)
         _, state = await self.read_state()
         await self._merger.purge(state.segments, self._existing, self._replace)
         version, state = await self.read_state()
         await self._merger.delete_abandoned(
             _STATE.if_version(version), state.segments, at_any_age=True
         )
+        await store_maps(self.mailbox, state.segments)
 
     async def rebuild(self) -> int:
         """Create the index again. Return the number of messages in it."""
@@ -330,11 +328,10 @@ class MailIndex:
         await self._merger.delete(old.segments)
         while await self.add_new(_NEW_PER_SEGMENT):
             await self._merge_small()
-        await delete_listings(self._mailbox)
-        await store_listings(self._mailbox)
-        await delete_ids(self._mailbox)
-        await store_ids(self._mailbox)
+        await delete_listings(self.mailbox)
+        await store_listings(self.mailbox)
         _, state = await self.read_state()
+        await store_maps(self.mailbox, state.segments)
         return sum(each.documents for each in state.segments)
 
     async def _merge_small(self) -> tuple[int, IndexState]:
@@ -353,10 +350,10 @@ class MailIndex:
         """Return those of the messages that are in the mailbox."""
         existing: set[str] = set()
         for part in chunks(await paced_sorted(self.environment, ids), 2 * SINGLE_LOOKUPS):
-            existing.update(await find_places(self._mailbox, set(part)))
+            existing.update(await find_places(self.mailbox, set(part)))
             # Look up the others one by one, because a scan can miss messages that were just moved.
             for missing in chunks(set(part) - existing, SINGLE_LOOKUPS):
-                existing.update(await find_places(self._mailbox, set(missing)))
+                existing.update(await find_places(self.mailbox, set(missing)))
         return existing
 
     @retry_on_conflict

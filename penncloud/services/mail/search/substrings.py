@@ -9,10 +9,10 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
-from itertools import chain
+from itertools import chain, starmap
 from typing import Final, NamedTuple
 
-from attrs import frozen
+from attrs import Factory, define, frozen
 
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather, retry_on_conflict
@@ -25,8 +25,10 @@ from penncloud.services.base.text_index.segments import (
 )
 from penncloud.services.base.text_index.words import MAX_PART_CHARS, searched_words
 from penncloud.services.mail.mailbox.cells import MAX_UID
+from penncloud.services.mail.mailbox.uid_arrays import Uids, contains, uid_array, union
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.terms import HAS_MORE
+from penncloud.services.mail.search.uid_maps import needs_maps, read_maps
 
 # Words of one text that are looked up. Reading the messages tells the rest.
 _MAX_WORDS: Final = 8
@@ -35,6 +37,8 @@ _IDS_PER_STEP: Final = 5000
 _BYTES_PER_CHECK: Final = 2000
 # Part of an address, which is also in the index as a whole.
 _ADDRESS: Final = re.compile(r"[\w.+-]*@\w[\w.-]*")
+# Such as ".com". It excludes few messages, and is too short for the filters of the blocks.
+_SHORT_ENDING: Final = re.compile(r"\.[a-z]{1,3}$")
 
 
 class Text(NamedTuple):
@@ -44,12 +48,25 @@ class Text(NamedTuple):
     fields: tuple[str, ...]
 
 
-@frozen
-class Matches:
-    """Ids of messages that contain a text. Those in `possible` have to be read to be sure."""
+@define
+class Messages:
+    """Some messages: by UID if their segment has `uid_maps`, and otherwise by id."""
 
-    certain: set[str]
-    possible: set[str]
+    uids: Uids = Factory(uid_array)
+    ids: set[str] = Factory(set)
+
+    def __len__(self) -> int:
+        return len(self.uids) + len(self.ids)
+
+    def has(self, uid: int, message_id: str) -> bool:
+        return message_id in self.ids or contains(self.uids, uid)
+
+
+class Matches(NamedTuple):
+    """The messages that contain a text. Those in `possible` have to be read to be sure."""
+
+    certain: Messages
+    possible: Messages
 
 
 @frozen
@@ -67,9 +84,11 @@ class IndexedMessages:
     def contains(self, uid: int, message_id: str, text: Text) -> bool | None:
         """Return whether a message contains a text, or None if it has to be read."""
         matches = self.matches.get(text)
-        if matches is None or not self.first <= uid <= self.last or message_id in matches.possible:
+        if matches is None or not self.first <= uid <= self.last:
             return None
-        return message_id in matches.certain
+        return (
+            None if matches.possible.has(uid, message_id) else matches.certain.has(uid, message_id)
+        )
 
 
 @retry_on_conflict
@@ -88,16 +107,35 @@ async def find_texts(
     words = {each: _parts(each.text) for each in texts if each.text.strip()}
     if progress.first > progress.last or not words:
         return None
-    matches = {text: Matches(set(), set()) for text in words}
-    await gather(_find(index, each, words, required, matches) for each in state.segments)
+    numbers = await gather(_find(index, each, words, required) for each in state.segments)
+    hits = {x: groups for x, groups in zip(state.segments, numbers, strict=True) if any(groups)}
+    maps, environment = None, index.environment
+    if any(map(needs_maps, hits)):
+        maps = await read_maps(index.mailbox, folder_id, progress.created, progress.last)
+    matches = {text: Matches(Messages(), Messages()) for text in words}
+    targets = [*chain(*matches.values())]
+
+    async def add_ids_unless_mapped(segment: Segment, groups: list[list[int]]) -> list[Uids]:
+        if maps and (found := await maps.find(segment, groups)):
+            return found
+        for target, ids in zip(targets, await index.segments.ids(segment, groups), strict=True):
+            async for part in paced(environment, chunks(ids, _IDS_PER_STEP)):
+                target.ids.update(part)
+        return []
+
+    for mapped in filter(None, await gather(starmap(add_ids_unless_mapped, hits.items()))):
+        for target, uids in zip(targets, mapped, strict=True):
+            target.uids = await union(environment, target.uids, uids)
     await index.check_not_merged(state)
     return IndexedMessages(progress.first, progress.last, matches)
 
 
 def _parts(text: str) -> list[str]:
     """Return strings that are in the terms of each message with this text."""
-    parts = dict.fromkeys(word[:MAX_PART_CHARS] for word in searched_words(text))
-    if _ADDRESS.fullmatch(text):  # All addresses have these signs.
+    is_address = _ADDRESS.fullmatch(text)
+    words = searched_words(_SHORT_ENDING.sub("", text) if is_address else text)
+    parts = dict.fromkeys(word[:MAX_PART_CHARS] for word in words)
+    if is_address:  # All addresses have these signs.
         parts = {each: None for each in parts if each not in ("@", ".")}
     return sorted(parts, key=len, reverse=True)[:_MAX_WORDS]
 
@@ -107,10 +145,8 @@ async def _find(
     segment: Segment,
     words: Mapping[Text, list[str]],
     required: Collection[Text],
-    matches: Mapping[Text, Matches],
-) -> None:
-    """Add the messages of a segment to `matches`."""
-    environment = index.environment
+) -> list[list[int]]:
+    """Return the result of `_find_numbers` for a segment, or nothing if it has none of the words."""
     by_field: dict[str, set[str]] = defaultdict(set)
     for text, parts in words.items():
         for field in text.fields:
@@ -120,12 +156,8 @@ async def _find(
         searched[only(HAS_MORE)] = {HAS_MORE}
     blocks = await index.segments.read_containing(segment, searched)
     if not blocks:
-        return
-    numbers = await environment.run_in_thread(_find_numbers, blocks, by_field, words, required)
-    targets = chain(*((matches[text].certain, matches[text].possible) for text in words))
-    for target, ids in zip(targets, await index.segments.ids(segment, numbers), strict=True):
-        async for part in paced(environment, chunks(ids, _IDS_PER_STEP)):
-            target.update(part)
+        return []
+    return await index.environment.run_in_thread(_find_numbers, blocks, by_field, words, required)
 
 
 def _find_numbers(
