@@ -13,6 +13,7 @@ ROOT: Final = Path(__file__).parents[2]
 _WITH_SERVERS: Final = re.compile(
     r"""tests\.(
         processes\..* | packaging\.test_(install|lower_bounds) | bench\.test_(day|everyday|failover)
+        | bench\.test_real_mail
       | compatibility\.test_(offered|old_commands|release_data) | ec2\.test_smtp_standby
       | documentation\.test_(commands|three_machines|upgrade.*)
       | deploy\.(floating\.test_keeper | dns\.test_(providers|records) | test_(agent|fork_server|joining))
