@@ -20,6 +20,7 @@ from twisted.python.failure import Failure
 from penncloud.platform.errors import DiskFull, PennCloudError
 from penncloud.store.lsm.entry import Entry, PutEffect, encode_entries
 from penncloud.store.lsm.errors import Overloaded
+from penncloud.store.lsm.packing import packed
 from penncloud.store.lsm.store import Batch, Store
 from penncloud.store.lsm.values import large_values, with_references
 
@@ -141,9 +142,12 @@ class Appender:
     def _log(self, entries: Sequence[Entry], last: dict[int, int]) -> Result:
         data = encode_entries(entries)
         size = sum(map(len, data))
-        batch = Batch(entries, self._store.wal.append(data), size)
+        may_pack = self._store.manifest.is_packing and self._store.options.compression == "zstd"
+        stored = packed(data, size) if may_pack else data
+        saved = 0 if stored is data else size - sum(map(len, stored))
+        batch = Batch(entries, self._store.wal.append(stored, saved), size)
         self._in_flight_bytes += size
-        self._store.metrics.logged_bytes.inc(size)
+        self._store.metrics.logged_bytes.inc(size - saved)
         self._set_prepared(last)
         self._in_flight.append(batch)
         self._store.wal.sync().addCallbacks(

@@ -1,6 +1,6 @@
 """Entries of the replicated log, and their format in the write-ahead log.
 
-Format of the data of a log record (see `wal`)
+Format of the data of a log record (see `wal`), before compression (see `packing`)
 
     1 byte   format version, 1
     ...      msgpack array, one of:
@@ -27,6 +27,7 @@ from typing import Final
 import msgspec
 
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
+from penncloud.store.lsm.packing import unpacked
 
 FORMAT_VERSION: Final = 1
 # Approximate memory overhead of a cell or an entry.
@@ -146,6 +147,7 @@ def decode_note(data: bytes) -> Note:
 
 def decode(data: bytes) -> Entries | Void:
     """Decode the data of a log record. Raises NewerFormat or StoreDamaged."""
+    data = unpacked(data)
     if data[:1] != _PREFIX:
         raise NewerFormat(f"unsupported format version {data[0]} of log entries")
     try:

@@ -2,7 +2,8 @@
 
 The file `lsm/MANIFEST` is one record (see `record`) at position 0, with synced position 0. Its payload:
 
-    2 bytes  format version, little-endian, 2. In version 1, tables have no references to large values
+    2 bytes  format version, little-endian, 2. In version 1, tables have no references to large values.
+             3 if `is_packing` is set, so that release 0.5 refuses the files before it reads the log
     ...      msgpack map of `Manifest`. The keys are the field names, also in the structs that it contains,
              except `entry_cfg` for `entry_epoch`
 
@@ -19,7 +20,8 @@ import msgspec
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
 from penncloud.store.lsm.record import decode, encode
 
-FORMAT_VERSION: Final = 2
+FORMAT_VERSION: Final = 3
+_VERSION_WITHOUT_PACKING: Final = 2
 
 
 class TableRef(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -80,7 +82,8 @@ class Manifest(msgspec.Struct, frozen=True):
 
     `next_file` is the number of the next new file. `log_from` is the first log segment to read at startup
     (0: all segments). What was deleted before the Unix time `purged_at` is in no file. `scrubbed` is the
-    tablet and the hash at which an unfinished round of `scrub` continues.
+    tablet and the hash at which an unfinished round of `scrub` continues. `is_packing`: the log
+    may be compressed, see `packing`.
     """
 
     next_file: int = 1
@@ -89,6 +92,7 @@ class Manifest(msgspec.Struct, frozen=True):
     incoming: dict[int, IncomingTablet] = {}
     purged_at: int | msgspec.UnsetType = msgspec.UNSET
     scrubbed: tuple[int, int] | msgspec.UnsetType = msgspec.UNSET
+    is_packing: bool | msgspec.UnsetType = msgspec.UNSET
 
     def with_incoming(self, tablet: int, state: IncomingTablet | None) -> Manifest:
         """Return the manifest with the transfer of a tablet changed, added, or (None) removed."""
@@ -142,7 +146,8 @@ class Manifest(msgspec.Struct, frozen=True):
 
 
 def encode_manifest(manifest: Manifest) -> bytes:
-    version = FORMAT_VERSION.to_bytes(2, "little")
+    number = FORMAT_VERSION if manifest.is_packing else _VERSION_WITHOUT_PACKING
+    version = number.to_bytes(2, "little")
     return b"".join(encode([version, msgspec.msgpack.encode(manifest)], 0, 0))
 
 

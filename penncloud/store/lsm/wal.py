@@ -81,6 +81,8 @@ class WriteAheadLog:
     _synced: int = field(default=0, init=False)
     # The next segment.
     _spare: AppendFile | None = field(default=None, init=False)
+    # What compression has saved in the active segment.
+    _saved_bytes: int = field(default=0, init=False)
     _sealing: bool = field(default=False, init=False)
     # Payloads to append, and calls of `sync`, that wait until a segment is sealed.
     _queued: list[list[bytes]] = field(factory=list, init=False)
@@ -291,11 +293,13 @@ class WriteAheadLog:
 
     # -- appending ----------------------------------------------------------------------------
 
-    def append(self, data: list[bytes]) -> int:
+    def append(self, data: list[bytes], saved_bytes: int = 0) -> int:
         """Append a record with the concatenated `data`. Returns a lower bound for its position.
 
-        The record is durable when a later call of `sync` has fired. Raises DiskFailed.
+        The record is durable when a later call of `sync` has fired. What compression has saved counts towards
+        the size of the segment, which limits the time and memory of a recovery. Raises DiskFailed.
         """
+        self._saved_bytes += saved_bytes
         self.has_new_data = True
         if self._sealing:
             self._queued.append([b"D", *data])
@@ -318,7 +322,8 @@ class WriteAheadLog:
             self._queued_syncs.append(waiter)
             return waiter
         synced = self._sync()
-        if self._active.size_bytes >= self._segment_bytes and self._spare is not None:
+        size_bytes = self._active.size_bytes + self._saved_bytes
+        if size_bytes >= self._segment_bytes and self._spare is not None:
             self._seal()
         return synced
 
@@ -353,6 +358,7 @@ class WriteAheadLog:
     def _seal(self) -> None:
         self._append([b"S", self._make_note()])
         self._sealing = True
+        self._saved_bytes = 0
         self._sync().addCallbacks(self._sealed, self._seal_failed)
 
     def _sealed(self, _ignored: Any) -> None:
