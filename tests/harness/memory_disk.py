@@ -273,7 +273,7 @@ class MemoryDisk:
         return [
             path
             for path, inode in self._names.items()
-            if inode and _contains(bytes(inode.content()), marker)
+            if inode and has_marker(bytes(inode.content()), marker)
         ]
 
     def flip_bit(self, path: str, bit: int) -> None:
@@ -487,7 +487,7 @@ def _directory(path: str) -> str:
     return path.rpartition("/")[0]
 
 
-def _contains(content: bytes, marker: bytes) -> bool:
+def has_marker(content: bytes, marker: bytes) -> bool:
     """Search a file, including its compressed blocks."""
     for frame in re.finditer(re.escape(zstandard.FRAME_HEADER), content):
         with suppress(zstandard.ZstdError):

@@ -7,13 +7,13 @@ import smtplib
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from tests.harness.memory_disk import has_marker
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S
 
 _PASSWORD = "correct horse battery"
 _TIMEOUT = f"--timeout={PATIENCE_S // 3}"
-# Random, so that compression leaves them as they are.
 _MARKERS = {
     name: random.Random(name).randbytes(12).hex()
     for name in ("small", "large", "name", "mail", "chat")
@@ -26,7 +26,9 @@ class PurgeTests(SynchronousTestCase):
         for path in cluster.layout.root.rglob("*"):
             with contextlib.suppress(FileNotFoundError):  # A server has just deleted it.
                 content = path.read_bytes() if path.is_file() else b""
-                found |= {name for name, marker in _MARKERS.items() if marker.encode() in content}
+                found |= {
+                    name for name, each in _MARKERS.items() if has_marker(content, each.encode())
+                }
         return found
 
     def test_a_deleted_account_is_in_no_file(self):
