@@ -19,8 +19,8 @@ from penncloud.deploy.upgrade.programs import UpgradeFailed
 from penncloud.platform.addresses import local_address
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
+from penncloud.services.base.upgrade_turn import TURN_RECORD, Turn, decode_turn
 from penncloud.services.common import Common
-from penncloud.services.health.machines import TURN_RECORD, Turn, decode_turn
 from penncloud.services.health.reports import read_reports
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.cluster_records import update_record

@@ -3,7 +3,7 @@
 - `declarations`: what a feature declares. Start there. `feature` declares the rows of no single feature
 - `records`, `rights`, `blobs`, `idempotency`, `locks`, `read_ahead`: storing data, and access to it
 - `follower`: keeping something in memory up to date
-- `jobs`, `migrations`: work in the background
+- `jobs`, `migrations`, `upgrade_turn`: work in the background
 - `audit`, `notifications`, `findings`, `causes`: telling people what has happened
 - `search`, `search_results`, `text_index`: the search in all features
 - `references`, `restoration`: a feature's part in backups

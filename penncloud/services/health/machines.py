@@ -1,4 +1,4 @@
-"""Notices that a machine has failed, and tells that from the restart of an upgrade."""
+"""Notices that a machine has failed or returned."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
-import msgspec
 from twisted.internet.defer import Deferred
 from twisted.internet.task import LoopingCall
 
@@ -14,30 +13,8 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.health.cluster_findings import lost_machines
 from penncloud.store.client.directory import ServerDirectory
-from penncloud.store.coordinator.cluster_records import PUBLIC, RecordReader, read_record
 
-TURN_RECORD: Final = PUBLIC + "upgrade"
 POLL_S: Final = 10.0
-
-
-class Turn(msgspec.Struct, frozen=True):
-    """The machine that is being upgraded. If its command is killed, others wait `until` this Unix time."""
-
-    machine: str = ""
-    until: float = 0.0
-
-
-def decode_turn(value: bytes) -> Turn:
-    return msgspec.json.decode(value or b"{}", type=Turn)
-
-
-async def machine_in_upgrade(records: RecordReader, now: float) -> str:
-    """Return the machine that is known to be in an upgrade, or ""."""
-    try:
-        turn = decode_turn((await read_record(records, TURN_RECORD)).value)
-    except (PennCloudError, msgspec.MsgspecError):
-        return ""
-    return turn.machine if now < turn.until else ""
 
 
 class MachinePoll:

@@ -22,13 +22,13 @@ from penncloud.platform.http.public_address import PublicAddress
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import json_of
+from penncloud.services.base.upgrade_turn import machine_in_upgrade
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
 from penncloud.services.health.alerts import RECHECK_S, Alert, follow
 from penncloud.services.health.announcements import Announcement, announce
 from penncloud.services.health.checks import FAILURES, JOBS, SERVERS, Check, Checkup
 from penncloud.services.health.cluster_findings import DOWN, lost_machines
-from penncloud.services.health.machines import machine_in_upgrade
 from penncloud.services.health.status import ACCEPTED, HEALTH, Health, is_accepted
 from penncloud.store.table import (
     Conflict,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+import msgspec
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.config import Cluster, Http
@@ -15,9 +16,11 @@ from penncloud.services.base.migrations import (
     DataVersion,
     Migration,
 )
+from penncloud.services.base.upgrade_turn import TURN_RECORD, Turn
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.rows import USER_INDEX_ROW, next_owners
 from penncloud.store.client.directory import NodeInfo
+from penncloud.store.coordinator.cluster_records import update_record
 from penncloud.store.table import Unavailable
 from penncloud.taps._data_guard import DataGuard
 from tests.harness.clouds import cloud_on
@@ -103,6 +106,16 @@ class MigrationTests(CloudCase):
         self.frontend()
         self.advance(10)
         self.assertEqual(self.converted(), ["100 ann", "101 ann"])
+
+    def test_it_waits_as_long_as_an_upgrade_can_go_back(self):
+        turn = msgspec.json.encode(Turn("machine-1", self.environment.now() + 1800))
+        self.do(update_record(self.directory, TURN_RECORD, lambda _: turn))
+        self.frontend()
+        self.advance(60)
+        self.assertEqual(self.version(), DataVersion())
+        self.do(update_record(self.directory, TURN_RECORD, lambda _: b""))
+        self.advance(20)
+        self.assertEqual(self.version(), DataVersion(101, 101, 101))
 
     def test_it_waits_for_older_servers_also_if_they_are_dead(self):
         self.add_users("ann")

@@ -15,10 +15,11 @@ from penncloud.platform.i18n.catalogues import PSEUDO
 from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.base.upgrade_turn import TURN_RECORD, Turn
 from penncloud.services.cloud import Cloud
 from penncloud.services.health.checks import Checks
 from penncloud.services.health.feature import HealthFeature
-from penncloud.services.health.machines import TURN_RECORD, MachinePoll, Turn
+from penncloud.services.health.machines import MachinePoll
 from penncloud.services.health.watch import WATCH
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.store.client.directory import ClusterView, CoordinatorInfo, NodeInfo, TabletInfo

@@ -22,6 +22,7 @@ from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.jobs.queue import Handler, JobKind, Jobs
 from penncloud.services.base.migrations import DataVersion, Migrations
 from penncloud.services.base.records import TEXT, RowKind
+from penncloud.services.base.upgrade_turn import machine_in_upgrade
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
@@ -92,7 +93,10 @@ class Migrator:
             return self._now() + _SERVERS_CHECK_S
         if version.complete == target:
             return None
-        if migrations.older_servers(nodes):
+        # An upgrade goes back if the new release fails, which it cannot do with converted data.
+        if migrations.older_servers(nodes) or await machine_in_upgrade(
+            self._directory, self._now()
+        ):
             return self._now() + _SERVERS_CHECK_S
         if version.scheduled < target:
             await migrations.advance(DataVersion(begun=target))

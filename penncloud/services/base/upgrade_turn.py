@@ -1,0 +1,32 @@
+"""The record of the machine that is being upgraded. Other upgrades, migrations and alerts wait for it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.store.coordinator.cluster_records import PUBLIC, RecordReader, read_record
+
+TURN_RECORD: Final = PUBLIC + "upgrade"
+
+
+class Turn(msgspec.Struct, frozen=True):
+    """The machine that is being upgraded. If its command is killed, others wait `until` this Unix time."""
+
+    machine: str = ""
+    until: float = 0.0
+
+
+def decode_turn(value: bytes) -> Turn:
+    return msgspec.json.decode(value or b"{}", type=Turn)
+
+
+async def machine_in_upgrade(records: RecordReader, now: float) -> str:
+    """Return the machine that is known to be in an upgrade, or ""."""
+    try:
+        turn = decode_turn((await read_record(records, TURN_RECORD)).value)
+    except (PennCloudError, msgspec.MsgspecError):
+        return ""
+    return turn.machine if now < turn.until else ""
