@@ -160,7 +160,7 @@ class CheckpointExport:
             return Piece(self._meta[start : start + PIECE_BYTES], False)
         first = await self._find(offset)
         cells, size, following = await self._cells_from(first.key)
-        has_references = size != sum(map(len, cells))
+        has_references = bool(references_in(b"".join(cells), cells))
         data = list(map(self._with_value, cells) if has_references else cells)
         count = first.cells_before + len(cells)
         if following is None:

@@ -85,6 +85,18 @@ class TransferTests(SynchronousTestCase):
         self.assertEqual(len(machine.cells(1)), len(self.cells) + 1)
         self.assertEqual(machine.run(machine.engine.open_imports()), {})
 
+    def test_a_large_value_as_long_as_its_reference(self) -> None:
+        self.sender = sender = Machine(1, evolve(SMALL, large_value_bytes=8))
+        sender.open()
+        sender.run(sender.engine.create_tablet(1, 0, HASH_SPACE))
+        sender.engine.set_meta(1, lambda: _META)
+        for version in (1, 2):
+            sender.write(1, version, put("row", str(version), "x" * 16))
+        sender.run(sender.engine.checkpoint(1))
+        self.export, machine = self._export(), self._receiver()
+        self._receive(machine)
+        self.assertEqual(machine.cells(1), sender.cells(1))
+
     def test_a_piece_is_read_in_several_turns(self) -> None:
         self.patch(transfer, "_RUN", 2)
         self.test_transfer()
