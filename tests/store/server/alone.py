@@ -55,6 +55,9 @@ class MemoryMetadata(ReplicaMetadataFile):
         self.known = known or {}
         self.incarnation = 1
 
+    def __iter__(self):
+        return iter(self.known)
+
     def __getitem__(self, tablet: int) -> ReplicaMetadata:
         return self.known.get(tablet, ReplicaMetadata())
 
