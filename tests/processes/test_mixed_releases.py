@@ -80,10 +80,12 @@ class MixedReleaseTests(SynchronousTestCase):
         first = free_ports(6)
         self.ports = itertools.count(first)
         self.cluster = {"coordinators": [f"127.0.0.1:{first}"], "replication_factor": 1}
-        self.new = self.start(directory / "new", ROOT, (*STORE, "http", "imap"))
+        self.start(directory / "store", ROOT, STORE)
+        # Without a known older server, the new frontend would convert the data.
         self.old = self.start(directory / "old", unpacked(LAST_RELEASE), ("http", "imap"))
-        for name in ("ann", "bob"):
-            retry(partial(self.new.user(name).sign_up, PASSWORD))
+        retry(partial(self.old.user("bob").sign_up, PASSWORD))
+        self.new = self.start(directory / "new", ROOT, ("http", "imap"))
+        retry(partial(self.new.user("ann").sign_up, PASSWORD))
         self.old.pages("ann")
 
     def start(self, directory, code, roles):
@@ -94,7 +96,8 @@ class MixedReleaseTests(SynchronousTestCase):
             | ({"data_dir": str(directory / role)} if role in STORE else {})
             for role, port in ports.items()
         }
-        sections["http"]["workers"] = 0
+        if "http" in roles:
+            sections["http"]["workers"] = 0
         if "coordinator" in roles:
             sections["coordinator"]["expect_storage"] = 1
         path = directory / "penncloud.toml"

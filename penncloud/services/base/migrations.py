@@ -29,7 +29,7 @@ from penncloud.store.client.directory import NodeInfo, ServerDirectory
 from penncloud.store.table import Subscription, Table
 
 _MAX_REMEMBERED: Final = 20_000
-# Servers from this version on (release 0.5) know everything for which `require_upgrade` is called.
+# Servers from this version on know everything for which `require_upgrade` is called.
 _REQUIRED_VERSION: Final = 9
 
 # Converts the data of an owner. It skips data that has this or a later version, and two calls can run at
