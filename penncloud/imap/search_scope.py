@@ -190,7 +190,7 @@ class Narrowing:
         return not self._selected.are_few(uids) and self._spent <= len(self._selected.uids)
 
     async def _with_text(self, scope: WithText, uids: Uids) -> tuple[Uids, Uids]:
-        """Return those of the messages that have a text, and those that may."""
+        """Return the certain and the possible matches of a text among these messages."""
         if not self._may_read(uids) or (scope.is_listed and len(uids) <= _LOOKUP_COST):
             return uid_array(), uids
         indexed, environment = await self.look_up_texts(), self._environment

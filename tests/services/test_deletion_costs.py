@@ -1,4 +1,4 @@
-"""What deletions ask of the store."""
+"""Counts the reads and writes of deletions."""
 
 from collections import Counter
 

@@ -38,7 +38,7 @@ _Work = Callable[[], Callable[[], None] | None]
 _WRITE_BYTES: Final = 1024 * 1024
 # Size of one step of preallocation.
 _PREALLOCATE_BYTES: Final = 1024 * 1024
-# Linux reads at least so much in advance when it is asked to.
+# Linux honours a request to read ahead up to at least this size.
 _ZEROS: Final = bytes(128 * 1024)
 # IOV_MAX on Linux
 _MAX_BUFFERS: Final = 1024

@@ -1,4 +1,4 @@
-"""How load balancers and workers pass WebSockets on: which belong together, and the relay of their bytes."""
+"""Groups related WebSockets and relays their bytes, for load balancers and workers."""
 
 from __future__ import annotations
 

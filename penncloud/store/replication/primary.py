@@ -88,7 +88,7 @@ class Primary:
     # When entries were last committed, or released with all earlier ones committed.
     progressed_at: float = field(default=float("-inf"), init=False)
     _aborting: Sequence[Entry] = field(default=(), init=False)
-    # The checkpoint that each learner is copying. One that was forgotten continues with it.
+    # The checkpoint that each learner is copying. A learner that registers again resumes this copy.
     _copying: dict[str, Checkpoint] = field(factory=dict, init=False)
 
     def __attrs_post_init__(self) -> None:

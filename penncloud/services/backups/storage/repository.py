@@ -169,7 +169,7 @@ class Digest:
 
 
 class Totals(Digest):
-    """What a manifest says about all cells. A backup continues that of the `previous` one."""
+    """A manifest's totals of all cells. They start from the totals of the `previous` backup."""
 
     def __init__(self, previous: Manifest | None = None) -> None:
         super().__init__()

@@ -168,7 +168,7 @@ class SegmentMerger:
 
 
 def segments_to_merge(segments: Sequence[Segment], at_most: int) -> list[Segment]:
-    """Return the smallest segments if there are too many. Those that can hardly grow do not count.
+    """Return the smallest segments if there are too many. Very large segments are not counted.
 
     A large segment is only rewritten together with as many other documents. So each document is written again
     at most as often as their number doubles, and a large index can have some more segments than `at_most`.
