@@ -16,6 +16,7 @@ stream begins with one, which covers earlier changes.
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
@@ -137,7 +138,7 @@ class Events:
             session=session,
             topics=topics,
             cursors=parse_id(last_id),
-            reactor=self._environment.reactor,
+            environment=self._environment,
             sessions=self._sessions,
             feeds=self._feeds,
         )
@@ -198,18 +199,20 @@ class _Stream:
         session: Session,
         topics: Mapping[str, tuple[Topic, str]],
         cursors: Mapping[str, str],
-        reactor: Any,
+        environment: Environment,
         sessions: Sessions,
         feeds: Feeds,
     ) -> None:
         self.session = session
-        self.login = WatchedLogin(session.name, partial(sessions.exists, session), self._log_out)
+        self.login = WatchedLogin(session.name, self._check_login, self._log_out)
         self._request = request
         self._listeners = {
             name: _Listener(topic, parameter, cursors.get(name, ""), partial(self._notice, name))
             for name, (topic, parameter) in topics.items()
         }
-        self._reactor = reactor
+        self._reactor = environment.reactor
+        self._now = environment.now
+        self._access_ends = math.inf  # Unix seconds
         self._sessions = sessions
         self._feeds = feeds
         # The topics that may have new events, in the order of their changes.
@@ -223,7 +226,7 @@ class _Stream:
         self._is_logged_out = False
         self._beat_timer: Any = None
         self._pulse_timer: Any = None
-        self._confirmed_s = reactor.seconds()
+        self._confirmed_s = self._reactor.seconds()
         self._ended: Deferred[None] = Deferred()
 
     async def run(self) -> None:
@@ -254,6 +257,13 @@ class _Stream:
     def end(self) -> None:
         self._is_ending = True
         self._wake()
+
+    async def _check_login(self) -> bool:
+        if (ends := await self._sessions.access_ends(self.session)) is None:
+            return False
+        self._access_ends = ends
+        self._beat_when_access_ends()
+        return True
 
     def _log_out(self) -> None:
         self._is_logged_out = True
@@ -359,6 +369,13 @@ class _Stream:
         self._is_beat_due = False
         wait_s = HEARTBEAT_S - self._reactor.seconds() % _BEAT_STEP_S
         self._beat_timer = self._reactor.callLater(wait_s, self._request_beat)
+        self._beat_when_access_ends()
+
+    def _beat_when_access_ends(self) -> None:
+        """No row changes at that time, such as after a guest's last day, so no watch reports it."""
+        timer, left_s = self._beat_timer, self._access_ends - self._now()
+        if timer and timer.active() and 0 < left_s < timer.getTime() - self._reactor.seconds():
+            timer.reset(left_s)
 
     def _request_beat(self) -> None:
         self._is_beat_due = True
@@ -370,7 +387,7 @@ class _Stream:
         try:
             alive = await self._sessions.find(self.session.cookie)
         except Unavailable:
-            alive = self.session
+            alive = self.session if self._now() < self._access_ends else None
         if alive is None:
             self._log_out()
         elif not self._is_ending:

@@ -46,7 +46,7 @@ from penncloud.services.identity.credentials import (
     hash_token,
 )
 from penncloud.services.identity.profiles import PROFILE, Person, person_of
-from penncloud.services.identity.rows import USER_ROWS, is_guest
+from penncloud.services.identity.rows import USER_ROWS, Guest, is_guest
 from penncloud.store.table import (
     Conflict,
     SubOperation,
@@ -187,14 +187,14 @@ class Sessions:
         await self._row(name).mutate(operations)
         return _session(name, token, record)
 
-    async def _admits_guest(self, name: str) -> bool:
-        return await find_admitted_guest(self._table, name, self._environment.now()) is not None
+    async def _admitted_guest(self, name: str) -> Guest | None:
+        return await find_admitted_guest(self._table, name, self._environment.now())
 
     async def find(self, cookie: str) -> Session | None:
         """Return the session of a cookie, or None. Renew its expiry if it is due."""
         name, _, token = cookie.partition(":")
         if not _TOKEN.fullmatch(token) or not (
-            is_valid_name(name) or await self._admits_guest(name)
+            is_valid_name(name) or await self._admitted_guest(name)
         ):
             return None
         now, id_ = self._environment.now(), hash_token(token)
@@ -227,11 +227,18 @@ class Sessions:
 
     async def exists(self, session: Session) -> bool:
         """Return whether a session is still stored. Unlike `find`, this never answers from the cache."""
+        return await self.access_ends(session) is not None
+
+    async def access_ends(self, session: Session) -> float | None:
+        """Return the Unix time at which a session in use ends, usually infinity. None unless it `exists`."""
         row = self._row(session.name).with_deadline(_CACHED_DEADLINE_S)
-        stored = await row.read(SESSIONS[session.id])
-        if not stored:
+        if (record := await row.get(SESSIONS[session.id])) is None:
             self._cache.discard((session.name, session.id))
-        return bool(stored) and (not session.is_guest or await self._admits_guest(session.name))
+            return None
+        if not session.is_guest:
+            return record.expires if record.is_fixed else math.inf
+        guest = await self._admitted_guest(session.name)
+        return None if guest is None else guest.expires or math.inf
 
     async def end(self, session: Session) -> None:
         """Log out. Ending a session twice is no error."""
