@@ -91,7 +91,7 @@ class Common:
         )
         self.audit = AuditLog(table, environment)
         self.throttle = Throttle(table, environment.now)
-        self.stranger_mail = StrangerMail(self.throttle)
+        self.stranger_mail = StrangerMail(self.throttle, environment.reactor)
         self.notifications = Notifications(
             table, environment, self.jobs, lambda: (x.notification_source() for x in self.features)
         )

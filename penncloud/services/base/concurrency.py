@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Iterable
 from contextvars import copy_context
 from itertools import islice
 from typing import Any, Final, ParamSpec, TypeVar
 
-from twisted.internet.defer import Deferred, DeferredList, DeferredSemaphore
+from twisted.internet.defer import Deferred, DeferredList, DeferredSemaphore, succeed
+from twisted.internet.defer import TimeoutError as DeferredTimeout
+from twisted.internet.interfaces import IReactorTime
 from twisted.python.failure import Failure
 
 from penncloud.store.table import Conflict, Unavailable
@@ -21,6 +23,8 @@ _U = TypeVar("_U")
 # Each conflict means that another change has succeeded. Of two processes that keep changing the same cell,
 # one can lose many times in a row.
 _MAX_ATTEMPTS: Final = 64
+MAX_LOCK_WAIT_S: Final = 30.0
+MAX_LOCK_QUEUE: Final = 1000
 
 
 def retry_on_conflict(
@@ -91,6 +95,43 @@ async def both(first: Coroutine[Any, Any, _T], second: Coroutine[Any, Any, _U]) 
     """Run two coroutines concurrently, like `gather`."""
     results: list[Any] = await gather((first, second))
     return results[0], results[1]
+
+
+class KeyedLock:
+    """A lock for each key, within one process. Its queues are bounded in length and time.
+
+    Of many requests that change the same cell, only one succeeds in each round of reading and writing. With
+    a lock, only different processes conflict.
+    """
+
+    def __init__(self, clock: IReactorTime, max_wait_s: float = MAX_LOCK_WAIT_S) -> None:
+        self._clock = clock
+        self._max_wait_s = max_wait_s
+        self._queues: dict[Hashable, tuple[Deferred[None], set[Deferred[None]]]] = {}
+
+    @contextlib.asynccontextmanager
+    async def hold(self, *key: Hashable) -> AsyncIterator[bool]:
+        """Wait for the earlier holders of a key, and yield whether there were any. Raises Unavailable."""
+        chain, queued = self._queues.setdefault(key, (succeed(None), set()))
+        if len(queued) >= MAX_LOCK_QUEUE:
+            raise Unavailable("too many concurrent changes")
+        started: Deferred[None] = Deferred()
+        ended: Deferred[None] = Deferred()
+        queued.add(ended)
+        # A `DeferredLock` would recurse for each holder that ends without waiting for the store.
+        chain.addCallback(started.callback).addCallback(lambda _: ended)
+        try:
+            if has_to_wait := not started.called:
+                try:
+                    await started.addTimeout(self._max_wait_s, self._clock)
+                except DeferredTimeout as error:
+                    raise Unavailable("earlier changes are still being stored") from error
+            yield has_to_wait
+        finally:
+            queued.remove(ended)
+            if not queued:
+                del self._queues[key]
+            ended.callback(None)
 
 
 class TaskPool:

@@ -9,17 +9,16 @@ import hashlib
 import hmac
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import suppress
 from typing import Any, Final, Generic, TypeVar, cast
 
 from attrs import define, field, frozen
 from msgspec.structs import replace
-from twisted.internet.defer import Deferred, succeed
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import Blobs
-from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
+from penncloud.services.base.concurrency import KeyedLock, gather_limited, retry_on_conflict
 from penncloud.services.base.migrations import VERSION_OF_0_6
 from penncloud.services.base.records import USED, Columns, Row
 from penncloud.services.base.rights import (
@@ -62,7 +61,8 @@ from penncloud.store.table import Conflict, SubOperation, Unavailable
 _T = TypeVar("_T")
 
 ADDRESS: Final = re.compile(f"([0-9a-f]{{{ID_CHARS}}})(?:-([0-9a-f]{{1,64}}))?")
-_MAX_QUEUED: Final = 1000
+# Enough for a full queue of answers, because places go in the order of arrival.
+_MAX_WAIT_S: Final = 300.0
 # Each conflict means that another frontend has made a change, and all of a crowd can be there.
 _MAX_ATTEMPTS: Final = 1000
 _OPENED_AT_ONCE: Final = 16
@@ -128,7 +128,7 @@ class Forms:
         self._common = common
         self._table = common.table
         self._audiences = Audiences(common.features)
-        self._turns = _Turns()
+        self._changing = KeyedLock(common.environment.reactor, _MAX_WAIT_S)
         self.blobs = Blobs(common.table, common.environment)
         self.tokens = SignedTokens(common.table, common.environment)
 
@@ -328,7 +328,7 @@ class Forms:
 
     async def change(self, form_id: str, apply: Callable[[Change], Awaitable[_T]]) -> _T:
         """Make a change in one mutation. `apply` is repeated if another frontend was faster."""
-        async with self._turns.take(form_id):
+        async with self._changing.hold(form_id):
             await self._common.jobs.expect_change(UPKEEP, form_id)
             for _ in range(_MAX_ATTEMPTS):
                 with suppress(Conflict):
@@ -406,31 +406,3 @@ class Forms:
 
 def digest_of(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:ID_CHARS]
-
-
-class _Turns:
-    """Lets one request of this process at a time change a form, so that only frontends conflict.
-
-    A `DeferredLock` would recurse for each request that is refused without waiting for the store.
-    """
-
-    def __init__(self) -> None:
-        self._queues: dict[str, tuple[Deferred[None], set[Deferred[None]]]] = {}
-
-    @asynccontextmanager
-    async def take(self, key: str) -> AsyncIterator[None]:
-        chain, queued = self._queues.setdefault(key, (succeed(None), set()))
-        if len(queued) >= _MAX_QUEUED:
-            raise Unavailable("too many concurrent changes")
-        started: Deferred[None] = Deferred()
-        ended: Deferred[None] = Deferred()
-        queued.add(ended)
-        chain.addCallback(started.callback).addCallback(lambda _: ended)
-        try:
-            await started
-            yield
-        finally:
-            queued.remove(ended)
-            if not queued:
-                del self._queues[key]
-            ended.callback(None)

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from twisted.internet.defer import DeferredLock
+from twisted.internet.interfaces import IReactorTime
 
 from penncloud.platform.connections.connection_table import client_key
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import KeyedLock, gather
 from penncloud.services.base.throttle import Limit, Throttle
 
 _HOUR_S: Final = 3600.0
@@ -24,10 +24,10 @@ PER_PURPOSE: Final = Limit("stranger-purpose", 3000, _DAY_S)
 
 
 class StrangerMail:
-    def __init__(self, throttle: Throttle) -> None:
+    def __init__(self, throttle: Throttle, clock: IReactorTime) -> None:
         self._throttle = throttle
         # Otherwise the requests of a crowd would all conflict at the same counters.
-        self._counting = DeferredLock()
+        self._counting = KeyedLock(clock)
 
     async def admit(self, purpose: str, item: str, recipient: str, client_address: str) -> None:
         """Count a mail before it is sent. Raises TooManyAttempts, Unavailable.
@@ -48,7 +48,7 @@ class StrangerMail:
         counters = [(limit, f"{purpose}/{key}") for limit, key in keys.items()]
         # A request that is refused here neither waits nor uses up the other limits.
         await gather(self._throttle.check(*each) for each in counters)
-        async with self._counting:
+        async with self._counting.hold(purpose):
             for each in counters:
                 await self._throttle.take(*each)
 

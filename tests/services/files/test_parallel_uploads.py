@@ -3,10 +3,10 @@
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred, succeed
 
+from penncloud.services.base.concurrency import MAX_LOCK_WAIT_S
 from penncloud.services.files.history.recent import recent_uploads
 from penncloud.services.files.tree.changes import RECENT
 from penncloud.services.files.tree.entries import ROOT, NameTaken
-from penncloud.services.files.tree.upload_turns import MAX_TURN_WAIT_S
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import WRITES
@@ -91,7 +91,7 @@ class ParallelUploadTests(FilesCase):
 
     def test_wait_for_a_turn_is_limited(self):
         first, second = self.start("aa", overwrite=True)
-        self.world.environment.reactor.advance(MAX_TURN_WAIT_S)
+        self.world.environment.reactor.advance(MAX_LOCK_WAIT_S)
         self.failureResultOf(second, Unavailable)
         self.gate.callback(None)
         self.successResultOf(first)

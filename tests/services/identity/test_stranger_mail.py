@@ -11,7 +11,7 @@ from tests.harness.memory_table import MemoryTable
 class StrangerMailTests(SynchronousTestCase):
     def setUp(self):
         self.clock = Clock()
-        self.mail = StrangerMail(Throttle(MemoryTable(), self.clock.seconds))
+        self.mail = StrangerMail(Throttle(MemoryTable(), self.clock.seconds), self.clock)
 
     def admit(self, recipient, client="192.0.2.1", purpose="forms"):
         return self.mail.admit(purpose, "item", recipient, client)

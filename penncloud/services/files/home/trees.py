@@ -8,6 +8,7 @@ from typing import Final, Self
 from attrs import field, frozen
 
 from penncloud.services.base.blobs import Blobs
+from penncloud.services.base.concurrency import KeyedLock
 from penncloud.services.base.locks import Locks, Path
 from penncloud.services.base.read_ahead import ReadAhead
 from penncloud.services.base.records import RowCache
@@ -20,7 +21,6 @@ from penncloud.services.files.tree.path_hints import PathHints
 from penncloud.services.files.tree.paths import PathReader
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Storage, Tree
-from penncloud.services.files.tree.upload_turns import UploadTurns
 from penncloud.services.identity.accounts import ACCOUNT, Account
 from penncloud.services.identity.rows import USER_ROWS
 
@@ -55,7 +55,7 @@ class Trees:
     def create(cls, common: Common) -> Self:
         """Return the trees of a process."""
         table, environment = common.table, common.environment
-        turns, blobs = UploadTurns(environment.reactor), Blobs(table, environment)
+        turns, blobs = KeyedLock(environment.reactor), Blobs(table, environment)
         etags: RowCache[Hashable, Mapping[str, str]] = RowCache(
             "folder_etags",
             table,

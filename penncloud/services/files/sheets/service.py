@@ -7,7 +7,7 @@ from contextlib import AbstractAsyncContextManager, suppress
 from typing import Final
 
 from penncloud.platform.i18n import message_of, tr
-from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import KeyedLock, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.base.migrations import VERSION_OF_0_6
 from penncloud.services.base.records import Row
@@ -46,7 +46,6 @@ from penncloud.services.files.tree.cells import new_id
 from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.files.tree.upload_turns import UploadTurns
 from penncloud.services.sheets.model import Kind, SheetOutline
 from penncloud.services.sheets.spreadsheets import CannotOpen, Result, Spreadsheets, kind_of
 from penncloud.store.table import Conflict, Unavailable
@@ -75,7 +74,7 @@ class Sheets:
         self._documents = documents
         self._environment = documents.trees.environment
         self._workbooks = Workbooks(spreadsheets)
-        self._turns = UploadTurns(self._environment.reactor)
+        self._turns = KeyedLock(self._environment.reactor)
 
     async def open_file(self, visitor: Visitor, address: Address) -> Document[Read]:
         """Return the document of a spreadsheet. The file is not parsed, and does not change."""
@@ -85,7 +84,7 @@ class Sheets:
 
     def turn(self, document_id: str, work: str) -> AbstractAsyncContextManager[bool]:
         """Wait for the others in this process who do the same work on a spreadsheet."""
-        return self._turns.turn("", document_id, work)
+        return self._turns.hold(document_id, work)
 
     async def workbook(self, document: Document[Read]) -> tuple[Log, Result]:
         """Return the log, and the workbook with all its changes."""

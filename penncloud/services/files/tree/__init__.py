@@ -4,7 +4,6 @@
 - `rows`, `cells`, `folder_sizes`, `index`, `aside`: the columns, and the operations on them
 - `changes`, `following`: the logs, and reading them
 - `lookups`, `paths`, `path_hints`: doing much with one request
-- `upload_turns`: the order of uploads to one name
 - `reading`: the bytes of a file
 - `document_marks`: the cells that connect files with their documents
 """

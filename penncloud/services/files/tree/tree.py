@@ -11,7 +11,7 @@ from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.services.base.blobs import Blobs, BlobWriter
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import KeyedLock, gather
 from penncloud.services.base.records import (
     Identity,
     ReadOnlyRow,
@@ -66,7 +66,6 @@ from penncloud.services.files.tree.index import INDEX
 from penncloud.services.files.tree.paths import Needs, PathReader
 from penncloud.services.files.tree.reading import Contents
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING
-from penncloud.services.files.tree.upload_turns import UploadTurns
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import find_account, find_identity
 from penncloud.services.identity.grants import Grants
@@ -126,7 +125,7 @@ class Storage:
     """The services that trees use. Those of a request have `paths`, and read through its `ReadAhead`."""
 
     common: Common
-    turns: UploadTurns
+    turns: KeyedLock  # for uploads to the same name
     table: Table
     blobs: Blobs
     grants: Grants

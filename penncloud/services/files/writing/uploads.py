@@ -205,7 +205,7 @@ class Uploads:
 
         Raises NameTaken, Changed, NoSuchEntry, UploadExpired, QuotaExceeded.
         """
-        async with self._tree.storage.turns.turn(
+        async with self._tree.storage.turns.hold(
             self._tree.user, file.folder_id, file.name
         ) as has_waited:
             if has_waited:
