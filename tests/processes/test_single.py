@@ -81,6 +81,7 @@ class SingleTests(SynchronousTestCase):
         ada.log_in(PASSWORD)
         self.assertEqual(len(ada.inbox()), 6)
         self.assertIn(b"compiler", ada.download("notes.md"))
+        self.assertIn(b"xl/workbook.xml", ada.download("Exhibition budget.xlsx"))
         profile = cluster.penncloud("user", "profile", "grace").stdout.decode()
         self.assertEqual(
             profile, "full name: Grace Hopper\ntime zone: America/New_York\nphoto: yes\n"

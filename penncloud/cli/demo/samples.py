@@ -12,6 +12,7 @@ from zipfile import ZipFile
 
 from attrs import evolve
 
+from penncloud.cli.demo.budget import add_budget
 from penncloud.cli.demo.calendars import add_invitations, add_shared_calendars
 from penncloud.cli.demo.chat import add_chat
 from penncloud.cli.demo.forms import add_form
@@ -182,6 +183,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
             await accounts.create(name, PASSWORD)
         await _add_profiles(cloud)
         await _add_files(cloud)
+        await add_budget(cloud, PEOPLE[0])
         await _add_mails(cloud)
         await _add_junk(cloud)
         await _add_labels(cloud)
