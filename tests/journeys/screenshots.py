@@ -13,6 +13,7 @@ import sys
 import tempfile
 import time
 from contextlib import ExitStack
+from datetime import UTC, datetime, timedelta
 from io import BytesIO
 from pathlib import Path
 from types import SimpleNamespace
@@ -27,6 +28,7 @@ from tests.deploy.dns.servers import ZONES, Bind
 from tests.journeys.browser import Chromium, find_chromium
 from tests.journeys.document_case import run_in_editor, source, text_box, wait_for_state
 from tests.journeys.shared import VisitedCluster
+from tests.journeys.test_spreadsheets import press, wait_for_grid
 from tests.waiting import PATIENCE_S
 
 _DOMAIN: Final = ZONES[0]
@@ -73,7 +75,7 @@ class ManualPictures:
         for name, path, height in (
             ("mail", "/mail/inbox/7", 760),
             ("chat", "/chat/c/general", 760),
-            ("notifications", "/notifications", 480),
+            ("notifications", "/notifications", 540),
             ("search", "/search?q=Thursday", 560),
             ("home", "/", 570),
             ("tasks", "/tasks", 700),
@@ -85,7 +87,8 @@ class ManualPictures:
         dialog = page.get_by_role("dialog", name="Share “Photos”")
         expect(dialog.get_by_label("Add people")).to_be_visible()
         self._save("sharing", dialog)
-        self._open("/calendar?view=week")
+        # The sample events are in the coming days.
+        self._open(f"/calendar?view=week&date={datetime.now(UTC).date() + timedelta(2)}")
         expect(page.locator(".ec-event").first).to_be_visible()
         self._save("calendar")
         self._open("/contacts", 560)
@@ -93,6 +96,21 @@ class ManualPictures:
         expect(page.get_by_role("heading", name="Amara Okafor")).to_be_visible()
         self._save("contacts")
         self._take_document()
+        self._take_spreadsheet()
+        self._open("/forms", 620)
+        page.get_by_role("link", name="Helpers for the exhibition").click()
+        expect(page.get_by_role("link", name="Download as CSV")).to_be_visible()
+        self._save("form")
+
+    def _take_spreadsheet(self) -> None:
+        """Select a cell with a formula, so that the bar shows it."""
+        self._open("/files/Exhibition budget.xlsx?open=1")
+        wait_for_grid(self._page)
+        for column in "BCDE":
+            press(self._page, "ArrowRight", f"{column}1")
+        for row in (2, 3):
+            press(self._page, "ArrowDown", f"E{row}")
+        self._save("spreadsheet")
 
     def _take_document(self) -> None:
         page = self._page
@@ -115,12 +133,12 @@ class ManualPictures:
 
     def take_admin_pages(self, name_server: Bind, backups: Path) -> None:
         page = self._page
-        self._open("/admin/import", 480)
+        self._open("/admin/import", 590)
         page.get_by_label("Addresses, or cells").fill(_NEWCOMERS)
         page.get_by_role("button", name="Preview").click()
         expect(page.get_by_role("button", name="Import 2 rows")).to_be_visible()
         self._save("invite")
-        self._open("/admin/users", 480)
+        self._open("/admin/users", 590)
         self._save("users")
         self._open("/admin/servers")
         self._save("machines")
@@ -135,7 +153,7 @@ class ManualPictures:
         expect(page.get_by_text("Still checking")).to_be_hidden()
         self._save("admin")
 
-        self._open("/admin/dns?section=provider", 870)
+        self._open("/admin/dns?section=provider", 960)
         form = page.locator("#dns-preview")
         form.locator("[name=provider]").select_option("rfc2136")
         form.locator("[name=server]").fill(name_server.provider.server)
