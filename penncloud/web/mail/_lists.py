@@ -181,6 +181,7 @@ class _ManagerPages(Pages):
 
     async def export(self, request: WebRequest, name: str) -> None:
         pieces = (await self._open(request, name)).export()
+        request.rights.hold(partial(self._open, request, name))
         await send_download(request, f"{name}.csv", "text/csv; charset=utf-8", pieces)
 
     async def change_subscriber(self, request: WebRequest, name: str) -> bytes:
@@ -205,6 +206,7 @@ class _ManagerPages(Pages):
 
     async def raw(self, request: WebRequest, name: str, post_id: str) -> None:
         pieces = await (await self._open(request, name)).download(post_id)
+        request.rights.hold(partial(self._open, request, name))
         await send_download(request, f"{name}.eml", "application/octet-stream", pieces)
 
     async def decide(self, request: WebRequest, name: str, post_id: str) -> bytes:

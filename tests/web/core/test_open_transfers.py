@@ -16,6 +16,7 @@ from penncloud.services.collections.collections import DEFAULT
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.identity.logins.sessions import csrf_token
 from penncloud.services.identity.rows import USER_ROWS
+from penncloud.services.mail.list_feature import ListsFeature
 from penncloud.store.table import Unavailable
 from tests.harness.chat import attach
 from tests.harness.slow_client import SlowClient
@@ -161,6 +162,13 @@ class TransferTests(SynchronousTestCase):
             f"/api/v1/chat/channels/lab/attachments/{attachment}",
             f"/calendar/{OF_LAB}/export",
         )
+
+    def test_export_of_subscribers_ends_with_the_role_of_manager(self):
+        self.do(self.cloud.groups.update("lab", is_list=True, managers=["bob"]))
+        managed = self.do(self.cloud.feature(ListsFeature).manage("bob", "lab", "bob"))
+        self.do(managed.add(b"kim@example.org"))
+        change = self.cloud.groups.update("lab", managers=["ann"])
+        self.check_downloads_end(change, self.browser, "/account/groups/lab/list/subscribers")
 
     def test_upload_ends_with_the_session(self):
         request = f"PUT /file/content?folder={self.folder.id}:{self.folder.id}&name="
