@@ -1,5 +1,6 @@
 """Questions and answers: forms, polls, and polls for a date.
 
 `questions` and `totals` are the rules, and `rows` the cells. `forms` and `answers` have the use cases,
-`upkeep` the job with the confirmations, and `links` the public links for administrators.
+`upkeep` the job with the confirmations, and `links` the public links for administrators. `polls` and
+`dates` make forms with one question, for chat and for the calendar.
 """
