@@ -31,6 +31,7 @@ _ID: Final = re.compile("[a-z0-9_]{1,32}")
 _NUMBER: Final = re.compile(
     r"[-+]?([0-9]{1,30}(\.[0-9]{0,30})?|\.[0-9]{1,30})([eE][-+]?[0-9]{1,2})?"
 )
+_THOUSANDS: Final = re.compile(r"[-+]?[1-9][0-9]{0,2},[0-9]{3}")
 # Other numbers, such as 007 or +4930123, would lose something in a spreadsheet.
 _AMOUNT: Final = re.compile(r"-?(?!0[0-9])[0-9.]{1,15}")
 _CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f\ud800-\udfff]")
@@ -288,7 +289,10 @@ def _checked_value(question: Question, text: str) -> str:
         return text
     match question.kind:
         case "number":
-            number = unicodedata.normalize("NFKC", text).replace(",", ".")
+            number = unicodedata.normalize("NFKC", text)
+            if _THOUSANDS.fullmatch(number):
+                raise BadForm(tr("The comma is ambiguous. Write 1500 or 1.5, for example."))
+            number = number.replace(",", ".")
             if not _NUMBER.fullmatch(number):
                 raise BadForm(tr("Enter a number."))
             return number

@@ -16,6 +16,8 @@ _MAX_CHARS: Final = 1000
 _QUOTES: Final = "\"'\u2018\u2019“”„«»「」『』"
 # The address in `Name <address>`, `Name (address)` and `Name [mailto:address]`.
 _BRACKETED: Final = re.compile(r"<([^<>@]*+@[^<>]*+)>|[(\[]([^()\[\]@]*+@[^()\[\]]*+)[)\]]")
+# Outlook's text for a link within brackets: Kim <kim@example.org<mailto:kim@example.org>>
+_LINKED: Final = re.compile(r"<([^\s<>]++) ?<mailto:\1> ?>")
 # A name in quotes before an address, which can contain commas.
 _QUOTED_NAME: Final = re.compile(r'["“„][^"“”„\n]{0,200}+["”“] *+(?=[<(\[])')
 # The same as the field for people writes it. Its owner can put any characters into it, also other quotes.
@@ -59,6 +61,7 @@ def user_names(text: str, domains: Sequence[str]) -> list[str]:
 
     They are separated by spaces, commas, semicolons or lines.
     """
+    text = _LINKED.sub(r"<\1>", text)
     text = _QUOTED_NAME.sub(",", plain_signs(_WRITTEN_NAME.sub(",", text)).replace("、", ","))
     parts = [part for part in re.split(r"[;\r\n]", text) if part.strip()]
     entries = (each for part in parts for each in _entries(part, domains, len(parts) > 1))

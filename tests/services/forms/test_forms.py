@@ -277,7 +277,7 @@ class AnswerTests(FormsCase):
         for kind, options, good, stored, bad in (
             ("text", (), " 0 ", "0", [" "]),
             ("paragraph", (), "a\nb\0", "a\nb", ["x" * 10_001]),
-            ("number", (), "1,5", "1.5", ["nan"]),
+            ("number", (), "1,5", "1.5", ["nan", "1,500"]),
             ("date", (), "1900-02-28", "1900-02-28", ["1900-02-29"]),
             ("email", (), "a@Example.org", "a@example.org", ["a@[127.0.0.1]"]),
             ("scale", (), "5", "5", ["6"]),

@@ -11,6 +11,10 @@ DOMAINS = ["a.test", "Maße.test"]
 
 
 class UserNameTests(SynchronousTestCase):
+    def test_addresses_from_a_quoted_header_of_outlook(self):
+        text = "Ann Lee <a@b.test<mailto:a@b.test>>; Bo <bo@c.test <mailto:bo@c.test> >"
+        self.assertEqual(user_names(text, ["c.test"]), ["a@b.test", "bo"])
+
     def test_spellings_of_a_user(self):
         for text in (
             *("ada", "Ada", " ADA\t", "\xa0ada\u200b", "@ada", "“ada”", "ada,", "\uff41da"),

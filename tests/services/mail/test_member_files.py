@@ -55,6 +55,26 @@ class MemberFileTests(SynchronousTestCase):
                 NotATable, read_members, GOOGLE.replace("Email address", heading).encode()
             )
 
+    def test_first_and_last_names(self):
+        for text in (
+            "First Name,Last Name,Email\nAnn,Müller,a@example.org",
+            "Name;Vorname;E-Mail\nMüller;Ann;a@example.org",
+            "Name,First name,Email\nAnn Müller,Ann,a@example.org",
+            "Prénom;Nom;Courriel\nAnn;Müller;a@example.org",
+            "Nr;Vorname;Nachname;Straße;Ort;E-Mail-Adresse\n1;Ann;Müller;Weg 1;Ulm;a@example.org",
+        ):
+            self.assertEqual(summary(text.encode("cp1252")), ([("a", "Ann Müller", "active")], []))
+
+    def test_people_who_have_left_a_german_list_get_no_mail(self):
+        self.assertEqual(
+            summary(b"E-Mail;Status\na@example.org;Abgemeldet"), ([("a", "", "left")], [])
+        )
+
+    def test_mistyped_address_among_others_is_named(self):
+        found = read_members(b"a@example.org, b.example.org, c@example.org")
+        self.assertEqual(found.problems, ["Line 1: “b.example.org” is not a mail address"])
+        self.assertEqual(len(found.subscribers), 2)
+
     @settings(max_examples=100, derandomize=True, deadline=None, database=None)
     @given(strategies.lists(strategies.sampled_from(["email", "a@b.c", *'"<>,;\t\r\n (é@'])))
     def test_any_text_gives_only_plain_addresses(self, pieces):

@@ -435,6 +435,8 @@ class InputTests(SynchronousTestCase):
                 ("ada", "a", "null"),
                 ("bob", "", ""),
             ],
+            "Konto;Login;Passwort\nada;bob;x": [("ada", "bob", "x")],
+            "E-Mail;Benutzername;Kennwort\na@x.test;bob;x": [("a@x.test", "bob", "x")],
             'Password;User\n"a;""b";ada': [("ada", "", 'a;"b')],
             "Email Address [Required],Password [Required]\na@x.test,****": [("a@x.test", "", "")],
         }.items():
@@ -443,6 +445,16 @@ class InputTests(SynchronousTestCase):
     def test_unclear_lists_are_refused_without_showing_a_password(self):
         for text in ("ada,hunter2", "ada hunter2", "ada:hunter2", "user,password\nada,hunter2,x"):
             self.assertNotIn("hunter2", str(self.assertRaises(BadMove, read_people, text)))
+
+    def test_old_and_new_names_are_not_confused(self):
+        for headings in (
+            "Tili;Login",
+            "E-Mail;Alte Adresse",
+            "Email;New address",
+            "email;old_email",
+        ):
+            error = self.assertRaises(BadMove, read_people, f"{headings}\nada@x.test;bob@x.test")
+            self.assertIn("is unknown", str(error))
 
     def test_a_login_under_an_unknown_heading_is_not_ignored(self):
         self.assertRaises(BadMove, read_people, "account,old name\nada,lovelace")

@@ -33,17 +33,26 @@ _MAX_NAME_CHARS: Final = 100
 # Headings and values are compared without case, spaces and punctuation.
 _ADDRESS: Final = re.compile(
     r"(member|subscriber)?e?mail(add?resse?)?(required)?|address|adresse(e?mail)?"
-    r"|(direcciónde)?correo(electrónico)?"
+    r"|(direcciónde)?correo(electrónico)?|courriel|emailvalue"
 )
 _NAME: Final = re.compile(r"(nick|display|full|real|member)?name|nom|nombre")
-_STATUS: Final = re.compile(r"(group|email|member|delivery)?status|emailpreference|role|delivery")
-_NO_MEMBER: Final = frozenset({"banned", "invited", "pending", "nonmember"})
+_FIRST_NAME: Final = re.compile(r"(first|given|vor)name|prénom")
+_LAST_NAME: Final = re.compile(r"(last|family|sur|nach|familien)name|nomdefamille|apellidos?")
+_STATUS: Final = re.compile(
+    r"(group|email|member|delivery)?status|emailpreference|role|delivery|statut|estado"
+)
+_NO_MEMBER: Final = frozenset(
+    {"banned", "invited", "pending", "nonmember", "gesperrt", "eingeladen", "banni", "bloqueado"}
+)
 _LEFT: Final = frozenset(
     {"left", "unsubscribed", "noemail", "nomail", "none", "byuser", "disabled"}
+    | {"abgemeldet", "abbestellt", "ausgetreten", "désabonné", "désinscrit", "baja", "dadodebaja"}
 )
 _SUSPENDED: Final = frozenset({"suspended", "bouncing", "bybounces", "bymoderator", "cleaned"})
 # Mailman 3 does not quote names, whatever signs they have. "#" begins a comment, except in "#1".
 _UNQUOTED_NAME: Final = re.compile(r'(?!"|#\D)(?P<name>[^@]{1,200}) <(?P<address>[^\s<>]+)>')
+# Between addresses, this is one that lacks its "@".
+_MISTYPED: Final = re.compile(r"(?:^|[,;]) *+([\w+-]++(?:\.[\w-]{2,}+)++) *+(?=[,;]|$)(?<![0-9])")
 # Google's export in another language has about so many columns, whose values we could not obey.
 _MANY_COLUMNS: Final = 6
 
@@ -66,6 +75,9 @@ class MemberFile:
             return
         if not entries:
             self.refuse(line, _not_an_address(text))
+        else:
+            for word in _MISTYPED.findall(text):
+                self.refuse(line, _not_an_address(word))
         for each in entries:
             try:
                 address = checked_address(each.address)
@@ -119,9 +131,13 @@ def _read_table(table: HeadedTable, found: MemberFile) -> None:
     headings = table.headings
     # "Address" can also be the street.
     address = min(_columns(headings, _ADDRESS), key=lambda x: "mail" not in headings[x].lower())
-    names, statuses = _columns(headings, _NAME), _columns(headings, _STATUS)
+    whole, statuses = _columns(headings, _NAME)[:1], _columns(headings, _STATUS)
+    first, last = _columns(headings, _FIRST_NAME)[:1], _columns(headings, _LAST_NAME)[:1]
+    names = (first or whole) + (last or whole) if first or last else whole
     is_english = "address" in headings[address].lower() or "adress" not in headings[address].lower()
-    if len(headings) >= _MANY_COLUMNS and not (is_english and headings[address].isascii()):
+    is_english &= headings[address].isascii() and _plain(headings[address]) != "courriel"
+    # Google's export has only nicknames, so a table with first or last names is somebody's own.
+    if len(headings) >= _MANY_COLUMNS and not (is_english or first or last):
         raise NotATable(tr("the table needs English headings, such as “Email address”"))
     for row in table.records(ImportNotes()):
         words = {_plain(row.cells[each]) for each in statuses}
@@ -134,8 +150,14 @@ def _read_table(table: HeadedTable, found: MemberFile) -> None:
             state: State = (
                 "left" if words & _LEFT else "suspended" if words & _SUSPENDED else "active"
             )
-            name = unguarded(row.cells[names[0]]) if names else ""
+            name = _full_name([unguarded(row.cells[each]) for each in names])
             found.add(row.line, unguarded(row.cells[address]), name, state)
+
+
+def _full_name(parts: Sequence[str]) -> str:
+    """Beside a first or last name, the column "Name" has either the other part or the whole name."""
+    longest = max(parts, key=len, default="")
+    return longest if all(f" {x} " in f" {longest} " for x in parts) else " ".join(parts)
 
 
 def _rate(cells: list[str]) -> int:

@@ -19,14 +19,26 @@ from penncloud.services.moving.plans.systems import BadMove
 MAX_PEOPLE: Final = 2000
 MAX_LIST_BYTES: Final = 1_000_000
 _MAX_TITLE_ROWS: Final = 5
+_MAX_HANDMADE_COLUMNS: Final = 6
 # In the order of preference. Microsoft's lists have EmailAddress for here, and UserName for there.
+_OWN_ACCOUNT: Final = ("account", "user", "konto", "benutzer", "compte", "cuenta")
 _ACCOUNT: Final = (
-    *("account", "user", "emailaddress", "username", "email", "mail", "address"),
+    *_OWN_ACCOUNT,
+    *("emailaddress", "emailadresse", "username", "email", "mail", "address", "benutzername"),
     *("primarysmtpaddress", "userprincipalname", "login"),
 )
-_LOGIN: Final = ("oldlogin", "login", "oldaddress", "file", "username", "emailaddress", "email")
-_PASSWORD: Final = ("oldpassword", "password", "apppassword")
-_ADDRESS: Final = re.compile(r"[^@]+@[\w.-]+\.\w+>?\s*")
+_LOGIN: Final = (
+    *("oldlogin", "login", "oldaddress", "file", "username", "benutzername"),
+    *("emailaddress", "emailadresse", "email"),
+)
+_PASSWORD: Final = (
+    *("oldpassword", "password", "apppassword"),
+    *("passwort", "kennwort", "motdepasse", "contraseña"),
+)
+_OLD_OR_NEW: Final = re.compile(
+    r"(?i)(?<![^\W_])(old|source|target|destination|ancien|nouve[al]|antigu|nuev|(new|alt|neu)(e[rs]?)?\b)"
+)
+_ADDRESS: Final = re.compile(r"[^@]+@[\w.-]+\.\w+[>']?\s*")
 
 
 class MovePerson(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -71,9 +83,16 @@ def _below(header: Row, rows: Sequence[Row]) -> list[MovePerson]:
     account = _column(header, _ACCOUNT)
     columns = account, _column(header, _LOGIN, but=account), _column(header, _PASSWORD)
     # A login under an unknown heading would be ignored, and another person's mailbox might be copied.
-    is_handmade = _column(header, ("account", "user")) is not None
+    is_handmade = account == _column(header, (*_OWN_ACCOUNT, "login"))
     for index, heading in enumerate(header.cells):
-        if is_handmade and columns[1] is None and heading.strip() and index not in columns:
+        # Exports have many columns, such as Google's "New Status".
+        is_side = len(header.cells) <= _MAX_HANDMADE_COLUMNS and _OLD_OR_NEW.search(heading)
+        if (
+            (is_handmade or is_side)
+            and columns[1] is None
+            and heading.strip()
+            and index not in columns
+        ):
             raise BadMove(
                 tr(
                     "the heading of column {number} is unknown; use “account,login,password”",
