@@ -45,6 +45,7 @@ async def export_mailbox(
     names = {each.id: each.name for each in folders}
     stored, signatures = await read_with_signatures(mailbox)
     settings = msgspec.to_builtins(stored)
+    settings["main_signature"] = msgspec.to_builtins(signatures.main)
     settings["signatures"] = msgspec.to_builtins({x: signatures.of(x) for x in addresses})
     filters = [each | {"folder": names.get(each["folder"])} for each in settings.pop("filters")]
     del settings["has_push"], settings["junk_model"]

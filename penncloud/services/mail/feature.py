@@ -177,7 +177,8 @@ class MailFeature(Feature):
         return JunkFilter(self._common, mailbox)
 
     def importer(self, owner: str, observer: Observer) -> Importer:
-        return Importer(self._common, self.mailbox(owner), observer, self.import_rush)
+        addresses = partial(self.addresses.sender_addresses, owner)
+        return Importer(self._common, self.mailbox(owner), observer, self.import_rush, addresses)
 
     def dkim_keys(self, dns: DnsClient, domain: str) -> DkimKeys:
         return DkimKeys(self._table, self._environment, dns, domain)

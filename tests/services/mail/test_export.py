@@ -8,6 +8,7 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -15,10 +16,18 @@ from twisted.internet.defer import Deferred
 
 from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.formats.addresses import NamedAddress
+from penncloud.services.formats.archives import File
 from penncloud.services.mail.export import export_mailbox
 from penncloud.services.mail.imports.files import MailFiles
+from penncloud.services.mail.imports.upload import UploadedMail
 from penncloud.services.mail.settings.filters import Filter
 from penncloud.services.mail.settings.mail_settings import MailSettings, change_settings
+from penncloud.services.mail.settings.signatures import (
+    Signature,
+    read_with_signatures,
+    set_main_signature,
+    set_signature,
+)
 from tests.services.mail.test_imports import Imported, ImportTestCase
 from tests.services.mail.test_leaving import add, letter, subjects
 from tests.services.mail.world import START_S
@@ -33,6 +42,10 @@ HARD = [
     b"From the start",
 ]
 PARTS = [b"From ", b"Fro", b">", b"\n", b"\r\n", b"\0", b"x", SEPARATOR]
+
+
+async def signatures(box):
+    return (await read_with_signatures(box))[1]
 
 
 class ExportTests(ImportTestCase):
@@ -107,6 +120,67 @@ class ExportTests(ImportTestCase):
         self.assertEqual([each.flags for each in await self.messages()], [flags])
         exported = json.loads((await self.export() / "settings.json").read_text())
         self.assertEqual([each["name"] for each in exported["labels"]], ["Smith, Ann", "保险"])
+
+    async def with_labels_and_signature(self):
+        alice, bob = map(self.world.mail.mailbox, ("alice", "bob"))
+        renamed = await alice.label_list.create("Drafted")
+        await alice.label_list.change(renamed.keyword, "保险 2027", 0)
+        await alice.label_list.create("unused", 3)
+        await add(self.world, "alice", "inbox", letter("a"), flags=frozenset([renamed.keyword]))
+        await set_main_signature(alice, Signature.from_html("<b>Grüße</b>"))
+        return alice, bob
+
+    async def upload(self, name, data):
+        notes = []
+        observer = Mock(problem=lambda each: notes.append(each.problem))
+        source = UploadedMail(File(name, name, len(data), None, lambda: iter([data])), "")
+        await self.world.mail.importer("bob", observer).run(source)
+        return "\n".join(notes)
+
+    async def test_labels_and_signatures_return_once(self):
+        alice, bob = await self.with_labels_and_signature()
+        await self.world.mail.aliases.put("info", ["alice", "bob"])
+        await set_signature(
+            alice, "info@penncloud", Signature.from_text("Office"), ["info@penncloud"]
+        )
+        await self.export_and_import()
+        self.assertEqual(await bob.labels(), await alice.labels())
+        self.assertEqual(await signatures(bob), await signatures(alice))
+        await bob.label_list.remove("unused")
+        await self.export_and_import()
+        self.assertEqual([each.name for each in await bob.labels()], ["保险 2027"])
+
+    async def test_import_into_a_folder_brings_no_signature(self):
+        alice, bob = await self.with_labels_and_signature()
+        with closing(MailFiles(await self.export(), "Alice")) as source:
+            await self.run_import(source)
+        self.assertEqual(await bob.labels(), await alice.labels())
+        self.assertEqual((await signatures(bob)).main, Signature())
+
+    async def test_settings_uploaded_after_the_mail_leave_own_choices(self):
+        _, bob = await self.with_labels_and_signature()
+        await bob.label_list.create("UNUSED", 5)
+        await set_main_signature(bob, Signature.from_text("Bob"))
+        for name in ("INBOX.mbox", "settings.json"):
+            notes = await self.upload(name, (await self.export() / name).read_bytes())
+        self.assertCountEqual([x.name for x in await bob.labels()], ["UNUSED", "保险 2027"])
+        self.assertEqual((await signatures(bob)).main.text, "Bob")
+        self.assertRegex(notes, "“unused” could not.*\n.*another one here")
+
+    async def test_uploaded_settings_are_checked(self):
+        unsafe = {"html": '<b onclick="x()">B</b>'}
+        given = {
+            "signature": "",
+            "signatures": {"bob@old.test": unsafe, "boss@old.test": unsafe},
+            "labels": [{"keyword": "\\deleted", "name": "Keep", "colour": 1}],
+        }
+        notes = await self.upload("settings (1).json", json.dumps(given).encode("utf-16"))
+        bob = self.world.mail.mailbox("bob")
+        self.assertEqual(
+            (await signatures(bob)).by_address, {"bob@penncloud": Signature.from_html("<b>B</b>")}
+        )
+        self.assertFalse(await bob.labels())
+        self.assertRegex(notes, "“Keep”.*\n.*boss@old.test is left out")
 
     async def test_names_of_folders_are_safe_paths(self):
         names = ["../..", "a:b", "a?b", "Lab", "lab/2026", "Größe/cur/x", "NUL", "ü" * 200]

@@ -11,6 +11,7 @@ from penncloud.services.formats.archives import Directory, Trees
 from penncloud.services.formats.sources import Skipped, SourceError, Unreadable
 from penncloud.services.mail.imports import readpst
 from penncloud.services.mail.imports.emlx import DetachedParts, read_emlx
+from penncloud.services.mail.imports.exported_settings import SettingsFile
 from penncloud.services.mail.imports.folder_names import name_within, target_name, typed_name
 from penncloud.services.mail.imports.layout import FolderPath, Layout, MailFile
 from penncloud.services.mail.imports.mbox import read_mbox, sample_labels
@@ -29,6 +30,7 @@ class MailFiles:
     id = ""
 
     def __init__(self, path: Path, folder: str | None = None) -> None:
+        self.settings: list[SettingsFile] = []
         self._path = path
         self._has_parent = folder is not None
         self._parent = typed_name(folder or "INBOX")
@@ -45,6 +47,8 @@ class MailFiles:
             self._mention_subfolders()
         except OSError as error:
             raise SourceError(f"{self._path}: {error.strerror}") from error
+        is_own = not self._has_parent and len(layout.settings) == 1
+        self.settings = [SettingsFile(each, is_own) for each in layout.settings]
         found = []
         for path, files in layout.folders().items():
             found.append(SourceFolder("/".join(path), self._target(path)))

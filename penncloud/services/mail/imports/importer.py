@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import defaultdict, deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Final, Protocol
@@ -28,6 +28,12 @@ from penncloud.services.base.records import BYTES, RowKind, digest
 from penncloud.services.base.rights import Edit
 from penncloud.services.common import Common
 from penncloud.services.formats.sources import Skipped, SourceError, Unreadable
+from penncloud.services.mail.imports.exported_settings import (
+    SettingsFile,
+    SourceWithSettings,
+    add_labels,
+    add_signatures,
+)
 from penncloud.services.mail.imports.folder_names import creatable_name
 from penncloud.services.mail.imports.label_keywords import LabelKeywords
 from penncloud.services.mail.imports.rush import ImportRush
@@ -133,8 +139,14 @@ class Importer:
     """Imports mail into the mailbox of one owner."""
 
     def __init__(
-        self, common: Common, mailbox: Mailbox[Edit], observer: Observer, rush: ImportRush
+        self,
+        common: Common,
+        mailbox: Mailbox[Edit],
+        observer: Observer,
+        rush: ImportRush,
+        addresses: Callable[[], Awaitable[Sequence[str]]],
     ) -> None:
+        self._addresses = addresses
         self._rush = rush
         self._mailbox = mailbox
         self._row = IMPORT_ROWS.open(common.table, mailbox.name)
@@ -154,13 +166,41 @@ class Importer:
     async def run(self, source: Source) -> Counts:
         """Import all folders. Raises SourceError, QuotaExceeded, Unavailable."""
         total = Counts()
-        for each in await self._thread_for(source)(source.folders):
+        folders = await self._thread_for(source)(source.folders)
+        for file in source.settings if isinstance(source, SourceWithSettings) else ():
+            for note in await self._import_settings(file):
+                self._observer.problem(
+                    Skipped(file.file.position, note, is_failure=False, is_warning=True)
+                )
+        for each in folders:
             if isinstance(each, Skipped):
                 self._observer.problem(each)
                 total.failed += each.is_failure
             else:
                 total += await self._import_folder(source, each)
         return total
+
+    async def _import_settings(self, file: SettingsFile) -> list[str]:
+        """Return the notes for the user. A checkpoint keeps deleted labels and signatures from returning."""
+        mailbox, run_in_thread = self._mailbox, self._environment.run_in_thread
+        try:
+            settings = await run_in_thread(file.read)
+        except Unreadable as error:
+            return [message_of(error)]
+        column = _CHECKPOINTS[f"settings\0{file.is_own}\n{settings!a}"]
+        notes: list[str] = []
+        if not await self._row.get(column):
+            notes += await add_labels(mailbox, settings, is_own=file.is_own)
+            if file.is_own:
+                addresses = await self._addresses()
+                notes += [
+                    x async for x in add_signatures(mailbox, settings, addresses, run_in_thread)
+                ]
+            if not notes:
+                await self._row.put(column, b"done")
+        if file.is_own:
+            return [*notes, tr("its labels and signatures are imported, but no other settings")]
+        return [*notes, tr("its labels are imported, but no other settings")]
 
     def _thread_for(self, source: Source) -> RunInThread:
         if isinstance(source, WaitingSource):

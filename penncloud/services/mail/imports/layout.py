@@ -106,6 +106,7 @@ class Layout:
     """Collects folders and their files. What it leaves out is added to `trees.skipped`."""
 
     def __init__(self, trees: Trees) -> None:
+        self.settings: list[File] = []  # of our own exports
         self._trees = trees
         self._folders: dict[FolderPath, list[MailFile]] = {}
         self._maildir_roots: set[FolderPath] = set()
@@ -210,6 +211,8 @@ class Layout:
             if name.endswith(".msf") and not _has(directory, name.removesuffix(".msf")):
                 problem = "Thunderbird has not stored the messages of this folder, or it has none"
                 self._skip(file, problem, is_failure=False)
+            elif name == "settings.json" and "addresses.json" in directory.files:
+                self.settings.append(file)
             elif not _LITTER.fullmatch(name) and not _is_index(file):
                 self._add_file(file, directory, place)
         has_messages = "Messages" in directory.directories and (

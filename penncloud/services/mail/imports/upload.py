@@ -12,6 +12,7 @@ from penncloud.services.formats.archives import File
 from penncloud.services.formats.compression import decompress, peek
 from penncloud.services.formats.sources import Unreadable
 from penncloud.services.mail.imports import readpst
+from penncloud.services.mail.imports.exported_settings import SettingsFile
 from penncloud.services.mail.imports.folder_names import typed_name
 from penncloud.services.mail.imports.formats import recognize
 from penncloud.services.mail.imports.mbox import read_mbox, sample_labels
@@ -24,11 +25,12 @@ _UNPACK = tr("it is an archive or compressed; unpack it, and upload the mbox fil
 
 
 class UploadedMail:
-    """An mbox file or one message. `folder` takes the place of the inbox."""
+    """An mbox file, one message, or the settings of an export. `folder` takes the place of the inbox."""
 
     id = ""
 
     def __init__(self, file: File, folder: str) -> None:
+        self.settings: list[SettingsFile] = []
         self._file = file
         self._folder = typed_name(stored_name(folder.strip()) or "INBOX")
         self._is_mbox = False
@@ -43,6 +45,10 @@ class UploadedMail:
         format_ = recognize(head, file.name)
         if format_ in ("zip", "tar"):
             raise Unreadable(_UNPACK)
+        if format_ != "mbox" and file.name.lower().endswith(".json"):
+            self.settings = [SettingsFile(file, is_own=True)]
+            self.settings[0].read()
+            return []
         if format_ not in ("mbox", "message"):
             raise Unreadable(tr("it is neither an mbox file nor an .eml file"))
         self._is_mbox = format_ == "mbox"

@@ -134,6 +134,24 @@ class LabelList:
         if labels:
             await self._update(add)
 
+    async def add_exported(self, labels: Sequence[Label], *, replaces_guesses: bool) -> list[Label]:
+        """Add the valid labels of a file whose keywords and names are free, and return all labels.
+
+        With `replaces_guesses`, they also replace those whose name and colour only follow from the keyword.
+        """
+
+        def add(old: list[Label]) -> list[Label]:
+            new = {each.keyword: each for each in old}
+            holders = {each.title.casefold(): each.keyword for each in old}
+            for label in filter(_is_valid, labels):
+                key = label.keyword
+                is_free = key not in new or (replaces_guesses and new[key] == _label_for(key))
+                if is_free and holders.setdefault(label.title.casefold(), key) == key:
+                    new[key] = label
+            return list(new.values())[:MAX_LABELS]
+
+        return await self._update(add) if labels else []
+
     async def adopt(self, flags: Iterable[str]) -> None:
         """Add labels for the keywords that messages have got. If that fails, the upkeep does it."""
         if keywords := label_keywords(flags):
@@ -153,6 +171,14 @@ class LabelList:
 def _label_for(keyword: str) -> Label:
     name = "" if keyword in _STANDARD else name_for(keyword)[:MAX_LABEL_CHARS]
     return Label(keyword, name, _colour_for(keyword))
+
+
+def _is_valid(label: Label) -> bool:
+    try:
+        _checked_name(label.title)
+    except BadLabel:
+        return False
+    return label_keywords([label.keyword]) == {label.keyword}
 
 
 def _is_misnamed(label: Label, name: str) -> bool:

@@ -1,0 +1,118 @@
+"""Takes the labels and signatures from `settings.json` of our own export. What the owner has set stays."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from typing import Annotated, Final, Protocol, runtime_checkable
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.environment import RunInThread
+from penncloud.platform.i18n import tr
+from penncloud.services.base.rights import Edit
+from penncloud.services.formats.addresses import comparable
+from penncloud.services.formats.archives import File
+from penncloud.services.formats.charsets import decode_unlabelled
+from penncloud.services.formats.compression import peek
+from penncloud.services.formats.sources import Unreadable
+from penncloud.services.mail.mailbox.labels import MAX_LABELS, Label
+from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.settings.signatures import (
+    BadSignature,
+    Signature,
+    read_with_signatures,
+    set_main_signature,
+    set_signature,
+)
+
+_MAX_BYTES: Final = 4_000_000
+_MAX_SIGNATURES: Final = 1000
+
+
+class Settings(msgspec.Struct, frozen=True):
+    """Exports of 0.5 have only `signature`, which is the main one as plain text."""
+
+    signature: str
+    main_signature: Signature | None = None
+    signatures: Annotated[dict[str, Signature], msgspec.Meta(max_length=_MAX_SIGNATURES)] = {}
+    labels: Annotated[list[Label], msgspec.Meta(max_length=MAX_LABELS)] = []
+
+
+@frozen
+class SettingsFile:
+    """Without `is_own`, it may be from somebody else, and only adds labels."""
+
+    file: File
+    is_own: bool
+
+    def read(self) -> Settings:
+        """Blocks. Raises Unreadable."""
+        return read_settings(peek(self.file.read(), _MAX_BYTES)[0])
+
+
+@runtime_checkable
+class SourceWithSettings(Protocol):
+    @property
+    def settings(self) -> Sequence[SettingsFile]:
+        """The files that `folders` has found."""
+
+
+def read_settings(data: bytes) -> Settings:
+    """Raises Unreadable."""
+    try:
+        return msgspec.json.decode(decode_unlabelled(data), type=Settings)
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        problem = tr(
+            "it is damaged, or is not mail/settings.json of an export ({detail})",
+            detail=str(error)[:200],
+        )
+        raise Unreadable(problem) from error
+
+
+async def add_labels(mailbox: Mailbox[Edit], settings: Settings, *, is_own: bool) -> list[str]:
+    """Return a note for each label that is not as it was."""
+    here = await mailbox.label_list.add_exported(settings.labels, replaces_guesses=is_own)
+    return [
+        tr("the label “{name}” could not keep its name or colour", name=each.title[:100])
+        for each in settings.labels
+        if each not in here
+    ]
+
+
+async def add_signatures(
+    mailbox: Mailbox[Edit], settings: Settings, addresses: Sequence[str], run_in_thread: RunInThread
+) -> AsyncIterator[str]:
+    """Yield a note for each signature that is left out. `addresses` are those of the owner."""
+    main = settings.main_signature or Signature(settings.signature)
+    wanted = {"": main} if main != Signature() else {}
+    wanted |= {old: each for old, each in settings.signatures.items() if each != main}
+    for old, exported in wanted.items():
+        _, present = await read_with_signatures(mailbox)
+        try:
+            address = _address_here(old, addresses) if old else ""
+            signature = await run_in_thread(_sanitised, exported)
+            if present.has_own(address) if address else present.main != Signature():
+                if signature != (present.of(address) if address else present.main):
+                    raise BadSignature(tr("there is another one here"))
+            elif address:
+                await set_signature(mailbox, address, signature, addresses)
+            else:
+                await set_main_signature(mailbox, signature)
+        except BadSignature as error:
+            name = old[:100] or mailbox.name
+            yield tr("the signature of {name} is left out: {reason}", name=name, reason=error)
+
+
+def _address_here(old: str, addresses: Sequence[str]) -> str:
+    """The domain can have changed with the move. Raises BadSignature."""
+    key = comparable(old)
+    similar = [x for x in map(comparable, addresses) if x.split("@")[0] == key.split("@")[0]]
+    if not similar:
+        raise BadSignature(tr("the mailbox does not have this address"))
+    return key if key in similar else similar[0]
+
+
+def _sanitised(signature: Signature) -> Signature:
+    plain = Signature.from_text(signature.text)
+    return plain if signature.html in ("", plain.html) else Signature.from_html(signature.html)
