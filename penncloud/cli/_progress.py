@@ -90,5 +90,9 @@ class ImportProgress(Progress):
         elif self._notes == _MAX_NOTES + 1:
             self.print("More is left out, but only failures are listed from here on.")
 
+    @property
+    def unlisted_notes(self) -> int:
+        return max(0, self._notes - _MAX_NOTES)
+
     def print(self, text: str) -> None:
         super().print(printable(text))

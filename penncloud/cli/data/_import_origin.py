@@ -93,6 +93,8 @@ class _Output(ImportProgress):
         self.problem(skipped)
 
     def print_counts(self) -> None:
+        if self.unlisted_notes:
+            self.print(f"Further notes on what is left out: {self.unlisted_notes:,}")
         for kind in filter(self.kinds.__contains__, get_args(Kind)):
             text = f"Imported {_noun(kind)}: {self._added[kind]:,}"
             text += f", there already: {self._present[kind]:,}" if self._present[kind] else ""

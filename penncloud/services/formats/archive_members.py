@@ -73,6 +73,7 @@ class Member:
     read: Callable[[int], Iterator[bytes]]
     is_folder: bool = False
     version: str = ""  # of a file that is in no archive
+    is_name_guessed: bool = False  # Its archive has it in an unknown code page.
 
 
 def read_members(file: Bytes) -> Iterator[Member]:
@@ -248,7 +249,8 @@ def _read_special(_: int) -> Iterator[bytes]:
 class _ZipEntry:
     """`offset` is that of the local header, and `header_end` the end of the header that was read."""
 
-    name: str
+    name: bytes
+    unicode_name: bytes
     flags: int
     method: int
     modified: float | None
@@ -262,7 +264,15 @@ class _ZipEntry:
 def _zip_members(file: Bytes) -> Iterator[Member]:
     for each in _zip_entries(file):
         read = partial(_read_entry, file, each)
-        yield Member(_path(each.name), each.size, each.modified, read, each.name.endswith("/"))
+        name, is_guess = _zip_name(each.unicode_name or each.name)
+        yield Member(
+            _path(name),
+            each.size,
+            each.modified,
+            read,
+            name.endswith("/"),
+            is_name_guessed=is_guess,
+        )
 
 
 def _zip_entries(file: Bytes) -> Iterator[_ZipEntry]:
@@ -355,8 +365,10 @@ def _entry(file: Bytes, fields: bytes, at: int, offset: int) -> _ZipEntry:
     large = iter(struct.unpack_from(f"<{len(zip64) // 8}Q", zip64))
     size, packed, offset = (next(large, x) if x == _IN_ZIP64 else x for x in (size, packed, offset))
     modified = _zip_time(day, time, extras.get(0x5455, b""))
-    name, end = _zip_name(text[:name_bytes]), at + name_bytes + extra_bytes
-    return _ZipEntry(name, flags, method, modified, crc, packed, size, offset, end)
+    name, end = text[:name_bytes], at + name_bytes + extra_bytes
+    field = extras.get(0x7075, b"")  # 4.6.9
+    unicode_name = field[5:] if field[:5] == struct.pack("<BL", 1, zlib.crc32(name)) else b""
+    return _ZipEntry(name, unicode_name, flags, method, modified, crc, packed, size, offset, end)
 
 
 def _extra_fields(data: bytes) -> Iterator[tuple[int, bytes]]:
@@ -367,13 +379,16 @@ def _extra_fields(data: bytes) -> Iterator[tuple[int, bytes]]:
         yield kind, data[at - size : at]
 
 
-def _zip_name(stored: bytes) -> str:
-    """macOS writes UTF-8 without its flag, and PowerShell backslashes."""
+def _zip_name(stored: bytes) -> tuple[str, bool]:
+    """Return a name, and whether its code page is a guess.
+
+    macOS writes UTF-8 without its flag, Windows the code page of its country, and PowerShell backslashes.
+    """
     try:
-        name = stored.decode()
+        name, is_guess = stored.decode(), False
     except UnicodeError:
-        name = stored.decode("cp437")
-    return name if "/" in name else name.replace("\\", "/")
+        name, is_guess = stored.decode("cp850"), True  # It has all Latin letters of cp437.
+    return name if "/" in name else name.replace("\\", "/"), is_guess
 
 
 def _zip_time(day: int, time: int, unix_times: bytes) -> float | None:

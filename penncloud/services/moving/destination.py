@@ -64,9 +64,11 @@ class Destination:
         modified: float | None,
         read: Reader,
         version: str = "",
+        *,
+        namesakes: int = 0,
     ) -> None:
         """Add a file and its folders. `read` is called at most once, if size, time or `version` are new."""
-        await self._files.add_file(path, size, modified, read, version)
+        await self._files.add_file(path, size, modified, read, version, namesakes=namesakes)
 
     async def add_calendar(self, title: str, data: bytes, position: str) -> None:
         """Add the events and tasks of an iCalendar file. The title "" is that of the default calendar."""

@@ -44,14 +44,18 @@ class MovedShare(msgspec.Struct, frozen=True):
     right: str
 
 
-class Product(msgspec.Struct, frozen=True):
-    """A folder of a Takeout. `files` are imported, `unused` are not, and `missing` are only listed."""
+class Product(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A folder of a Takeout. `files` are imported, `unused` are not, and `missing` are only listed.
+
+    `namesakes` has the number of earlier files with the same path, by a digest of a file's place.
+    """
 
     kind: Kind | None
     files: int
     size: int
     unused: int
     missing: int
+    namesakes: dict[str, int] = {}
 
 
 MOVED_ROWS: Final = RowKind(

@@ -69,6 +69,7 @@ class _OldFile:
     modified: float | None
     read: Reader
     state: str
+    namesakes: int
     counted_bytes: int = 0
 
 
@@ -106,11 +107,16 @@ class MovedFiles:
         modified: float | None,
         read: Reader,
         version: str = "",
+        *,
+        namesakes: int = 0,
     ) -> None:
-        """`read` is called at most once, and only if size, time or `version` are new."""
+        """`read` is called at most once, and only if size, time or `version` are new.
+
+        `namesakes` is the number of other files before it that have the same path in the old system.
+        """
         modified = _possible(modified)
         state = digest_of(str(size), f"{modified or 0:.3f}", version)[:16]
-        old = _OldFile(path, size, modified, read, state)
+        old = _OldFile(path, size, modified, read, state, namesakes)
         try:
             if await self._begin():
                 is_added = await self._add(old)
@@ -188,7 +194,7 @@ class MovedFiles:
 
     async def _add(self, old: _OldFile) -> bool:
         """Return whether a content was stored."""
-        key = self._key(old.path)
+        key = self._key((*old.path, "", str(old.namesakes)) if old.namesakes else old.path)
         mark = await self._marks.get(FILES[key])
         if mark and old.state in mark.states:
             return False
@@ -222,7 +228,10 @@ class MovedFiles:
         folder_id = earlier.folder if earlier else await self._folder(old.path[:-1])
         name = earlier.name if earlier else storable_name(old.path[-1])
         existing = earlier or await self._claim_name(folder_id, name)
-        may_be_equal = existing and existing.is_own_file and existing.size == old.size
+        is_other = old.namesakes and not earlier
+        may_be_equal = (
+            existing and existing.is_own_file and existing.size == old.size and not is_other
+        )
         if (
             existing
             and may_be_equal

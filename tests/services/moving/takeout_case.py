@@ -30,6 +30,16 @@ def tasks(*items, **fields):
     return json.dumps({"kind": "tasks#taskLists", "items": [own]}).encode()
 
 
+def repeating_task(interval, stopped=False, **more):
+    """A series from Monday, 23 March 2026, whose last listed date is that Friday at nine."""
+    schedule = {"first_instance_date": "2026-03-23T00:00:00Z", "time_zone": "Europe/Berlin"}
+    series = {"id": "r", "title": "Bins", "stopped": stopped}
+    listed = {"task_recurrence_id": "r", "scheduled_time": [{"start": "2026-03-27T08:00:00Z"}]}
+    return tasks(
+        listed, recurrences=[series | {"schedule": schedule | more | {"interval": interval}}]
+    )
+
+
 def index(account="ada@gmail.com", **products):
     """Each product is its folder, followed by the paths of its files."""
 

@@ -73,6 +73,26 @@ class ImportTests(TakeoutCase):
         self.assertEqual((again.added, len(again.failures)), ({}, 1))
         self.assertEqual(again.present, {"mail": 5, "events": 1, "tasks": 1, "contacts": 3})
 
+    def test_only_identical_messages_are_merged_and_they_are_counted(self):
+        file = PstFile()
+        file.folder("Inbox", [item("a")] * 9 + [item("a") | {0x65: "bob@a.org"}])
+        file.folder("Contacts", [item("Bo", "Contact") | {0x3A1C: each} for each in "1234"])
+        path = OnDisk(self.write("a.pst", file.encode()))
+        self.assertEqual(self.copy(path).added, {"mail": 2, "contacts": 4})
+        self.assertRegex(self.record.notes[0], "identical.*: 8")
+        self.assertEqual((self.copy(path).added, len(self.contacts())), ({}, 4))
+
+    def test_command_counts_the_notes_that_it_does_not_list(self):
+        path = self.write("a.pst", with_inbox(*[item("Milk", "StickyNote")] * 103))
+        with (
+            contextlib.redirect_stdout(io.StringIO()) as output,
+            contextlib.redirect_stderr(output),
+        ):
+            MemoryConnector(self.cloud, finish=self.do).call("import", "pst", "ada", str(path))
+        self.assertIn(
+            f"what is left out: {103 - output.getvalue().count('Milk')}\n", output.getvalue()
+        )
+
     def test_a_move_reads_an_uploaded_file(self):
         data = with_inbox(item("one"))
 

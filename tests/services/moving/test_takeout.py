@@ -4,6 +4,9 @@ import contextlib
 import io
 import os
 import random
+import struct
+import zipfile
+import zlib
 
 from attrs import evolve
 from twisted.internet.defer import CancelledError
@@ -24,7 +27,14 @@ from tests.harness.clouds import cloud_on
 from tests.harness.memory_connector import MemoryConnector
 from tests.services.formats.test_archive_members import CHRISTMAS_S, NOISE, tgz_of, zip_of
 from tests.services.moving.destination_case import card, event
-from tests.services.moving.takeout_case import EXPORT, TakeoutCase, index, message, tasks
+from tests.services.moving.takeout_case import (
+    EXPORT,
+    TakeoutCase,
+    index,
+    message,
+    repeating_task,
+    tasks,
+)
 
 DRIVE = {"Lab/a.ics": event("d", "File"), "old.mbox": message("File"), "Takeout/Mail/e": b""}
 WHOLE = {
@@ -118,6 +128,44 @@ class LayoutTests(TakeoutCase):
         self.write("Film-003.mp4", b"")
         self.assertEqual(self.copy().added, {"mail": 1, "files": 2})
         self.assertIn("does not tell its folder", self.record.notes[0])
+
+    def test_files_with_one_path_all_arrive_once(self):
+        first = self.part({"Drive/a.txt": b"1", "Drive/b.txt": b"2"})
+        first.write_bytes(first.read_bytes().replace(b"b.txt", b"a.txt"))
+        self.write(f"{EXPORT}-001 (1).zip", first.read_bytes())
+        self.part({"Drive/a.txt": b"33"}, "002.zip")
+        self.assertEqual(self.copy().added, {"files": 3})
+        self.assertIn("its name is taken", self.record.notes[0])
+        self.assertEqual(self.copy().added, {})
+        self.assertCountEqual(self.files().values(), [b"1", b"2", b"33"])
+
+    def test_part_that_comes_late_does_not_replace_a_file_with_its_path(self):
+        self.part({"Drive/a": b"2"}, "002.zip")
+        self.copy()
+        self.part({"Drive/a": b"1"})
+        self.copy()
+        self.assertCountEqual(self.files().values(), [b"1", b"2"])
+
+    def test_nothing_is_left_out_without_a_count_or_note(self):
+        files = {"Drive/a": b"", "Drive/.DS_Store": b"", "Contacts/a.vcf": card("1", "Bo") * 2}
+        self.part(files | {"own.html": b"<p>", "list.html": index(DRIVE=["Drive", "a", "b"])})
+        self.write("Videos/Holiday-002.mp4", b"")
+        self.assertIn("Missing files: 1", self.copy().failures[0])
+        self.assertRegex(str(self.record.notes), "own.html.*Videos: it is not a part")
+        self.assertEqual(self.record.present, {"contacts": 1})
+
+    def test_packed_again_on_windows(self):
+        russian = "Drive/Яд"
+        member = zipfile.ZipInfo("Drive/##")
+        field = struct.pack("<BL", 1, zlib.crc32(russian.encode("cp866"))) + russian.encode()
+        member.extra = struct.pack("<2H", 0x7075, len(field)) + field
+        with zipfile.ZipFile(packed := io.BytesIO(), "w") as archive:
+            archive.writestr(member, b"7-Zip")
+            archive.writestr("Drive/S#ren", b"Explorer")
+        data = packed.getvalue().replace(b"Drive/##", russian.encode("cp866"))
+        self.write("Takeout.zip", data.replace(b"S#ren", "Søren".encode("cp850")))
+        self.assertIn("encoding of names such as “Drive/Søren”", self.copy().notes[0])
+        self.assertEqual(self.files(), {"Яд": b"7-Zip", "Søren": b"Explorer"})
 
     def test_files_beside_the_products_are_named(self):
         self.part({"Drive/a": b"", "one.txt": b""})
@@ -261,7 +309,8 @@ class ConversionTests(TakeoutCase):
             {"id": "6", "status": "Done"},
             recurrences=[{"title": "Bins"}],
         )
-        bad, unknown, (_, text), series = task_batches(_member(data), "")
+        bad, unknown, series, deleted, (_, text) = task_batches(_member(data), "")
+        self.assertEqual(deleted.problem, "deleted tasks in “Chores”: 1")
         self.assertRegex(
             bad.problem + unknown.problem + series.problem, "5 of “Chores”.*Done.*“Bins”"
         )
@@ -271,6 +320,46 @@ class ConversionTests(TakeoutCase):
             "(?s)DUE;VALUE=DATE:20260301.*https://a.org.*STATUS:COMPLETED.*RELATED-TO:1@"
             ".*PRIORITY:1.*DUE:20260301T083000Z",
         )
+
+    def test_repeating_task_continues_after_its_listed_dates(self):
+        weekly = {"weekly": {"day_of_week": ["MONDAY", "FRIDAY"]}, "interval_multiplier": 2}
+        for interval, end, day, rule in (
+            ({"daily": {}}, {"instance_number_limit": 7}, "20260328", "DAILY;COUNT=2"),
+            (weekly, {}, "20260406", "WEEKLY;INTERVAL=2;BYDAY=MO,FR"),
+            ({"monthly": {"day_of_month": 27}}, {}, "20260427", "MONTHLY;BYMONTHDAY=27"),
+            (
+                {"daily": {}},
+                {"date_boundary": "2026-04-01"},
+                "20260328",
+                "DAILY;UNTIL=20260401T070000Z",
+            ),
+        ):
+            [(_, text)] = task_batches(_member(repeating_task(interval, end_condition=end)), "")
+            self.assertIn(f"DUE;TZID=Europe/Berlin:{day}T090000", text.decode())
+            self.assertIn(f"RRULE:FREQ={rule}\r", text.decode())
+        self.part({"Tasks/Tasks.json": repeating_task(weekly)})
+        self.assertEqual((self.copy().added, self.record.notes), ({"tasks": 2}, []))
+        self.assertEqual(self.copy().present, {"tasks": 2})
+
+    def test_series_that_has_ended_does_not_return(self):
+        for data in (
+            repeating_task({"daily": {}}, stopped=True),
+            repeating_task({"daily": {}}, end_condition={"instance_number_limit": 5}),
+            repeating_task({"daily": {}}, end_condition={"date_boundary": "2026-03-27T00:00:00Z"}),
+        ):
+            [(_, text)] = task_batches(_member(data), "")
+            self.assertNotIn(b"RRULE", text)
+
+    def test_rule_that_is_not_understood_is_named(self):
+        for data in (
+            repeating_task({"monthly": {"week": 4}}),
+            repeating_task({"yearly": {}}),
+            tasks({"title": "Bins", "task_recurrence_id": "unknown"}),
+            tasks({"title": "Bins", "recurrence": "weekly"}),
+        ):
+            note, (_, text) = task_batches(_member(data), "")
+            self.assertRegex(note.problem, "“Bins”.*does not repeat")
+            self.assertNotIn(b"RRULE", text)
 
     def test_a_folder_keeps_its_time(self):
         os.utime(self.write("Takeout/Drive/Lab/a", b"1").parent, (1000, 1000))

@@ -99,7 +99,7 @@ def _answer(file: DataFile, request: wire.GetFolder | wire.GetItem) -> wire.Answ
             return facts
         item = file.item(request.route, request.index, request.charset, request.max_bytes)
         title = item.subject[:100]
-        result = convert(item, is_copy=request.is_copy)
+        result = convert(item, copy=request.copy)
         if file.stream.faults > faults:
             note = tr("the file is damaged here; its text or attachments may be wrong or missing")
             result.notes.append(note.wording)
@@ -138,7 +138,7 @@ def _folder(file: DataFile, route: tuple[int, ...]) -> wire.FolderFacts:
     )
 
 
-def convert(item: Item, *, is_copy: bool = False) -> wire.Converted:
+def convert(item: Item, *, copy: int = 0) -> wire.Converted:
     """Raises Damaged, TooLarge, and ValueError or OverflowError for impossible values."""
     result = wire.Converted(item.subject[:100], messages.kind_of(item))
     notes: list[str] = []
@@ -156,9 +156,9 @@ def convert(item: Item, *, is_copy: bool = False) -> wire.Converted:
     else:
         result.uid = events.uid_of(item) if result.kind == "events" else item.uid
         write = {"events": events.to_event, "tasks": events.to_task, "contacts": cards.to_card}
-        if is_copy:
+        if copy:
             own = item.data(CREATED) + item.subject.encode() + item.data(events.START)
-            result.uid += f"-{hashlib.sha256(own).hexdigest()[:16]}"
+            result.uid += f"-{hashlib.sha256(own).hexdigest()[:16]}-{copy}"
         result.data = write[result.kind](item, result.uid, notes)
     if result.kind and not item.is_complete:
         notes.append(messages.INCOMPLETE)

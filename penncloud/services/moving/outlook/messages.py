@@ -43,6 +43,8 @@ _CONTENT_ID: Final = 0x3712
 _IDS: Final = {"Message-ID": _MESSAGE_ID, "In-Reply-To": 0x1042, "References": 0x1039}
 # The type of recipient, and the property that has only their names.
 _RECIPIENTS: Final = {"To": (1, 0x0E04), "Cc": (2, 0x0E03), "Bcc": (3, 0x0E02)}
+# The names and addresses of the author, the sender and a recipient.
+_PEOPLE: Final = (0x0042, 0x0065, 0x0C1A, 0x0C1F, 0x3001, 0x3003, 0x39FE)
 _FIELD: Final = re.compile(r"(?m)^([!-9;-~]+):.*(?:\n[ \t].*)*")
 _OF_OLD_BODY: Final = re.compile(r"content-(?!language).*|mime-version|x-ms-tnef-correlator")
 # Custom forms extend the names of these classes.
@@ -81,6 +83,9 @@ def to_mime(item: Item, warnings: list[str]) -> tuple[bytes, str]:
     """Return the message, and a digest of the item, which must stay the same in all releases."""
     own = [item.data(key) for key in (_MESSAGE_ID, _SENT, _DELIVERED, _HEADER, BODY, HTML, RTF)]
     own += [item.subject.encode(), *(item.data(key) for _, key in _RECIPIENTS.values())]
+    if not item.data(_MESSAGE_ID):  # Form letters and reports can differ in nothing else.
+        own += [each.data(key) for each in (item, *item.recipients) for key in _PEOPLE]
+        own += [item.data(_REPORT), *(x.properties.file_name.encode() for x in item.attachments)]
     plain, html, rtf = item.bodies(warnings)
     shown = embedded_images(html)
     images: list[bytes] = []

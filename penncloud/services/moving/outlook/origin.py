@@ -87,7 +87,7 @@ class _Copy:
         self._destination = destination
         self._max_bytes = destination.common.cluster.max_message_bytes
         self._with_mail: dict[str, Folder] = {}
-        self._uids: set[int] = set()
+        self._uids = Counter[int]()
 
     async def run(self) -> None:
         for folder in self._tree.folders:
@@ -125,15 +125,22 @@ class _Copy:
         request = GetItem(folder.route, index, self._tree.charset, self._max_bytes)
         item = self._process.ask(request, Converted)
         if isinstance(item, Converted) and item.kind not in (None, "mail"):
-            key = hash((folder.title, item.uid))
             if folder.is_deleted:
                 item = Converted(item.title, notes=[tr("it was deleted in Outlook").wording])
-            elif key in self._uids:
-                request.is_copy = True
+            elif self._count_uid(folder, item):
+                request.copy = 1
                 item = self._process.ask(request, Converted)
-            elif len(self._uids) < _MAX_UIDS:
-                self._uids.add(key)
+                if isinstance(item, Converted) and (earlier := self._count_uid(folder, item)):
+                    request.copy += earlier
+                    item = self._process.ask(request, Converted)
         return f"{folder.position}, #{index + 1} {item.title[:100]}".strip(), item
+
+    def _count_uid(self, folder: Folder, item: Converted) -> int:
+        """Return how many earlier items have its UID in the same calendar or address book."""
+        earlier = self._uids[key := hash((folder.title.casefold(), item.uid))]
+        if earlier or len(self._uids) < _MAX_UIDS:
+            self._uids[key] += 1
+        return earlier
 
     def _problem(self, failed: Failed) -> str:
         if failed.cause == "too large":

@@ -31,13 +31,13 @@ class GetFolder(Struct, tag=True):
 
 
 class GetItem(Struct, tag=True):
-    """`is_copy`: another item has its UID, so it needs a new one."""
+    """With a `copy` above 0, other items have its UID. Each number gives a new one."""
 
     route: tuple[int, ...]
     index: int
     charset: str
     max_bytes: int
-    is_copy: bool = False
+    copy: int = 0
 
 
 class GetBlock(Struct, tag=True):

@@ -74,9 +74,11 @@ def card_batches(member: Member, seen: set[bytes]) -> Iterator[bytes]:
         yield read_whole(member, MAX_TABLE_BYTES)
         return
     data, damage = bytearray(), None
+    # Equal cards within one file are passed on, so that they are counted.
+    earlier = frozenset(seen)
     try:
         for card in _items(member.read(0), b"\nEND:VCARD"):
-            if (digest := hashlib.sha256(card.strip()).digest()) not in seen:
+            if (digest := hashlib.sha256(card.strip()).digest()) not in earlier:
                 data += card
             if len(seen) < _MAX_REMEMBERED_CARDS:
                 seen.add(digest)

@@ -18,12 +18,13 @@ from penncloud.services.formats.archive_members import Garbled, Member
 from penncloud.services.formats.sources import Skipped, SourceError, Unreadable
 from penncloud.services.moving.ledger import Kind
 from penncloud.services.moving.locations import Node
-from penncloud.services.moving.marks import Product
+from penncloud.services.moving.marks import Product, digest_of
 from penncloud.services.moving.takeout.index import MAX_PRODUCTS, Index
 from penncloud.services.moving.takeout.parts import (
     ADDRESS,
     ARCHIVE,
     Export,
+    export_and_part,
     is_division,
     members_of,
     original_name,
@@ -42,6 +43,8 @@ _KNOWN_ENDINGS: Final = frozenset[str]().union(*DATA.values(), *COMPANIONS.value
 _MAIL: Final = "Mail"
 _DRIVE: Final = "Drive"
 _MAX_NAMESAKES: Final = 10_000
+# The paths with which a further file is compared. They take about 15 MB.
+_MAX_PATHS: Final = 100_000
 _MAX_FOLDER_CHARS: Final = 100
 
 
@@ -52,6 +55,7 @@ class _Folder:
     files: Counter[str] = Factory(Counter)
     sizes: Counter[str] = Factory(Counter)
     suggested: set[Kind] = Factory(set)
+    namesakes: dict[str, int] = Factory(dict)
 
 
 class Contents:
@@ -72,8 +76,11 @@ class Contents:
             normalize("NFC", original_name(each)): [] for each in export.large_files
         }
         self._taken: set[tuple[str, ...]] = set()
+        self._paths: dict[int, str] = {}  # the place of the last file with each path
+        self._compared = Counter[str]()
         for part in export.parts:
             self._scan(part)
+        self._paths.clear()
         if person and not export.person and self._account != person.lower():
             raise SourceError(
                 tr("the export has no folder with the name “{address}”", address=person)
@@ -88,7 +95,7 @@ class Contents:
     def _scan(self, part: Node) -> None:
         first = None
         try:
-            for around, member in members_of(part):
+            for number, (around, member) in enumerate(members_of(part)):
                 if member.is_folder:
                     continue
                 if not part.is_folder and _is_inner_part(around, member.path):
@@ -104,10 +111,28 @@ class Contents:
                 for address in filter(None, map(ADDRESS.match, owners)):
                     self._belongs_to(address[0].lower())
                 self._count(member.path, member.size, _head(member))
+                if not part.is_folder:
+                    self._compare_path(part, number, around, member.path)
         except Unreadable as error:  # The second pass reports it.
             self.is_damaged = True
             if isinstance(error, Garbled):
                 self.garbled.add(part.position)
+
+    def _compare_path(
+        self, part: Node, number: int, around: tuple[str, ...], path: tuple[str, ...]
+    ) -> None:
+        """Drive allows equal names. Within one export, these are other files instead of newer contents."""
+        export, name = export_and_part(part)
+        if number < self._compared[name]:  # The part was downloaded twice.
+            return
+        self._compared[name] = number + 1
+        if len(self._paths) >= _MAX_PATHS:
+            self._paths.clear()
+        key, namesakes = hash((export, around, path)), self._folders[product_name(path)].namesakes
+        place = place_of(part, number)
+        if key in self._paths and len(namesakes) < _MAX_NAMESAKES:
+            namesakes[place] = namesakes.setdefault(self._paths[key], 0) + 1
+        self._paths[key] = place
 
     def _scan_top(self, member: Member, part: Node) -> None:
         """Read the index page. Other files beside the products are left out like products."""
@@ -117,6 +142,8 @@ class Contents:
             return
         with suppress(Unreadable):
             index = Index(member.read(0), self._candidates)
+            if not (index.account or index.codes or LITTER.fullmatch(name)):
+                self._count((name, ""), member.size)
             self._belongs_to(index.account or self._account)
             if len(self._codes) < MAX_PRODUCTS:
                 self._codes |= index.codes
@@ -174,8 +201,14 @@ class Contents:
             files=sum(folder.files[each] for each in used),
             size=sum(folder.sizes[each] for each in used),
             unused=sum(n for each, n in folder.files.items() if each not in (*used, "litter")),
-            missing=max(0, self._listed[name] - folder.files.total()),
+            missing=max(0, self._listed[name] - folder.files.total() + folder.files["litter"]),
+            namesakes=folder.namesakes if kind == "files" else {},
         )
+
+
+def place_of(part: Node, number: int) -> str:
+    """Return the key in `Product.namesakes` for a member of a part."""
+    return digest_of(export_and_part(part)[1], str(number))[:16]
 
 
 def product_name(path: tuple[str, ...]) -> str:

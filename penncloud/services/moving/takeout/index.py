@@ -14,6 +14,7 @@ from typing import Final
 from unicodedata import normalize
 
 from penncloud.services.moving.takeout.parts import ADDRESS
+from penncloud.services.moving.takeout.products import LITTER
 
 MAX_PRODUCTS: Final = 300
 # `html.parser` would keep an unfinished tag of any size, and search it again for each piece.
@@ -69,7 +70,7 @@ class Index:
         elif class_ == "extracted-folder-name" and 0 < len(self._folders) < _MAX_DEPTH:
             self._folders.append((self._depth - 1, text))
         elif (class_ == "extracted-file-name" or is_linked_file) and self._folders:
-            self.files[self._folders[0][1]] += 1
+            self.files[self._folders[0][1]] += not LITTER.fullmatch(text)
             if text in self.places and len(self.places[text]) < _MAX_PLACES:
                 self.places[text].append((*(name for _, name in self._folders), text))
 

@@ -16,7 +16,12 @@ from penncloud.services.moving.locations import Location, Node, Reading
 from penncloud.services.moving.marks import FINISHED_PARTS, MOVED_ROWS, PRODUCTS, Product, key_of
 from penncloud.services.moving.origin import Amount
 from penncloud.services.moving.takeout.calendars_and_cards import calendar_batches, card_batches
-from penncloud.services.moving.takeout.contents import Contents, product_name, product_notes
+from penncloud.services.moving.takeout.contents import (
+    Contents,
+    place_of,
+    product_name,
+    product_notes,
+)
 from penncloud.services.moving.takeout.mail import TakeoutMail
 from penncloud.services.moving.takeout.parts import (
     Export,
@@ -163,11 +168,12 @@ class _Copy:
         self._marks = MOVED_ROWS.open(destination.common.table, destination.owner)
         self._kinds = {name: each.kind for name, each in products.items() if each.kind}
         self._labels = labels
+        self._namesakes = {x: n for each in products.values() for x, n in each.namesakes.items()}
         self._cards: set[bytes] = set()
 
     def _key(self, part: Node) -> str:
         """A part that was missing can tell what a folder is, so the known folders belong to the key."""
-        return key_of(part.version, str(self._labels), *self._kinds)
+        return key_of(part.version, str(self._labels), *self._kinds, *self._namesakes)
 
     async def skip(self, part: Node) -> bool:
         """Count a part that has been imported whole, and return whether it is one."""
@@ -191,11 +197,17 @@ class _Copy:
         self, part: Node, members: Iterator[Member], *, is_garbled: bool = False
     ) -> None:
         self._tally.begin()
+        guessed = ""
         try:
-            async for kind, member in _in_thread(self._reading, self._wanted(members)):
+            async for number, kind, member in _in_thread(self._reading, self._wanted(members)):
                 if kind == "files":
+                    namesakes = self._namesakes.get(place_of(part, number))
+                    guessed = guessed or ("/".join(member.path) if member.is_name_guessed else "")
                     # The version lets a sound archive replace the file later.
-                    await self._add_to_files(member, "garbled" if is_garbled else "")
+                    version = "garbled" if is_garbled else ""
+                    # While its part was missing, a namesake may have been taken for this file.
+                    version += "" if namesakes is None else place_of(part, number)
+                    await self._add_to_files(member, version, namesakes or 0)
                 else:
                     await self._add_data(kind, part, member)
         except Garbled:
@@ -206,21 +218,29 @@ class _Copy:
             self._tally.leave_out("files", Skipped(part.position, problem))
         except Unreadable as error:
             self._tally.leave_out("files", Skipped(part.position, message_of(error)))
+        if guessed:
+            problem = tr(
+                "the archive does not tell the encoding of names such as “{name}”. If letters are"
+                " wrong, unpack it where it was made, and import the folder",
+                name=guessed[:200],
+            )
+            note = Skipped(part.position, problem, is_failure=False, is_warning=True)
+            self._tally.leave_out("files", note)
         # A user who deletes a calendar and creates it again gets its events again.
         is_final = not part.is_folder and self._tally.totals.keys() <= {"mail", "files"}
         if self._tally.is_complete and is_final:
             await self._marks.put(FINISHED_PARTS[self._key(part)], self._tally.totals)
 
-    def _wanted(self, members: Iterator[Member]) -> Iterator[tuple[Kind, Member]]:
-        for each in members:
+    def _wanted(self, members: Iterator[Member]) -> Iterator[tuple[int, Kind, Member]]:
+        for number, each in enumerate(members):
             kind, name = self._kinds.get(product_name(each.path)), each.path[-1]
             if kind is None or len(each.path) == 1:
                 continue
             is_data = ending(name) in DATA.get(kind, ()) and not LITTER.fullmatch(name)
             if kind == "files" or (is_data and not each.is_folder):
-                yield kind, each
+                yield number, kind, each
 
-    async def _add_to_files(self, member: Member, version: str) -> None:
+    async def _add_to_files(self, member: Member, version: str, namesakes: int) -> None:
         def read() -> AsyncIterator[bytes]:
             return _in_thread(self._reading, member.read(0))
 
@@ -228,7 +248,9 @@ class _Copy:
         if member.is_folder:
             await self._destination.add_folder(path, member.modified)
         else:
-            await self._destination.add_file(path, member.size, member.modified, read, version)
+            await self._destination.add_file(
+                path, member.size, member.modified, read, version, namesakes=namesakes
+            )
 
     async def _add_data(self, kind: Kind, part: Node, member: Member) -> None:
         reading, destination = self._reading, self._destination

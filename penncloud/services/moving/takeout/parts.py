@@ -58,6 +58,10 @@ class Export:
     # The names of numbered folders, whose contents are among the parts.
     unpacked: list[str] = Factory(list)
 
+    @property
+    def has_data(self) -> bool:
+        return bool(self.parts or self.folders or any(map(_is_mbox, self.large_files)))
+
     def notes(self) -> Iterator[Skipped]:
         """Yield the gaps in the numbers of the parts, and the files that are not read."""
         numbers = defaultdict[str, set[int]](set)
@@ -100,7 +104,9 @@ def find_export(
         raise not_an_export(root.position)
     if not _has_people(exports):
         export = exports.pop(min(exports))
-        export.others += [part for each in exports.values() for part in each.parts]
+        export.others += [
+            part for each in exports.values() for part in each.parts + each.large_files
+        ]
         return evolve(export, person=person if root.name.lower() == person.lower() else "")
     person = _choose(sorted(filter(None, exports)), person, addresses)
     export = exports[person]
@@ -127,6 +133,12 @@ def not_an_export(position: str) -> SourceError:
 
 def is_division(folder_name: str) -> bool:
     return _DIVISION.fullmatch(folder_name) is not None
+
+
+def export_and_part(part: Node) -> tuple[str, str]:
+    """Return what identifies the export of a part, and the part itself also if it was downloaded twice."""
+    match = _PART.match(part.name)
+    return (match["export"], match[0]) if match else (part.position, part.position)
 
 
 def original_name(large_file: Node) -> str:
@@ -192,13 +204,10 @@ class _Search:
         self._found = defaultdict[str, Export](Export)
         self._room = _MAX_NODES
         self._visit(root, (), 0)
-        self.exports = {
-            name: each
-            for name, each in self._found.items()
-            if each.parts or each.folders or any(map(_is_mbox, each.large_files))
-        }
+        self.exports = {name: each for name, each in self._found.items() if each.has_data}
 
-    def _visit(self, folder: Node, path: tuple[str, ...], depth: int) -> None:
+    def _visit(self, folder: Node, path: tuple[str, ...], depth: int) -> bool:
+        """Return whether an export is in the folder or below it."""
         children, export = self._children(folder), self._found["/".join(path)]
         files = [each for each in children if not each.is_folder]
         folders = [each for each in children if each.is_folder]
@@ -209,7 +218,7 @@ class _Search:
             export.large_files += [each for each in files if _number(each) or _is_mbox(each)]
             beside = (each for each in files if not _number(each))
             export.others += [x for x in beside if ending(x.name) not in (".html", ".mbox")]
-            return
+            return True
         has_usual_names = any(_PART.match(x.name) or _TOP.fullmatch(x.name) for x in children)
         for each in files:
             stem = ARCHIVE.sub("", each.name)
@@ -221,12 +230,17 @@ class _Search:
                 export.large_files.append(each)
             else:
                 export.others.append(each)
+        has_inner_data = False
         for each in folders:
             if address := ADDRESS.match(each.name):
                 self._found[address[0].lower()].folders.append(each)
             elif depth < _MAX_FOLDERS_AROUND:
                 inner = path if _DIVISION.fullmatch(each.name) else (*path, each.name)
-                self._visit(each, inner, depth + 1)
+                if self._visit(each, inner, depth + 1):
+                    has_inner_data = True
+                elif inner != path:
+                    export.others.append(each)
+        return has_inner_data or export.has_data
 
     def _children(self, folder: Node) -> list[Node]:
         children = []

@@ -11,18 +11,24 @@ from datetime import UTC, datetime, time
 from typing import Final, Literal
 
 import msgspec
+from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Number, tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
+from penncloud.services.calendars.ical.rules import Budget
+from penncloud.services.calendars.ical.times import time_property
+from penncloud.services.collections.collections import BadObject
 from penncloud.services.formats.archive_members import Member
 from penncloud.services.formats.charsets import decode_unlabelled
 from penncloud.services.formats.sources import Skipped, Unreadable
 from penncloud.services.moving.takeout.calendars_and_cards import read_whole
+from penncloud.services.moving.takeout.task_series import continuation
 
 _MAX_BYTES: Final = 50_000_000
 # Google allows 100,000 tasks. Each value takes memory, however short it is.
 _MAX_VALUES: Final = 1_500_000
+_MAX_RULE_STEPS: Final = 1_000_000
 
 
 class _Link(msgspec.Struct):
@@ -48,6 +54,20 @@ class _Task(msgspec.Struct):
     starred: bool | None = None
     links: list[_Link] | None = None
     scheduled_time: list[_Schedule] | None = None
+    task_recurrence_id: str | None = None
+    recurrence: object = None
+
+    @property
+    def date(self) -> str:
+        scheduled = (each.start for each in self.scheduled_time or () if each.current)
+        return self.due or next(scheduled, None) or ""
+
+
+class _Series(msgspec.Struct):
+    id: str | None = None
+    title: str | None = None
+    stopped: bool | None = None
+    schedule: object = None
 
 
 class _List(msgspec.Struct):
@@ -56,35 +76,75 @@ class _List(msgspec.Struct):
     kind: str | None = None
     title: str | None = None
     items: list[msgspec.Raw] | None = None
-    recurrences: list[_List] | None = None
+    recurrences: list[_Series] | None = None
 
 
 def task_batches(member: Member, position: str) -> Iterator[tuple[str, bytes] | Skipped]:
     """Yield batches of tasks with the title of their list, and what is left out. Raises Unreadable."""
+    budget = Budget(_MAX_RULE_STEPS)
     for each in _lists(member):
-        title = each.title or ""
-        for items in chunks(enumerate(each.items or (), 1)):
-            todos = []
-            for number, item in items:
-                try:
-                    task = msgspec.json.decode(item, type=_Task, strict=False)
-                    todos += [] if task.deleted else [_todo(task)]
-                except (msgspec.DecodeError, ValueError, OverflowError) as error:
-                    problem = tr(
-                        "task {number} of “{title}” cannot be read: {reason}",
-                        number=number,
-                        title=title[:100],
-                        reason=str(error)[:200],
-                    )
-                    yield Skipped(position, problem)
-            if todos:
-                yield title, new_calendar(todos).encode()
-        for series in each.recurrences or ():
+        for items in chunks(_convert(each, position, budget)):
+            yield from (item for item in items if isinstance(item, Skipped))
+            if todos := [item for item in items if isinstance(item, Component)]:
+                yield each.title or "", new_calendar(todos).encode()
+
+
+def _convert(tasks: _List, position: str, budget: Budget) -> Iterator[Component | Skipped]:
+    title, deleted = (tasks.title or "")[:100], 0
+    repeated: dict[str, list[_Task]] = {}
+    for number, item in enumerate(tasks.items or (), 1):
+        try:
+            task = msgspec.json.decode(item, type=_Task, strict=False)
+            if task.task_recurrence_id:
+                repeated.setdefault(task.task_recurrence_id, []).append(task)
+            elif task.recurrence and not task.deleted:
+                yield _without_rule(position, task.title)
+            if task.deleted:
+                deleted += 1
+            else:
+                yield _todo(task)
+        except (msgspec.DecodeError, ValueError, OverflowError) as error:
             problem = tr(
-                "the task “{title}” has its dates so far, but does not repeat here",
-                title=(series.title or "")[:100],
+                "task {number} of “{title}” cannot be read: {reason}",
+                number=number,
+                title=title,
+                reason=str(error)[:200],
             )
-            yield Skipped(position, problem, is_failure=False, is_warning=True)
+            yield Skipped(position, problem)
+    for series in tasks.recurrences or ():
+        try:
+            if todo := _repeating_todo(series, repeated.pop(series.id or "", []), budget):
+                yield todo
+        except (msgspec.ValidationError, ValueError, OverflowError, BadObject):
+            yield _without_rule(position, series.title)
+    yield from (_without_rule(position, each[0].title) for each in repeated.values())
+    if deleted:
+        problem = tr("deleted tasks in “{title}”: {number}", title=title, number=Number(deleted))
+        yield Skipped(position, problem, is_failure=False)
+
+
+def _repeating_todo(series: _Series, listed: list[_Task], budget: Budget) -> Component | None:
+    """Return the task for the dates after the listed ones, if there are any. Raises as `continuation`."""
+    if series.stopped or (listed and all(each.deleted for each in listed)):
+        return None
+    dates = [each.date for each in listed if each.date]
+    if (rest := continuation(series.schedule, dates, budget)) is None:
+        return None
+    (start, rule), last = rest, max(listed, key=lambda each: each.date)
+    title = series.title or last.title
+    todo = _todo(replace(last, id=f"series-{series.id}", title=title, status="needsAction"))
+    todo.set(time_property("DTSTART", start))
+    todo.set(time_property("DUE", start))
+    todo.set(Property("RRULE", rule))
+    return todo
+
+
+def _without_rule(position: str, title: str | None) -> Skipped:
+    problem = tr(
+        "the task “{title}” has its dates so far, but does not repeat here",
+        title=(title or "")[:100],
+    )
+    return Skipped(position, problem, is_failure=False, is_warning=True)
 
 
 def _lists(member: Member) -> Iterator[_List]:
@@ -96,7 +156,9 @@ def _lists(member: Member) -> Iterator[_List]:
         if top.kind in ("tasks#taskList", "tasks#tasks"):
             yield top
         elif top.kind == "tasks#taskLists" or top.items is not None:
-            yield from (msgspec.json.decode(each, type=_List) for each in top.items or ())
+            yield from (
+                msgspec.json.decode(each, type=_List, strict=False) for each in top.items or ()
+            )
         else:
             raise _not_tasks("items")
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
@@ -116,13 +178,12 @@ def _todo(task: _Task) -> Component:
     todo.set_text("STATUS", "COMPLETED" if task.status == "completed" else "NEEDS-ACTION")
     todo.set_text("PRIORITY", "1" if task.starred else "")
     todo.set_text("RELATED-TO", _uid(task.parent) if task.parent else "")
-    scheduled = next((each.start for each in task.scheduled_time or () if each.current), None)
     for name, text in (
         ("DTSTAMP", task.updated or task.created or "1970-01-01"),
         ("CREATED", task.created),
         ("LAST-MODIFIED", task.updated),
         ("COMPLETED", task.completed if task.status == "completed" else None),
-        ("DUE", task.due or scheduled),
+        ("DUE", task.date),
     ):
         if text:
             todo.set(_time(name, text))
