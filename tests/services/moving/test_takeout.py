@@ -21,7 +21,6 @@ from penncloud.services.moving.locations import InFiles, OnDisk, Reading
 from penncloud.services.moving.origin import Amount
 from penncloud.services.moving.takeout.calendars_and_cards import calendar_batches
 from penncloud.services.moving.takeout.mail import TakeoutMail
-from penncloud.services.moving.takeout.origin import list_people
 from penncloud.services.moving.takeout.tasks import task_batches
 from tests.harness.clouds import cloud_on
 from tests.harness.memory_connector import MemoryConnector
@@ -202,7 +201,6 @@ class WorkspaceTests(TakeoutCase):
         people = ["Shared drive", "ada@a.org", "ada@b.org", "bob@a.org"]
         for each in people:
             self.part({f"Drive/{each}": b""}, folder=f"20260102T030405Z/{each}")
-        self.assertEqual(self.do(list_people(self.cloud.environment, OnDisk(self.path))), people)
         for options in ({}, {"person": "bob@b.org"}, {"addresses": ["ada@new.org"]}):
             with self.assertRaisesRegex(SourceError, "a folder for each person"):
                 self.copy(**options)

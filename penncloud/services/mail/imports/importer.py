@@ -67,7 +67,8 @@ IMPORT_ROWS: Final = RowKind(
 _CHECKPOINTS: Final = IMPORT_ROWS.columns(
     "FOLDER",
     BYTES,
-    "a checkpoint of the source, or the number of identical messages before it."
+    "a checkpoint of the source, the number of identical messages before it,"
+    " or a mark of imported settings."
     " FOLDER is a digest of source and folder",
     key=digest(32),
 )

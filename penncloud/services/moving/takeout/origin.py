@@ -27,7 +27,6 @@ from penncloud.services.moving.takeout.parts import (
     Export,
     as_member,
     find_export,
-    find_people,
     members_of,
     not_an_export,
     original_name,
@@ -38,16 +37,10 @@ from penncloud.services.moving.takeout.tasks import task_batches
 _T = TypeVar("_T")
 
 
-async def list_people(environment: Environment, location: Location) -> list[str]:
-    """Return the people of a Workspace's export, or none for that of one person. Raises SourceError."""
-    with closing(Reading(environment)) as reading:
-        return await reading.thread(find_people, location, reading)
-
-
 class TakeoutOrigin:
     """With `labels`, Gmail's labels become labels instead of folders with copies.
 
-    With a `person` of `list_people`, nobody else's data is read. Otherwise a single export is read whoever
+    With a `person` of a Workspace, nobody else's data is read. Otherwise a single export is read whoever
     made it, and of a Workspace the folder that fits the user's `addresses`.
     """
 

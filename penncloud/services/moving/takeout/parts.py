@@ -83,15 +83,6 @@ class Export:
                 yield Skipped(each.position, tr("it is not a part of the export"), is_failure=False)
 
 
-def find_people(location: Location, reading: Reading) -> list[str]:
-    """Return the names of the folders of a Workspace's people. An export of one person has none."""
-    root = location.open(reading)
-    if not root.is_folder:
-        return []
-    exports = _Search(root).exports
-    return sorted(filter(None, exports)) if _has_people(exports) else []
-
-
 def find_export(
     location: Location, reading: Reading, person: str, addresses: Sequence[str]
 ) -> Export:
