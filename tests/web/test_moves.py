@@ -119,7 +119,7 @@ class ConsoleTests(_MoveCase):
             ("imap", {"people": ""}, "people"),
             ("imap", {"people": "ada"}, "people"),
             ("imap", {"people": f"ada,lovelace,{SECRET}"}, "people"),
-            ("imap", {"people": f"account,Passwort\nada,{SECRET}"}, "people"),
+            ("imap", {"people": f"account,Salasana\nada,{SECRET}"}, "people"),
             ("imap", {"people": f"{PEOPLE}\neve,eve,{SECRET}"}, "people"),
             ("imap", {"file": ("a.csv", f"ada;{SECRET}")}, "file"),
             ("google", {"key": ("key.json", KEY[1:])}, "key"),
