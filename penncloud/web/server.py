@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Mapping, Sequence
 from importlib import import_module
+from importlib.util import find_spec
 from typing import Any, Final, Protocol
 from urllib.parse import urlsplit
 
@@ -138,7 +139,7 @@ class SiteServer:
         self._local_servers = environment.local_servers
         self._role = role
         _report_confinement(registry)
-        _report_libreoffice(registry)
+        _report_optional_parts(registry)
         statics = Statics(static_dir())
         cloud = Cloud(
             backend.table,
@@ -250,7 +251,10 @@ def _report_confinement(registry: CollectorRegistry) -> None:
     gauge.labels(",".join(missing)).set(len(missing))
 
 
-def _report_libreoffice(registry: CollectorRegistry) -> None:
+def _report_optional_parts(registry: CollectorRegistry) -> None:
     text = "Components of LibreOffice that are not installed here."
     gauge = Gauge("penncloud_http_missing_office_components", text, registry=registry)
     gauge.set_function(lambda: sum(find_installation(each) is None for each in COMPONENTS))
+    text = "1 if IronCalc is not installed here."
+    gauge = Gauge("penncloud_http_missing_formula_engine", text, registry=registry)
+    gauge.set(find_spec("ironcalc") is None)

@@ -136,6 +136,23 @@ class InstallTests(SynchronousTestCase):
         with self.assertRaisesRegex(AssertionError, "npm could not install the browser libraries"):
             run(sys.executable, "setup.py", "--version", cwd=self.source, PATH=str(self.work))
 
+    def test_optional_libraries_are_required_only_where_they_have_wheels(self):
+        for system, expected in {
+            "x86_64-pc-linux-gnu": [True, True],
+            "x86_64-alpine-linux-musl": [False, True],
+            "arm-unknown-linux-gnueabihf": [True, False],
+        }.items():
+            (target := self.work / system).mkdir()
+            build = (
+                "import sysconfig; from setuptools import build_meta;"
+                f"sysconfig.get_config_vars()['HOST_GNU_TYPE'] = '{system}';"
+                f"build_meta.prepare_metadata_for_build_wheel('{target}')"
+            )
+            run(sys.executable, "-c", build, cwd=self.source)
+            metadata = next(target.glob("*.dist-info/METADATA")).read_text()
+            found = [f"Requires-Dist: {each}" in metadata for each in ("ironcalc", "pyicu")]
+            self.assertEqual(found, expected, system)
+
     def test_node_is_a_build_requirement_only_without_npm_and_libraries(self):
         ask = "from setuptools import build_meta; print(build_meta.get_requires_for_build_wheel())"
         self.assertNotIn("nodejs", run(sys.executable, "-c", ask, cwd=self.source, PATH=""))
