@@ -60,6 +60,35 @@ class CalculationTests(SynchronousTestCase):
             found = values(workbook(), data, typed(2, A1=4, B1=5), typed(D1=f"={formula}"))
             self.assertEqual(found[0][3], expected, formula)
 
+    def test_conditional_sums_have_the_results_of_libreoffice(self):
+        rows = [[1, "a", 10], [2, "b", 20], [3, "a", 30], [4, 7, 40], [5, None, 50]]
+        data = SetCells(1, [(at, *x) for at, row in enumerate(rows) for x in enumerate(row)])
+        for formula, expected in {
+            'SUMIF(A1:A4,">1",C1)': 90,
+            'SUMIF(A1:A4,">1", Data!$C$1:$C$2)': 90,
+            'SUMIF(A1:A2,">1",C:C)': 20,
+            'SUMIF(A:A,">1",C1:C2)': 140,
+            'SUMIF(OFFSET(A1,0,0,3,1),">1",C1)': 50,
+            'AVERAGEIF(A1:A4,">1",C1)': 30,
+            'SUM(SUMIF(B1:B4,{"a","b"},C1))': 60,
+            "SUMIF(A2,2)+COUNTIF(A2,2)+SUMIFS(C2,A2,2)": 23,
+            'SUMIFS(C1:C4,A1:A2,">1")': "#VALUE!",
+            '2*SUMIF(B:B,"<>a",C:C)': 220,
+            'COUNTIF(B1:B9,"<>"&B1)': 7,
+            'COUNTIF(B1:B9,"<>"&B4)': 8,
+            'COUNTIF(B1:B9,"<>"&B5)': 4,
+            'COUNTIFS(B1:B5,"<>a",B1:B5,"<>b",A1:A5,"<>x")': 2,
+            'AVERAGEIF(B1:B9,"<>b",C1:C9)': 32.5,
+            'MAXIFS(C:C,B:B,"<>a")&MINIFS(C:C,A:A,"<>a")&MINIFS(C:C,B:B,"<>a",A:A,9)': "50100",
+        }.items():
+            found = values(workbook(), data, typed(E1=f"={formula}"))
+            self.assertEqual(found[0][4], expected, formula)
+
+    def test_the_text_of_a_formula_follows_an_insertion(self):
+        cells = typed(A1='=CONCAT(D1,"x")', B1="=FORMULATEXT(A1)", C1="=FORMULATEXT(Other!A1)")
+        found = values(apply(workbook(), cells), Insert(1, "rows", 0, 1))
+        self.assertEqual(found[1], ["x", '=CONCAT(D2,"x")', "#N/A"])
+
     def test_a_stored_value_outranks_the_engine_until_an_edit_changes_the_result(self):
         content = workbook(DISPUTED)
         for each in (typed(D1=1), Insert(1, "rows", 0, 1), typed(D2=2)):

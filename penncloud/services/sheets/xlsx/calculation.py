@@ -251,6 +251,8 @@ class _Calculation:
         tokens = formulas.tokenize(formula)
         if depth > _MAX_NAME_DEPTH or not tokens:
             raise _Lacking
+        if "FORMULATEXT(" in formula:
+            self._insert_formula_texts(tokens, task)
         if not task.formula.array and not depth:
             formulas.mark_intersections(tokens, self._book.range_test(task.sheet))
         own = formulas.parameters(tokens) if "_xl" in formula else set()
@@ -282,6 +284,21 @@ class _Calculation:
                 raise _Lacking  # The engine would ignore the second range of an intersection.
         shorten = partial(self._without_empty_end, task)
         return corrected(tokens, shorten, is_array=bool(task.formula.array))
+
+    def _insert_formula_texts(self, tokens: list[Token], task: _Task) -> None:
+        """Replace FORMULATEXT of a single cell with its result in parentheses."""
+        for start, argument, end in zip(tokens, tokens[1:], tokens[2:], strict=False):
+            if (start.function, argument.kind, end.kind) != ("FORMULATEXT", "area", "close"):
+                continue
+            name, mark, cells = argument.text.rpartition("!")
+            index = self._indexes.get(unquote_sheet(name).lower()) if mark else task.index
+            if index is None or (area := parse_range(cells)) is None or area[:2] != area[2:]:
+                continue
+            cell = self._book.sheets[index].get(*area[:2])
+            start.text, argument.kind, argument.text = "(", "value", "#N/A"
+            if cell and (found := cell.formula):
+                text = "=" + formulas.as_typed(formulas.tokenize(found.text)).replace('"', '""')
+                argument.text = f'"{{{text}}}"' if found.array and not found.spills else f'"{text}"'
 
     def _without_empty_end(self, task: _Task, reference: str, function: str) -> str:
         """Let the range of a lookup end with the last value of the column or row that it searches."""

@@ -9,6 +9,7 @@ from typing import Final
 
 from attrs import define
 
+from penncloud.services.sheets.xlsx.criteria import CONDITIONAL, conditional
 from penncloud.services.sheets.xlsx.formulas import SCALAR, Token, join, words
 
 # The arguments in which the engine takes an array for a single value.
@@ -84,6 +85,8 @@ def _call(start: Token, arguments: list[_Expression], shorten: _Shorten) -> _Exp
     if name == "TEXT" and len(texts) == 2 and texts[0] and len(mapped) < 2:
         texts[0] = _rounded(texts[0], texts[1].strip())
     text = f"{start.text}{','.join(texts)})"
+    if name in CONDITIONAL:
+        text = conditional(name, texts) or text
     if len(texts) >= _SEARCHES.get(name, math.inf):
         text = _search(name, texts, shorten) or text
     if name in _DAY_ZERO and len(texts) == 1 and texts[0]:
