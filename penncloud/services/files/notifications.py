@@ -21,6 +21,7 @@ from penncloud.services.files.documents.comments.notifications import (
 )
 from penncloud.services.files.home.addresses import page_query
 from penncloud.services.files.service import Files
+from penncloud.services.files.sheets.notifications import UNSAVED, current_unsaved
 from penncloud.services.files.tree.entries import Entry
 
 # A share has a mail of its own.
@@ -50,7 +51,7 @@ async def notify_of_share(
 @frozen
 class FileNotifications(Source):
     name = "files"
-    kinds = (SHARES, REQUESTS, COMMENTS, MENTIONS)
+    kinds = (SHARES, REQUESTS, COMMENTS, MENTIONS, UNSAVED)
 
     _files: Files
     _requests: AccessRequests
@@ -62,6 +63,8 @@ class FileNotifications(Source):
         if requests := [each for each in stored if each.kind == REQUESTS.name]:
             found += await self._requests.unanswered(user, requests)
         found += await current_comments(self._files.trees, user, stored)
+        if unsaved := [each for each in stored if each.kind == UNSAVED.name]:
+            found += await current_unsaved(self._files.trees, user, unsaved)
         return Current(found, len(found))
 
     async def _working(self, user: str, stored: Sequence[Notification]) -> list[Notification]:

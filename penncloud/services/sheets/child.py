@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from penncloud.services.sheets.csv_file import CsvFile
-from penncloud.services.sheets.model import MAX_CELLS, Operation, SheetOutline, Value
+from penncloud.services.sheets.model import MAX_CELLS, Dialect, Operation, SheetOutline, Value
 from penncloud.services.sheets.protocol import Answer, Refused, Request
 from penncloud.services.sheets.references import overlap
 from penncloud.services.sheets.xlsx.book import Book
@@ -40,8 +40,11 @@ def perform(
     limit_time(_MAX_CPU_S)
     operations = msgspec.json.decode(request.operations, type=list[Operation])
     max_cells = MAX_CELLS * (2 if operations else 1)
+    dialect = request.kind if isinstance(request.kind, Dialect) else Dialect()
     file: Book | CsvFile
-    file = Book(content, max_cells) if request.kind == "xlsx" else CsvFile(content, max_cells)
+    file = (
+        Book(content, max_cells) if request.kind == "xlsx" else CsvFile(content, max_cells, dialect)
+    )
 
     def calculate_in_time(book: Book) -> None:
         limit_time(min(int(time.process_time()) + _MAX_CALCULATION_CPU_S, _MAX_CPU_S))

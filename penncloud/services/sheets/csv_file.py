@@ -43,12 +43,14 @@ class _Line:
 class CsvFile:
     """Raises Refused."""
 
-    def __init__(self, content: bytes, max_cells: int) -> None:
+    def __init__(self, content: bytes, max_cells: int, dialect: model.Dialect) -> None:
         self._content, self._max_cells = content, max_cells
         if content.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
             raise Refused("not_text")
         marked = (codec for mark, codec in _MARKS.items() if content.startswith(mark))
-        self._codec = next(marked, "") or ("utf-8" if content.isascii() else file_codec(content)[0])
+        self._codec = next(marked, dialect.codec) or (
+            "utf-8" if content.isascii() else file_codec(content)[0]
+        )
         self._errors = (
             "surrogatepass" if self._codec.startswith(("utf-16", "utf-32")) else "surrogateescape"
         )
@@ -59,7 +61,8 @@ class CsvFile:
         self._head, self._names_separator = head[0], bool(head[1])
         self._tail = "\x1a" * text.endswith("\x1a")  # MS-DOS ends a file with it.
         text = text[head.end() :].removesuffix(self._tail)
-        self._separator = head[1] or find_separator(text) or ","
+        self._separator = head[1] or dialect.separator or find_separator(text) or ","
+        self._known_separator = dialect.separator
         self._lines = self._split(text)
         self._end = (self._lines[0].end if self._lines else "") or "\r\n"
         self._has_last_end = not self._lines or bool(self._lines[-1].end)
@@ -166,7 +169,11 @@ class CsvFile:
         widths = [_used_width(line) for line in self._lines]
         rows = max((row for row, width in enumerate(widths, 1) if width), default=0)
         count = sum(len(line.fields) - line.fields.count("") for line in self._lines)
-        return [model.SheetOutline(CSV_SHEET, _NAME, rows, max(widths, default=0), count, [])]
+        return [
+            model.SheetOutline(
+                CSV_SHEET, _NAME, rows, max(widths, default=0), count, [], self._codec
+            )
+        ]
 
     def values(self, sheet_id: int, rows: range, columns: range) -> list[list[Value]]:
         return [[_text_of(self._field(row, column)) or None for column in columns] for row in rows]
@@ -214,7 +221,7 @@ class CsvFile:
 
     def _is_misread(self, text: str) -> bool:
         if not self._names_separator:
-            found = find_separator(text) or ","
+            found = self._known_separator or find_separator(text) or ","
             if found != self._separator and (found in text or self._separator in text):
                 return True
             if next(_HEAD.finditer(text))[0]:

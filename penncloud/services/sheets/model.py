@@ -41,6 +41,16 @@ _LINES: Final = (
 Border = Annotated[str, Meta(pattern=rf"^(({_LINES}) #[0-9a-fA-F]{{6}})?\Z")]
 
 
+class Dialect(Struct, frozen=True, omit_defaults=True):
+    """What is known of a CSV file. "" is guessed, and a byte order mark or `sep=` overrules the rest."""
+
+    separator: str = ""
+    codec: str = ""
+
+
+Format = Kind | Dialect
+
+
 class Cell(Struct, omit_defaults=True, gc=False):
     """A cell that has more than a value. The names are short because a workbook has many."""
 
@@ -119,6 +129,10 @@ PartKind = Literal[
     "data_table",
     "signature",
     "tracked_changes",
+    "name",
+    "rich_text",
+    "print_setup",
+    "group",
     "other",
 ]
 
@@ -130,7 +144,8 @@ class Part(Struct, omit_defaults=True):
     damaged_by: list[str] = []  # the tags of operations on this sheet
     # If there is one, only operations within it do harm: an insertion above it does not.
     range: Range | None = None
-    whole: bool = False  # a deletion does harm only if it removes all of the range
+    # A deletion does harm only if it removes all of the range, or an edge and is then undone.
+    whole: bool = False
 
 
 class Sheet(Struct, omit_defaults=True):
@@ -186,6 +201,7 @@ class SheetOutline(Struct):
     columns: int
     cells: int  # as MAX_CELLS counts them
     parts: list[Part]
+    codec: Annotated[str, Meta(max_length=40)] = ""  # of a CSV file
 
 
 class _Operation(Struct, tag_field="op", omit_defaults=True, forbid_unknown_fields=True):

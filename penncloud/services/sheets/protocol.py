@@ -6,7 +6,7 @@ from typing import Literal
 
 from msgspec import Raw, Struct
 
-from penncloud.services.sheets.model import Kind, Range, SheetOutline
+from penncloud.services.sheets.model import Format, Range, SheetOutline
 
 Problem = Literal["damaged", "password", "old_format", "not_text", "too_large", "no_sheet"]
 
@@ -18,7 +18,7 @@ class Refused(Exception):
 
 class Request(Struct):
     action: Literal["read", "apply", "values"]
-    kind: Kind
+    kind: Format
     operations: Raw
     sheet: int | str | None = None
     range: Range | None = None

@@ -13,7 +13,15 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.previews.renderer import CannotRender, Renderer
 from penncloud.services.sheets import model
-from penncloud.services.sheets.model import Content, Kind, Operation, Range, SheetOutline
+from penncloud.services.sheets.model import (
+    Content,
+    Dialect,
+    Format,
+    Kind,
+    Operation,
+    Range,
+    SheetOutline,
+)
 from penncloud.services.sheets.protocol import Answer, Problem, Request
 
 # Bytes are an array in JSON.
@@ -55,6 +63,10 @@ def kind_of(name: str) -> Kind | None:
     return _KINDS.get(extension.lower()) if dot else None
 
 
+def format_of(kind: Kind, name: str, codec: str = "") -> Format:
+    return kind if kind == "xlsx" else Dialect("\t" * name.lower().endswith(".tsv"), codec)
+
+
 def check_size(size: int) -> None:
     """Raise CannotOpen for a file that is not worth loading."""
     if size > model.MAX_FILE_BYTES:
@@ -71,13 +83,13 @@ class Spreadsheets:
         self._renderer = renderer
 
     async def read(
-        self, client: str, kind: Kind, content: bytes, operations: Operations = ()
+        self, client: str, kind: Format, content: bytes, operations: Operations = ()
     ) -> Result:
         """Return the `Workbook` after the operations, in JSON."""
         return await self._ask(client, Request("read", kind, _raw(operations)), content)
 
     async def apply(
-        self, client: str, kind: Kind, content: bytes, operations: Operations
+        self, client: str, kind: Format, content: bytes, operations: Operations
     ) -> Result:
         """Return the file after the operations, if it still opens. The same arguments give the same cells."""
         result = await self._ask(client, Request("apply", kind, _raw(operations)), content)
@@ -89,7 +101,7 @@ class Spreadsheets:
     async def values(  # noqa: PLR0917
         self,
         client: str,
-        kind: Kind,
+        kind: Format,
         content: bytes,
         operations: Operations = (),
         sheet: int | str | None = None,
@@ -139,7 +151,7 @@ class Spreadsheets:
         try:
             output = await self._renderer.render(client, "sheet", "", _pieces(line, b"\n", content))
         except CannotRender as error:
-            if not request.calculates or request.kind == "csv":
+            if not request.calculates or request.kind != "xlsx":
                 raise CannotOpen(_PROBLEMS["too_large"]) from error
             # One formula can use up the time or the memory. That must not prevent saving.
             return await self._ask(

@@ -1,6 +1,7 @@
 // Which parts of a file an edit would damage. The server names them with the workbook (services/sheets/model.py).
 
 import { tr, trc } from "../core/i18n.js";
+import { shiftRange } from "./references.js";
 
 /** @type {Record<string, string>} */
 const NAMES = {
@@ -20,6 +21,10 @@ const NAMES = {
   data_table: tr("Data tables"),
   signature: trc("of a file", "Digital signatures"),
   tracked_changes: tr("Tracked changes"),
+  name: tr("Named ranges"),
+  rich_text: tr("Formats within a cell"),
+  print_setup: tr("Print settings"),
+  group: tr("Groups of rows or columns"),
   other: tr("Parts from other programs"),
 };
 
@@ -34,12 +39,30 @@ function isWithin({ op, cells, range, axis, at, count }, { range: [top, left, bo
   if (axis) {
     const [first, last] = axis === "rows" ? [top, bottom] : [left, right];
     if (whole && op === "delete") {
-      return at <= first && at + count > last;
+      return false; // See `cutParts`.
     }
     return at <= last && (op === "insert" ? at > first : at + count > first);
   }
   const overlaps = (/** @type {number[]} */ other) => other[0] <= bottom && other[2] >= top && other[1] <= right && other[3] >= left;
   return cells ? cells.some((/** @type {number[]} */ [row, column]) => overlaps([row, column, row, column])) : !range || overlaps(range);
+}
+
+/** Return the parts that the deletions of an edit remove together, and those that stay smaller after an undo. @param {any[]} sheets @param {any[]} operations */
+function cutParts(sheets, operations) {
+  /** @type {(range: any, shifts: any[]) => number[] | null} */
+  const moved = (range, shifts) => shifts.reduce((rest, shift) => rest && shiftRange(rest, shift), range);
+  const [removed, shrunk] = /** @type {{kind: string}[][]} */ ([[], []]);
+  for (const { id, parts = [] } of sheets) {
+    const deletions = operations.filter(({ op, sheet }) => op === "delete" && sheet === id);
+    const undoing = deletions.map((each) => ({ ...each, op: "insert" })).reverse();
+    for (const part of [...parts].filter(({ whole }) => whole && deletions.length)) {
+      const restored = moved(part.range, [...deletions, ...undoing]);
+      if (String(restored) !== String(part.range)) {
+        (restored ? shrunk : removed).push(part);
+      }
+    }
+  }
+  return { removed, shrunk };
 }
 
 /** Return the names of the damaged parts. @param {any} workbook @param {any[]} operations @returns {string[]} */
@@ -50,7 +73,18 @@ export function damagedParts({ sheets, charset, characters }, operations) {
   });
   const isForeign = (/** @type {any[]} */ [, , text]) => [...String(text)].some((each) => each > "\x7f" && !characters.includes(each));
   const changesCharset = characters && operations.some(({ cells }) => cells?.some(isForeign));
-  return changesCharset ? [tr("The encoding {charset}, which becomes UTF-8", { charset })] : namesOf(parts);
+  const { removed, shrunk } = cutParts(sheets, operations);
+  const names = namesOf([...parts, ...removed]);
+  const gone = [...sheets].find(({ id }) => operations.some(({ op, sheet }) => op === "remove_sheet" && sheet === id));
+  if (gone && names.length) {
+    // The page asks once for each of these texts, and so for each sheet.
+    return [tr("{parts}, which need the sheet “{name}”", { parts: names.join(", "), name: gone.name })];
+  }
+  const atRisk = namesOf(shrunk).filter((name) => !names.includes(name));
+  if (atRisk.length) {
+    names.push(tr("{parts}, if you undo this deletion", { parts: atRisk.join(", ") }));
+  }
+  return changesCharset ? [tr("The encoding {charset}, which becomes UTF-8", { charset })] : names;
 }
 
 /** Name the parts that keep their old addresses when cells are cut from a sheet. @param {any} workbook @param {number} [sheet] @returns {string[]} */
@@ -61,5 +95,5 @@ export function partsLeftByCut({ sheets }, sheet) {
 
 /** Return the names of the parts that the grid does not show. @param {any} workbook */
 export function partNames({ sheets }) {
-  return namesOf([...sheets].flatMap(({ parts = [] }) => parts).filter(({ kind }) => !["array_formula", "data_table", "other"].includes(kind)));
+  return namesOf([...sheets].flatMap(({ parts = [] }) => parts).filter(({ kind }) => !["array_formula", "data_table", "name", "print_setup", "other"].includes(kind)));
 }

@@ -117,7 +117,7 @@ function applyOne(workbook, operation) {
       return mapFormulas({ ...changed(shifted(sheet, operation)), tables }, (formula, id) => shiftFormula(formula, operation, sheet.name, id === sheet.id));
     }
     case "reorder":
-      return changed({ cells: reordered(sheet, operation) });
+      return changed({ cells: reordered(sheet, operation), parts: sheet.parts?.map((each) => sortedPart(each, operation)) });
     case "resize": {
       const { axis, at, count, size, hidden } = operation;
       return changed({ [axis]: patchSpans(sheet[axis], at, at + count, (span) => ({ size: size ?? span.size, hidden: hidden ?? span.hidden })) });
@@ -294,6 +294,16 @@ function shifted(sheet, shift) {
     filter: sheet.filter && shiftFilter(sheet.filter, shift),
     parts: sheet.parts?.flatMap((each) => withShiftedRange(each, shift)),
   };
+}
+
+/** A part that stands for the cells of several rows can be anywhere in the range afterwards. @param {Part} part @param {Reorder} operation @returns {Part} */
+function sortedPart(part, { range, order }) {
+  if (!part.range || !["comment", "link", "picture", "rich_text"].includes(part.kind) || !overlap(part.range, range)) {
+    return part;
+  }
+  const [top, left, bottom, right] = part.range;
+  const row = range[0] + order.indexOf(top - range[0]);
+  return { ...part, range: top === bottom ? [row, left, row, right] : [Math.min(top, range[0]), left, Math.max(bottom, range[2]), right] };
 }
 
 /** @param {Sheet} sheet @param {Reorder} operation */

@@ -4,9 +4,24 @@ from functools import partial
 
 from attrs import evolve
 
+from penncloud.services.base.notifications import Notification
+from tests.rights import table
 from tests.rights.rows import calendars, chat
 from tests.rights.rows.files import LEFT, OWN, SHARED, SINGLE, TEAM
-from tests.rights.table import EDIT, HOLD, LINK, NOBODY, READ, VISIT, Section, changes, does, sees
+from tests.rights.table import (
+    EDIT,
+    HOLD,
+    LINK,
+    MEMBERS,
+    NOBODY,
+    READ,
+    VISIT,
+    Section,
+    changes,
+    does,
+    is_notified,
+    sees,
+)
 
 URL = "/file/document/$edited"
 ADDRESS = r"/file/edit\?id=(\w+/\w+)"
@@ -24,6 +39,10 @@ def build(world):
         world.define(thing, edited_name="/together.md", beside="p.png")
         open_file(world, thing, "$path", "together.md")
         add_sheet(world, thing)
+    key = world.fill("files/edits/$sheet/1", SHARED, SHARED.holder)
+    for user in sorted(table.USERS - {SHARED.holder}):
+        news = Notification(key, "unsaved_edits", "Not saved", "", "")
+        world.servers.wait(world.servers.cloud.notifications.add(user, news))
     world.define(SINGLE, edited_name="", beside="in/p.png")
     open_file(world, SINGLE, "Own", "single.txt")
     request = 'POST /api/v1/links {"path": "/$path/together.md", "can_edit": true}'
@@ -124,6 +143,7 @@ SHEET_LINKS = [
 
 SECTIONS = [
     Section("sheets", [SHARED], "files", [*CELLS, *SHEETS]),
+    Section("news", [SHARED], "files", [is_notified("unsaved_edits", MEMBERS, "together.csv")]),
     Section("sheets", [OWN], "files", SHEET_LINKS),
     Section("sheets", (TEAM, LEFT), "files", CELLS),
     Section("audience", (chat.PRIVATE, calendars.GROUP), "files", OF_AUDIENCE),

@@ -167,6 +167,36 @@ class XlsxTests(SynchronousTestCase):
         saved = str(unpack(apply(FULL, Delete(1, "rows", 2, 1))))
         self.assertEqual(re.findall("dataValid|hyperlink|mergeCell|<comment |v:shape", saved), [])
 
+    def test_what_undo_cannot_bring_back_is_declared(self):
+        def declared(content, operation, sheet=0):
+            parts = read(content).sheets[sheet].parts
+            return {(x.kind, x.range) for x in parts if operation in x.damaged_by}
+
+        self.assertLessEqual(
+            {
+                ("name", (4, 1, 4, 1)),
+                ("conditional_format", (4, 1, 4, 1)),
+                ("rich_text", (2, 0, 2, 0)),
+                ("table", (0, 0, 0, 1)),
+                ("pivot_table", (0, 0, 2, 1)),
+            },
+            declared(FULL, "delete"),
+        )
+        self.assertIn(("name", None), declared(FULL, "remove_sheet", 1))
+        content = workbook(
+            '<row r="2" outlineLevel="1"/>',
+            '<sheetProtection/><conditionalFormatting sqref="A1 A5 A9"/>'
+            '<pageSetup orientation="landscape"/>',
+            parts=[("data", "unknown", "")],
+        )
+        self.assertIn(("conditional_format", (4, 0, 4, 0)), declared(content, "delete"))
+        self.assertEqual(
+            {kind for kind, _ in declared(content, "remove_sheet")},
+            {"group", "protection", "conditional_format", "print_setup", "other"},
+        )
+        filtered = apply(b"", model.SetFilter(1, model.Filter((0, 0, 5, 2))))
+        self.assertEqual(declared(filtered, "remove_sheet"), set())
+
     def test_sorting_moves_formulas_comments_and_links(self):
         content = apply(FULL, typed(C3="=B3*$B$5"), model.Reorder(1, (1, 0, 2, 2), [1, 0]))
         self.assertEqual(values(content)[1][:2], ["Tea", 7])

@@ -105,7 +105,7 @@ class Cells(Generic[Checked]):
         log, tree, file = await self._sheets.current(self._document)
         content, operations = await read_file(tree, file), joined(log.unsaved)
         result = await self._sheets.spreadsheets.values(
-            self._document.author, log.head.kind, content, operations, *place
+            self._document.author, log.head.format, content, operations, *place
         )
         return msgspec.Raw(result.data)
 
@@ -169,7 +169,12 @@ def _as_text(value: Value) -> Value:
 
 def _setting(sheet: SheetOutline, area: Range, rows: Rows) -> SetCells:
     for part in sheet.parts:
-        if "set" in part.damaged_by and overlap(part.range or area, area):
+        # The fonts within a text belong to the value that a script means to replace.
+        if (
+            part.kind != "rich_text"
+            and "set" in part.damaged_by
+            and overlap(part.range or area, area)
+        ):
             raise WouldDamage(
                 f"this would damage a part of the file: {part.kind.replace('_', ' ')}"
             )

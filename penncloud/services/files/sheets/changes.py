@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import csv
+import io
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -18,6 +20,7 @@ from penncloud.services.sheets.references import cell_name, quote_sheet
 # An entry is one cell of the store.
 MAX_CHANGE_BYTES: Final = 1_000_000
 MAX_OPERATIONS: Final = 2000
+_MANY_ROWS: Final = 10_000
 # After these, an address or the name of a sheet can mean something else.
 _MOVING: Final = (
     model.Insert,
@@ -94,18 +97,41 @@ def encode_checked(
 
 
 def may_outgrow(
-    kind: model.Kind, extents: Sequence[Extent], operations: Sequence[Operation], size_bytes: int
+    kind: model.Format,
+    extents: Sequence[Extent],
+    operations: Sequence[Operation],
+    file_bytes: int,
+    changes_bytes: int,
 ) -> bool:
-    """Return whether a change may exceed a limit of files. `size_bytes` includes the file and all changes."""
+    """Return whether a change may exceed a limit of files. `changes_bytes` includes all unsaved ones."""
     states = extents, extents_after(extents, operations)
     old_cells, cells = (sum(x.cells for x in each) for each in states)
     old_places, places = (sum(x.rows * x.columns for x in each) for each in states)
-    separators = max(places - old_places, 0) if kind == "csv" else 0
+    if isinstance(kind, model.Dialect):
+        # A character takes up to four bytes. One that a code page lacks makes the whole file UTF-8.
+        changes_bytes = 4 * (changes_bytes + max(places - old_places, 0))
+        if not kind.codec.startswith("utf-") and not msgspec.json.encode(operations).isascii():
+            file_bytes *= 3
+    else:
+        file_bytes += file_bytes // 10  # Other programs compress better.
     return (
         cells > max(MAX_CELLS, old_cells)
         or places > max(model.MAX_PLACES, old_places)
-        or size_bytes + separators > model.MAX_FILE_BYTES
+        or file_bytes + changes_bytes > model.MAX_FILE_BYTES
+        # Extents know neither sheets with only a chart, nor where cells have only a style.
+        or len(states[1]) > max(MAX_SHEETS // 2, len(extents))
+        or sum(map(_reach, operations)) > model.MAX_PLACES // 10
     )
+
+
+def _reach(operation: Operation) -> int:
+    """Estimate the places that an operation adds without a value."""
+    match operation:
+        case model.SetStyle(range=(top, _, bottom, right)) if _styled_cells(operation):
+            return (bottom - top + 1) * (right + 1)
+        case model.Insert(axis="columns", count=count):
+            return count * _MANY_ROWS
+    return 0
 
 
 def _styled_cells(operation: model.SetStyle) -> int:
@@ -171,15 +197,29 @@ def _extent_after(old: Extent, operation: Operation) -> Extent:
 
 
 def list_values(extents: Iterable[Extent], entries: Iterable[LogEntry]) -> str:
-    """Return a line for each value and formula that the entries set."""
-    names, lines = {each.id: each.name for each in extents}, []
+    """Return the values and formulas that the entries set, in blocks that can be pasted."""
+    names, text = {each.id: each.name for each in extents}, io.StringIO()
+    writer = csv.writer(text, delimiter="\t", lineterminator="\n")
     for operation in (each for entry in entries for each in entry.decode()):
         if isinstance(operation, model.AddSheet | model.RenameSheet):
             names[operation.sheet] = operation.name
         elif isinstance(operation, model.SetCells):
-            sheet = quote_sheet(names.get(operation.sheet, ""))
-            for row, column, content in operation.cells:
-                cell = content if isinstance(content, model.Cell) else model.Cell(content)
-                if (value := f"={cell.f}" if cell.f else cell.v) is not None:
-                    lines.append(f"{sheet}!{cell_name(row, column)}: {value}\n")
-    return "".join(lines)
+            sheet, below = quote_sheet(names.get(operation.sheet, "")), None
+            for row, column, values in _adjacent(operation):
+                if any(each is not None for each in values):
+                    if (row, column, len(values)) != below:
+                        text.write(f"\n{sheet}!{cell_name(row, column)}\n")
+                    writer.writerow(values)
+                    below = row + 1, column, len(values)
+    return text.getvalue()
+
+
+def _adjacent(operation: model.SetCells) -> list[tuple[int, int, list[model.Value]]]:
+    """Return the values that are side by side, each after the row and column of the first."""
+    runs: list[tuple[int, int, list[model.Value]]] = []
+    for row, column, content in sorted(operation.cells, key=lambda each: each[:2]):
+        if not runs or (row, column - len(runs[-1][2])) != runs[-1][:2]:
+            runs.append((row, column, []))
+        cell = content if isinstance(content, model.Cell) else model.Cell(content)
+        runs[-1][2].append(f"={cell.f}" if cell.f else cell.v)
+    return runs

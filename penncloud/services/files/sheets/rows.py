@@ -12,7 +12,7 @@ from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import HEX, Identity, json_of, msgpack_of
 from penncloud.services.files.documents.presence import Present
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS
-from penncloud.services.sheets.model import Kind, Operation
+from penncloud.services.sheets.model import Format, Kind, Operation
 
 SHEET_SAVING: Final = JobKind(
     "sheets-saving",
@@ -36,7 +36,7 @@ class Extent(msgspec.Struct, frozen=True):
 class SheetHead(msgspec.Struct, frozen=True, omit_defaults=True):
     """The content with the SHA-256 `digest` has the log up to `position`."""
 
-    kind: Kind
+    format: Format  # It has the code page, because an edit could change the guess.
     position: int
     digest: str
     etag: str  # of the file with that content; "" if it is not known
@@ -49,6 +49,10 @@ class SheetHead(msgspec.Struct, frozen=True, omit_defaults=True):
     # The saved entries after this position have `recent_bytes`. Those before it are deleted next.
     recent_from: int = 0
     recent_bytes: int = 0
+
+    @property
+    def kind(self) -> Kind:
+        return "xlsx" if self.format == "xlsx" else "csv"
 
 
 class Tip(msgspec.Struct, frozen=True):

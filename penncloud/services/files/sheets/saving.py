@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.i18n import message_of, speaking, translate, trc
+from penncloud.platform.i18n import message_of, speaking, tr, translate, trc
 from penncloud.services.base.records import Slot
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.text_formats import NotEditable
@@ -39,9 +39,11 @@ from penncloud.services.files.sheets.changes import (
     written_rows,
 )
 from penncloud.services.files.sheets.log import Log
+from penncloud.services.files.sheets.notifications import notify_of_unsaved
 from penncloud.services.files.sheets.rows import (
     SHEET_LOG,
     TIP,
+    Extent,
     LogEntry,
     SheetHead,
     Tip,
@@ -58,6 +60,8 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.previews.renderer import RenderingFailed
 from penncloud.services.sheets.model import (
     MAX_COLUMNS,
+    Dialect,
+    Format,
     Kind,
     SetCells,
     SheetOutline,
@@ -68,6 +72,7 @@ from penncloud.services.sheets.spreadsheets import (
     Result,
     Spreadsheets,
     check_size,
+    format_of,
     kind_of,
 )
 from penncloud.store.table import Conflict, SubOperation
@@ -108,25 +113,34 @@ class Workbooks:
         size_bytes = len(msgspec.json.encode(outlines))
         self._outlines.put(file.id, outlines, file.etag, size_bytes=size_bytes)
 
-    async def outlines(self, tree: Tree[Read], file: Entry, kind: Kind) -> Sequence[SheetOutline]:
+    async def outlines(self, tree: Tree[Read], file: Entry, kind: Format) -> Sequence[SheetOutline]:
         return self._outlines.get(file.id, file.etag) or (await self.read(tree, file, kind)).sheets
 
+    async def examine(
+        self, tree: Tree[Read], file: Entry, kind: Kind
+    ) -> tuple[Format, tuple[Extent, ...]]:
+        """Return the format and the sizes of a content from outside. Raises NotEditable."""
+        sheets = (await self.read(tree, file, format_of(kind, file.name))).sheets
+        return format_of(kind, file.name, sheets[0].codec), extents_of(sheets)
+
     async def read(
-        self, tree: Tree[Read], file: Entry, kind: Kind, entries: Sequence[LogEntry] = ()
+        self, tree: Tree[Read], file: Entry, kind: Format, entries: Sequence[LogEntry] = ()
     ) -> Result:
         """Return the workbook of a file after some changes. Raises NotEditable."""
         operations, key = joined(entries), (tree.user, file.id)
-        version = file.etag, kind, await digest_of(tree, operations)
-        found = self._cache.get(key, version)
+        state = file.etag, await digest_of(tree, operations)
+        found = self._cache.get(key, (state, kind))
         if found is None:
             try:
                 content = await read_file(tree, file)
-                if kind == "csv" and file.is_typed:
+                if kind != "xlsx" and file.is_typed:
                     self.typed.put(await digest_of(tree, content), content, size_bytes=len(content))
                 found = await self.spreadsheets.read(tree.user, kind, content, operations)
-                self._cache.put(key, found, version, size_bytes=len(found.data))
+                if isinstance(kind, Dialect) and not kind.codec:
+                    kind = replace(kind, codec=found.sheets[0].codec)  # for the next request
+                self._cache.put(key, found, (state, kind), size_bytes=len(found.data))
             except CannotOpen as error:
-                self._cache.put(key, found := message_of(error), version)
+                self._cache.put(key, found := message_of(error), (state, kind))
         if isinstance(found, str):
             raise NotEditable(found)
         return found
@@ -221,7 +235,7 @@ class Saver:
         spreadsheets, owner, kind = (
             self._workbooks.spreadsheets,
             self._tree.user,
-            self._log.head.kind,
+            self._log.head.format,
         )
         for _ in range(2):
             try:
@@ -252,9 +266,16 @@ class Saver:
             return
         with speaking(await self._trees.storage.common.locales.of(tree.user)):
             remark = translate(trc("in the name of a file", "last edits"))
-        name = numbered_name(f"{file.name}.txt", remark)
+            advice = translate(
+                tr(
+                    "These values are not in the spreadsheet. Copy each block, and paste it at"
+                    " the cell that is named above it."
+                )
+            )
+        name = await tree.free_name(file.folder, numbered_name(f"{file.name}.txt", remark))
+        marking = self._marking(replace(mark, list_name=name))
         await Uploads(tree).write_file(
-            file.folder, name, text.encode(), keep_both=True, operations=self._marking(mark)
+            file.folder, name, f"{advice}\n{text}".encode(), operations=marking
         )
 
     def _marking(self, mark: SheetMark) -> list[SubOperation]:
@@ -269,6 +290,9 @@ class Saver:
     async def _follow_mark(self, mark: SheetMark) -> None:
         log = self._log
         head = replace(log.head, position=mark.position, digest=mark.digest, etag="")
+        if mark.is_set_aside:
+            authors = [each.author for each in log.unsaved[: mark.position - log.head.position]]
+            await notify_of_unsaved(self._tree, self._file, self._mark.document_id, mark, authors)
         if mark.position > log.position:
             # Unless the log has grown meanwhile, a backup has an older log than file.
             tip = Tip(mark.position, new_id(self._tree.environment))
@@ -282,17 +306,20 @@ class Saver:
         log, tree, file = self._log, self._tree, self._file
         kind, has_edits = kind_of(file.name) or log.head.kind, joined(log.unsaved) != b"[]"
         try:
-            extents = extents_of(await self._workbooks.outlines(tree, file, kind))
+            content = await read_file(tree, file)
+            digest, known = await digest_of(tree, content), log.head.format
+            if (digest, kind) == (log.head.digest, log.head.kind):
+                extents = extents_of(await self._workbooks.outlines(tree, file, known))
+            else:
+                known, extents = await self._workbooks.examine(tree, file, kind)
         except NotEditable:
             if not has_edits:
                 raise
             await self._keep_edits(await self._find_base())
             return
-        content = await read_file(tree, file)
-        digest = await digest_of(tree, content)
         head = replace(
             log.head,
-            kind=kind,
+            format=known,
             etag=file.etag,
             digest=digest,
             extents=extents,
@@ -328,17 +355,18 @@ class Saver:
         with suppress(CannotOpen, NoSuchSheet):
             for sheet in {sheet for sheet, _ in written}:
                 rows = [row for each, row in written if each == sheet]
-                if await self._rows(base, sheet, rows) != await self._rows(content, sheet, rows):
+                before = await self._rows(self._log.head.format, base, sheet, rows)
+                if before != await self._rows(new.format, content, sheet, rows):
                     return False
             return True
         return False
 
-    async def _rows(self, content: bytes, sheet: int, rows: Sequence[int]) -> list[bytes]:
+    async def _rows(
+        self, kind: Format, content: bytes, sheet: int, rows: Sequence[int]
+    ) -> list[bytes]:
         top, spreadsheets = min(rows), self._workbooks.spreadsheets
         area = top, 0, max(rows), MAX_COLUMNS - 1
-        result = await spreadsheets.values(
-            self._tree.user, self._log.head.kind, content, (), sheet, area
-        )
+        result = await spreadsheets.values(self._tree.user, kind, content, (), sheet, area)
         found = msgspec.json.decode(result.data, type=list[msgspec.Raw])
         return [bytes(found[row - top]) for row in rows if row - top < len(found)]
 
@@ -349,7 +377,9 @@ class Saver:
         if result is None:
             await self._keep_values(entries, SheetMark(position, ""))
         else:
-            marking = self._marking(SheetMark(position, await digest_of(self._tree, result.data)))
+            marking = self._marking(
+                SheetMark(position, await digest_of(self._tree, result.data), is_version=True)
+            )
             await add_typed_version(self._tree_of(entries), self._file.id, result.data, marking)
 
     async def _advance(self, head: SheetHead) -> None:

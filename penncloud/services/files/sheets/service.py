@@ -24,7 +24,6 @@ from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.sheets.changes import (
     BadChange,
     extents_after,
-    extents_of,
     may_outgrow,
     only_fills,
 )
@@ -47,7 +46,12 @@ from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.sheets.model import Kind, SheetOutline
-from penncloud.services.sheets.spreadsheets import CannotOpen, Result, Spreadsheets, kind_of
+from penncloud.services.sheets.spreadsheets import (
+    CannotOpen,
+    Result,
+    Spreadsheets,
+    kind_of,
+)
 from penncloud.store.table import Conflict, Unavailable
 
 # For so long after the last save, the log stays for editors that are offline.
@@ -91,16 +95,20 @@ class Sheets:
         async with self.turn(document.id, "read"):
             log, tree, file = await self.current(document)
             with suppress(NotEditable):
-                return log, await self._workbooks.read(tree, file, log.head.kind, log.unsaved)
+                return log, await self._workbooks.read(tree, file, log.head.format, log.unsaved)
             await self.save(document.id)  # This skips a change that is the cause.
             log, tree, file = await self.current(document)
-            return log, await self._workbooks.read(tree, file, log.head.kind, log.unsaved)
+            return log, await self._workbooks.read(tree, file, log.head.format, log.unsaved)
 
     async def outlines(self, document: Document[Read]) -> tuple[Log, int, Sequence[SheetOutline]]:
         """Return the log, and the sheets at a position after which cells have only been filled."""
         log, tree, file = await self.current(document)
         if all(map(only_fills, log.unsaved)):
-            return log, log.head.position, await self._workbooks.outlines(tree, file, log.head.kind)
+            return (
+                log,
+                log.head.position,
+                await self._workbooks.outlines(tree, file, log.head.format),
+            )
         log, result = await self.workbook(document)
         return log, log.position, result.sheets
 
@@ -109,9 +117,9 @@ class Sheets:
         extents = extents_after(
             await log.extents(), (x for each in entries[:-1] for x in each.decode())
         )
-        kind, waiting = log.head.kind, [*log.unsaved, *entries]
+        kind, waiting = log.head.format, [*log.unsaved, *entries]
         if not may_outgrow(
-            kind, extents, entries[-1].decode(), log.head.file_bytes + size_of(waiting)
+            kind, extents, entries[-1].decode(), log.head.file_bytes, size_of(waiting)
         ):
             return
         tree = self.trees.tree(log.address.owner)
@@ -147,13 +155,11 @@ class Sheets:
         await self._require_upgrade()
         tree = self.trees.tree(slot.value.owner)
         _, file = await tree.find_id(slot.value.file_id)
-        extents = extents_of((await self._workbooks.read(tree, file, _kind(file))).sheets)
+        known, extents = await self._workbooks.examine(tree, file, _kind(file))
         digest = await digest_of(tree, await read_file(tree, file))
         mark = await tree.row.get(MARKS[file.id])
         tip = Tip(mark.sheet.position if mark and mark.sheet else 0, new_id(self._environment))
-        head = SheetHead(
-            _kind(file), tip.position, digest, file.etag, extents, tree.now(), file.size
-        )
+        head = SheetHead(known, tip.position, digest, file.etag, extents, tree.now(), file.size)
         await row.mutate([slot.if_unchanged(), *existing.replace(head), TIP.put(tip)])
 
     async def _require_upgrade(self) -> None:
@@ -209,7 +215,7 @@ class Sheets:
                 content = await read_file(tree, file)
                 if await digest_of(tree, content) == digest:
                     result = await self.spreadsheets.apply(
-                        tree.user, saved.kind, content, operations
+                        tree.user, saved.format, content, operations
                     )
                     return result.data
         return await unsaved_content(tree, file, row)

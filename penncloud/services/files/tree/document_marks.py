@@ -19,6 +19,13 @@ class SheetMark(msgspec.Struct, frozen=True, omit_defaults=True):
     position: int
     digest: str  # "" if there is no such content
     has_skipped: bool = False  # It lacks the last of these changes.
+    is_version: bool = False  # The file was replaced, so the content is only a version.
+    list_name: str = ""  # of the file with the values that no content has
+
+    @property
+    def is_set_aside(self) -> bool:
+        """Whether the file lacks changes up to this position."""
+        return self.has_skipped or self.is_version or not self.digest
 
 
 class Mark(msgspec.Struct, frozen=True, omit_defaults=True):

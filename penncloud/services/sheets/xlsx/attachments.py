@@ -5,7 +5,7 @@ from __future__ import annotations
 import html
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Final
 from xml.etree.ElementTree import Element
@@ -15,12 +15,14 @@ from penncloud.services.sheets.model import (
     MAX_ROWS,
     Delete,
     Insert,
+    Name,
     Part,
     PartKind,
     Range,
     Reorder,
 )
 from penncloud.services.sheets.references import (
+    column_name,
     copy_formula,
     overlap,
     parse_range,
@@ -85,21 +87,33 @@ _RANGED: Final[dict[str, PartKind]] = {
     "hyperlink": "link",
     "sparkline": "sparkline",
     "comment": "comment",
+    "threadedComment": "comment",
+    "protectedRange": "protection",
     "table": "table",
 }
+# The parts of a sheet that are named by their elements, or that nobody misses.
+_KNOWN_LINKS: Final = (
+    *_COMMENTS,
+    *("drawing", "vmlDrawing", "image", "table", "pivotTable", "ctrlProp", "control"),
+    "printerSettings",
+)
 _UNPLACED: Final[dict[str, Part]] = {
     "chart": Part("chart", _REMOVAL),
     "pic": Part("picture", _REMOVAL),
     "picture": Part("picture", _REMOVAL),
     "sp": Part("shape", _REMOVAL),
+    **dict.fromkeys(("cxnSp", "relIds", "contentPart"), Part("shape", _REMOVAL)),
     "control": Part("control", _REMOVAL),
     "oleObject": Part("other", _REMOVAL),
-    "sheetProtection": Part("protection"),
+    "sheetProtection": Part("protection", _REMOVAL),
+    "scenarios": Part("other", _REMOVAL),
+    "customSheetViews": Part("other", _REMOVAL),
+    **dict.fromkeys(("brk", "oddHeader", "oddFooter"), Part("print_setup", _REMOVAL)),
     "slicerList": Part("other", _DELETION),
     **dict.fromkeys(("dataRef", "webPublishItem", "smartTags"), Part("other", _SHIFTS)),
     **dict.fromkeys(
         ("customFilters", "top10", "dynamicFilter", "colorFilter", "iconFilter", "dateGroupItem"),
-        Part("other", ["filter"]),
+        Part("other", ["filter", *_REMOVAL]),
     ),
 }
 
@@ -326,7 +340,9 @@ def _shift_pivot_tables(sheet: Worksheet, move: _Move) -> None:
                 sheet.package.unlink(sheet.part, link.id)  # Its values stay.
 
 
-def list_parts(package: Package, sheets: list[Worksheet]) -> dict[int, list[Part]]:
+def list_parts(
+    package: Package, sheets: list[Worksheet], names: Iterable[Name]
+) -> dict[int, list[Part]]:
     """Return the parts by the ids of the sheets.
 
     This parses all that an operation can change, so that a file that opens can also be saved.
@@ -351,20 +367,50 @@ def list_parts(package: Package, sheets: list[Worksheet]) -> dict[int, list[Part
     for source in _pivot_sources(package):
         if data := range_of(source):
             headings = (*data[:2], data[0], data[3])
-            found[source.get("sheet", "").lower()].append(Part("pivot_table", _SHIFTS, headings))
+            found[source.get("sheet", "").lower()] += [
+                Part("pivot_table", _SHIFTS, headings),
+                Part("pivot_table", _DELETION, data, whole=True),
+            ]
+    for name, named in (*_parts_of_names(names, sheets), *_sources_of_rules(sheets)):
+        found[name.lower()].append(named)
+    return {each.id: _shortened(found[each.name.lower()]) + everywhere for each in sheets}
+
+
+def _sources_of_rules(sheets: list[Worksheet]) -> Iterator[tuple[str, Part]]:
     for sheet in sheets:
         for rule in sheet.root.iter():
             for text in rule.itertext() if rule.tag in _RANGED else ():
                 for name, area in ranges_in(text if "!" in text or "$" in text else ""):
-                    if name or area[:2] != area[2:]:  # such as the choices of a list
-                        found[(name or sheet.name).lower()].append(
-                            Part(_RANGED[rule.tag], _DELETION, area, whole=True)
+                    # Such as the choices of a list, or a limit in $B$1.
+                    fixed = f"${column_name(area[1])}${area[0] + 1}"
+                    if name or area[:2] != area[2:] or fixed in text:
+                        yield (
+                            name or sheet.name,
+                            Part(_RANGED[rule.tag], _DELETION, area, whole=True),
                         )
-    return {each.id: _shortened(found[each.name.lower()]) + everywhere for each in sheets}
+
+
+def _parts_of_names(names: Iterable[Name], sheets: list[Worksheet]) -> Iterator[tuple[str, Part]]:
+    """Yield each part after the name of its sheet."""
+    homes = {each.id: each.name for each in sheets}
+    for each in names:
+        kind: PartKind = "print_setup" if each.name.startswith("_xlnm.Print") else "name"
+        if kind == "name" and each.name.startswith("_xl"):
+            continue
+        if each.sheet is not None:
+            yield homes.get(each.sheet, ""), Part(kind, _REMOVAL)
+        for sheet, area in ranges_in(each.formula):
+            yield sheet, Part(kind, _DELETION, area, whole=True)
 
 
 def _parts_of(sheet: Worksheet) -> Iterator[Part]:
-    for root in (sheet.root, *_trees(sheet, "drawing", "comments", "table", "pivotTable")):
+    if any(each.kind not in _KNOWN_LINKS for each in sheet.package.links(sheet.part)):
+        yield Part("other", _REMOVAL)
+    if sheet.root.find("pageSetup[@orientation='landscape']") is not None or markup.is_true(
+        markup.attribute(sheet.root, "sheetPr/pageSetUpPr", "fitToPage")
+    ):
+        yield Part("print_setup", _REMOVAL)
+    for root in (sheet.root, *_trees(sheet, "drawing", "table", "pivotTable", *_COMMENTS)):
         for each in root.iter():
             if each.tag in _UNPLACED:
                 yield _UNPLACED[each.tag]
@@ -375,10 +421,25 @@ def _parts_of(sheet: Worksheet) -> Iterator[Part]:
                 first = min(area[0] + integer(each.get("headerRowCount"), 1), last)
                 yield Part("table", ["merge"], area)
                 yield Part("table", _DELETION, (first, area[1], last, area[3]), whole=True)
+                for edge in {area[0], area[2] if last < area[2] else area[0]}:  # headings, totals
+                    yield Part("table", _DELETION, (edge, area[1], edge, area[3]))
                 if each.get("tableType") == "queryTable":
                     yield Part("table", _SHIFTS, (*area[:2], area[0], area[3]))
-            elif each.tag in _RANGED and (areas := _ranges(each)):
-                yield Part(_RANGED[each.tag], _DELETION, _around(areas), whole=True)
+            elif each.tag in _RANGED:
+                yield from (
+                    Part(_RANGED[each.tag], _DELETION, x, whole=True) for x in _ranges(each)
+                )
+    yield from _parts_of_cells(sheet)
+
+
+def _parts_of_cells(sheet: Worksheet) -> Iterator[Part]:
+    for at, properties in sheet.rows.items():
+        if properties.get("outlineLevel", "0") != "0":
+            yield Part("group", _DELETION, (at, 0, at, MAX_COLUMNS - 1), whole=True)
+    for at, properties in sheet.columns.items():
+        if properties.get("outlineLevel", "0") != "0":
+            yield Part("group", _DELETION, (0, at, MAX_ROWS - 1, at), whole=True)
+    markup_of = sheet.shared.strings.markup_of
     for row, cells in sheet.cells.items():
         for column, cell in cells.items():
             if formula := cell.formula:
@@ -390,6 +451,8 @@ def _parts_of(sheet: Worksheet) -> Iterator[Part]:
                     )
             elif cell.properties and "vm" in cell.properties and not cell.is_result:
                 yield Part("picture", ["set", *_DELETION], (row, column, row, column))
+            elif "rPr" in (cell.rich_text if cell.string is None else markup_of(cell.string)):
+                yield Part("rich_text", ["set", *_DELETION], (row, column, row, column))
 
 
 def _around(areas: list[Range]) -> Range:
@@ -398,9 +461,9 @@ def _around(areas: list[Range]) -> Range:
 
 
 def _shortened(parts: list[Part]) -> list[Part]:
-    groups: dict[tuple[str, ...], dict[Range | None, Part]] = defaultdict(dict)
+    groups: dict[tuple[object, ...], dict[Range | None, Part]] = defaultdict(dict)
     for part in parts:
-        groups[part.kind, *part.damaged_by][part.range] = part
+        groups[part.kind, part.whole, *part.damaged_by][part.range] = part
     result: list[Part] = []
     for group in groups.values():
         if len(group) <= _MAX_RANGES:

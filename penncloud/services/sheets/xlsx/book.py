@@ -474,7 +474,7 @@ class Book:
         return self._package.save()
 
     def outline(self) -> list[model.SheetOutline]:
-        parts, result = attachments.list_parts(self._package, self.sheets), []
+        parts, result = attachments.list_parts(self._package, self.sheets, self._names()), []
         for sheet in self.sheets:
             height = width = 0
             for row, cells in sheet.cells.items():
@@ -488,7 +488,7 @@ class Book:
 
     def workbook(self) -> model.Workbook:
         self._check_size()
-        parts = attachments.list_parts(self._package, self.sheets)
+        parts = attachments.list_parts(self._package, self.sheets, self._names())
         sheets = [layout.describe(each) for each in self.sheets]
         for described, sheet in zip(sheets, self.sheets, strict=True):
             described.cells, described.parts = self._contents(sheet), parts[sheet.id]

@@ -27,6 +27,10 @@ class Strings:
             self._rich[len(self.texts)] = markup.serialize(item)
         self.texts.append(text_of(item))
 
+    def markup_of(self, index: int) -> str:
+        """Return "" for a plain text."""
+        return self._rich.get(index, "")
+
     def save(self, used: set[int], new: Iterable[str]) -> dict[str, int]:
         """Add texts, and return their indexes.
 

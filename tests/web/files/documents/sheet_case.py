@@ -111,6 +111,10 @@ class SheetCase(DocumentCase):
             user, f"{method} /api/v1/cells?path=/Lab/{name}&{query} {body}", **headers
         )
 
+    def unsaved_news(self, user):
+        news = self.do(self.cloud.notifications.news(user))
+        return [each for each in news.notifications if each.kind == "unsaved_edits"]
+
     def poison(self, word, error):
         """Let each save fail whose operations have a word."""
         apply = self.sheets.spreadsheets.apply

@@ -98,12 +98,14 @@ class EditingTests(SheetCase):
         self.document_id = self.open_sheet(self.put(workbooks.apply(b"", column), "b.xlsx"))
         ann = self.sheet()
         ann.edit(insertion(0, 16_000) | {"axis": "columns"})
+        bold = {"op": "style", "sheet": 1, "style": {"bold": True}}
+        ann.edit(bold | {"range": [0, 16_000, 700, 16_000]})
         ann.edit(setting(0, 16_000, "fits"))
         self.settle()
         answer = self.cells("PUT", "range=XFD1", [[1]] * 700, name="b.xlsx")
         self.settle()
         self.assertEqual(answer.json["error"]["code"], "too_large")
-        self.assertEqual((len(ann.refusals), ann.operations), (1, [setting(0, 16_000, "fits")]))
+        self.assertEqual((len(ann.refusals), ann.operations), (2, [setting(0, 16_000, "fits")]))
 
     def test_only_an_editor_that_has_seen_a_state_gets_the_changes_since(self):
         ann, tip = self.sheet(), self.load().json["tip"]
@@ -114,6 +116,23 @@ class EditingTests(SheetCase):
         for position in (0, 2, 3, 4):
             late = self.sheet("bob", tip={"position": position, "key": ""})
             self.assertEqual((late.entries, late.answers), ([], ["expired"]))
+
+    def test_an_edit_does_not_change_the_code_page_but_an_upload_does(self):
+        self.put("Łódź;Gdańsk\nPaweł;Kęty\n".encode("cp1250"))
+        self.cells("PUT", "range=A1", [["a", "b"], ["c"]])
+        self.assertEqual(self.cells("GET").json["values"], [["a", "b"], ["c", "Kęty"]])
+        for each in ("only ASCII", "ę"):
+            self.cells("PUT", "range=B2", [[each]])
+        self.assertEqual(self.content(), "a;b\nc;ę\n".encode("cp1250"))
+        self.assertEqual(self.load().json["workbook"]["sheets"][0]["cells"][1], ["c", "ę"])
+        self.put("Käse".encode())
+        self.assertEqual(self.cells("GET").json["values"], [["Käse"]])
+
+    def test_tsv_file_gets_tabs(self):
+        for name, content in (("empty.tsv", b""), ("names.TSV", b"Lee, Ada\r\n")):
+            self.put(content, name)
+            self.cells("POST", "", [["a,b", 1]], name=name)
+            self.assertEqual(self.content(self.entry(name)), content + b"a,b\t1\r\n")
 
     def test_damaged_file_gets_a_message(self):
         self.document_id = self.open_sheet(self.put(b"PK\0broken", "b.xlsx"))
@@ -132,6 +151,7 @@ class OutsideTests(SheetCase):
         ann = self.cross(TABLE.replace("Ada", "Eva"))
         self.check_text("name,paid\nEva,007\nBo,3\n")
         self.assertTrue(ann.entries[-1]["reloads"])
+        self.assertEqual(self.unsaved_news("ann"), [])
 
     def test_upload_that_moves_the_row_replaces_the_sheet_which_stays_as_a_version(self):
         self.cross(turned := "name,paid\nBo,2\nAda,007\n")
@@ -148,7 +168,7 @@ class OutsideTests(SheetCase):
         self.cross("other\n")
         self.assertTrue(self.request("ann", "POST /file/storage/delete-versions a=1").is_ok)
         self.check_text("other\n")
-        self.assertIn(b"!B3: 3", self.content(self.entry(LAST_EDITS)))
+        self.assertIn(b"!B3\n3\n", self.content(self.entry(LAST_EDITS)))
 
     def test_uploads_leave_nothing_to_save_if_only_scripts_read(self):
         for each in "abc":
@@ -185,7 +205,7 @@ class FailureTests(SheetCase):
             for row, value in enumerate(["before", "bad", "after"]):
                 ann.edit(setting(row, 1, value))
             self.check_text("name,before\nAda,007\nBo,after\n")
-            self.assertIn(b"!B2: bad", self.content(self.entry(LAST_EDITS)))
+            self.assertIn(b"!B2\nbad\n", self.content(self.entry(LAST_EDITS)))
             self.assertTrue(ann.entries[-1]["reloads"])
 
     def test_values_after_an_insertion_that_cannot_be_saved_land_in_no_wrong_cell(self):
@@ -194,9 +214,29 @@ class FailureTests(SheetCase):
         ann.edit(insertion(1))
         ann.edit(setting(1, 0, "Cy"))
         self.check_text(TABLE)
-        self.assertIn(b"!A2: Cy", self.content(self.entry(LAST_EDITS)))
+        self.assertIn(b"!A2\nCy\n", self.content(self.entry(LAST_EDITS)))
         ann.edit(setting(2, 1, "3"))
         self.check_text(TABLE.replace("2", "3"))
+
+    def test_author_who_has_left_and_owner_are_led_to_values_that_can_be_pasted(self):
+        self.poison(b"bad", CannotOpen("damaged"))
+        self.put(b"earlier", LAST_EDITS)
+        bob = self.sheet("bob")
+        cells = [[1, 0, "bad"], [1, 1, "a\tb"], [2, 0, None], [2, 1, "4"], [2, 3, "apart"]]
+        bob.edit({"op": "set", "sheet": 1, "cells": cells})
+        self.wait()
+        bob.disconnect()
+        self.settle()
+        listed = self.entry("a.csv (last edits) (2).txt")
+        self.assertIn(b'!A2\nbad\t"a\tb"\n\t4\n\nSheet1!D3\napart\n', self.content(listed))
+        for user in ("ann", "bob"):
+            self.assertEqual([x.url for x in self.unsaved_news(user)], [f"/f/ann/{listed.id}"])
+
+    def test_author_learns_of_a_skipped_change_without_values(self):
+        self.poison(b"insert", CannotOpen("damaged"))
+        self.sheet().edit(insertion(1))
+        self.check_text(TABLE)
+        self.assertEqual([each.text for each in self.unsaved_news("ann")], ["a.csv"])
 
     def test_changes_wait_while_no_process_can_be_started(self):
         async def fail(*_):
@@ -260,6 +300,8 @@ class FailureTests(SheetCase):
             self.run_jobs_after(30)
             self.assertEqual(self.versions(), [TABLE.encode(), TABLE.replace("2", "3").encode()])
             self.assertEqual(self.cells("GET").json["values"], [["other"]])
+            [news] = self.unsaved_news("ann")
+            self.assertIn("Restore", self.request("ann", f"GET {news.url}").body)
             if not has_died:
                 break
         self.assertGreater(step, 4)
