@@ -6,6 +6,7 @@ document, whose rights, moves and deletion it shares. See docs/decisions/sheet-l
 - `rows`, `log`: what is stored, and the copy of it in a process
 - `changes`: which changes the log accepts; no I/O
 - `saving`: keeping the file and the log in step
+- `notifications`: telling of changes that the file has not got
 - `room`: the open editors of a process
 - `cells`: reading, setting and appending for scripts
 """

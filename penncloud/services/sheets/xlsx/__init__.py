@@ -6,4 +6,5 @@
 - `layout`: sizes, merges, frozen headings and filters
 - `tables`, `attachments`: what refers to cells and has to follow them
 - `formulas`, `calculation`: the notations of formulas, and their values
+- `corrections`, `criteria`: rewriting the calls that the engine gets wrong
 """
