@@ -5,6 +5,7 @@ from collections import Counter
 import msgspec
 from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
+from twisted.logger import capturedLogs, eventAsText
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.jobs.queue import Jobs
@@ -20,7 +21,8 @@ from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.cluster.history import Slot
 from penncloud.services.formats.sources import Skipped, SourceError, TryLater
 from penncloud.services.identity.quotas import QuotaExceeded
-from penncloud.services.mail.imports.logins import MasterUser
+from penncloud.services.mail.imports.logins import MasterUser, PendingConsent
+from penncloud.services.moving import imap_origin
 from penncloud.services.moving.feature import MovingFeature
 from penncloud.services.moving.origin import Amount
 from penncloud.services.moving.plans.lanes import MAX_SILENCE_S
@@ -30,6 +32,7 @@ from penncloud.services.moving.plans.people_lists import MovePerson, read_people
 from penncloud.services.moving.plans.rows import ACCESS, CREDENTIALS_ROW, MOVE_ROWS
 from penncloud.services.moving.plans.stored_ledger import MAX_LISTED
 from penncloud.services.moving.plans.systems import BadMove, DavServer, ImapServer, normalized
+from penncloud.store.table import BACKUP_ROW
 from tests.harness.clouds import cloud_on
 from tests.harness.environment import environment
 from tests.harness.memory_directory import OLD_SERVER, MemoryDirectory
@@ -348,6 +351,30 @@ class CredentialTests(_MoveCase):
         self.assertEqual((len(cells), len(held), audit[0].action), (2, 1, "start move"))
         shown = [x.value for x in cells + held], audit, self.status(), SERVER
         self.assertNotIn(SECRET, repr(shown))
+
+    def test_they_are_in_no_other_row_and_no_export_or_log(self):
+        self.moves, self.ada.error = self.feature.own("ada", SYSTEM), KeyError()
+        with capturedLogs() as events:
+            self.start(f"account,password\nada,{SECRET}")
+        self.assertEqual(len(self.flushLoggedErrors(KeyError)), 1)
+        rows = [name for name, cells in self.table.rows().items() if SECRET in repr(dict(cells))]
+        self.assertEqual(rows, [BACKUP_ROW])
+        [exported] = self.listed(self.feature.export("ada"))
+        shown = repr((self.listed(exported.content), [eventAsText(each) for each in events]))
+        self.assertIn("old.test", shown)
+        self.assertNotIn(SECRET, shown)
+
+    def test_an_abandoned_request_for_consent_is_deleted(self):
+        async def start(environment, guard, tenant, client_id):
+            return PendingConsent(tenant, client_id, "https://login.test", "ABC", SECRET, 5, 900)
+
+        self.patch(imap_origin, "start_consent", start)
+        for _ in range(2):  # The end of the first request must not delete the second.
+            self.do(self.feature.own("ada", SYSTEM).consent("club", "7"))
+            self.wait(3000)
+            self.assertTrue(self.has_credentials())
+        self.wait(600)
+        self.assertFalse(self.has_credentials())
 
     def test_another_server_gets_no_stored_password(self):
         self.start(f"account,password\nada,{SECRET}", ImapServer("old.test"))

@@ -7,6 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.scheduling.wall_clock import is_pending
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import Identity, name_of
 from penncloud.services.common import Common
@@ -18,6 +19,7 @@ from penncloud.services.identity.accounts import (
 )
 from penncloud.services.identity.groups import find_owner
 from penncloud.services.mail.feature import MailFeature
+from penncloud.services.mail.imports.logins import PendingConsent
 from penncloud.services.moving.plans.rows import (
     ACCESS,
     CONSENTS,
@@ -28,6 +30,7 @@ from penncloud.services.moving.plans.rows import (
     MOVES_ROW,
     OMISSIONS,
     PASSWORDS,
+    Consent,
     Move,
     Stage,
 )
@@ -35,6 +38,9 @@ from penncloud.services.moving.plans.rows import (
 LIFETIME_S: Final = 90 * 86400.0
 REPORT_KEPT_S: Final = 30 * 86400.0
 _CHECK_S: Final = 3600.0
+# Microsoft accepts a request for about 15 minutes.
+_CONSENT_KEPT_S: Final = 3600.0
+_CONSENT_KEY: Final = "consent/"
 # The actor in the audit log if nobody has asked for the end.
 CLOUD: Final = "PennCloud"
 
@@ -151,8 +157,30 @@ class Lifetimes:
             elif name_of(move.maker) == owner:
                 await self.delete(move.id)
 
-    async def expire(self, move_id: str) -> float | None:
+    async def keep_consent(self, user: str, pending: PendingConsent) -> None:
+        """Store a request for consent for a limited time, because no move may follow."""
+        await self._common.jobs.schedule(EXPIRY, _CONSENT_KEY + user, _CONSENT_KEPT_S)
+        await self._credentials.put(
+            CONSENTS[user], Consent(pending, self._common.environment.now())
+        )
+
+    async def expire(self, key: str) -> float | None:
         """Run the job `EXPIRY`."""
+        if key.startswith(_CONSENT_KEY):
+            return await self._expire_consent(key.removeprefix(_CONSENT_KEY))
+        return await self._expire_move(key)
+
+    @retry_on_conflict
+    async def _expire_consent(self, user: str) -> float | None:
+        stored = await self._credentials.read(CONSENTS[user])
+        if stored.value is not None:
+            ends = stored.value.requested + _CONSENT_KEPT_S
+            if is_pending(ends, self._common.environment.now(), _CONSENT_KEPT_S):
+                return ends
+            await self._credentials.mutate(stored.replace(None))
+        return None
+
+    async def _expire_move(self, move_id: str) -> float | None:
         now = self._common.environment.now()
         if move := await self.running(move_id):
             return min(move.ends, now + _CHECK_S)

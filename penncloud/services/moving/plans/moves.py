@@ -132,10 +132,11 @@ class Moves:
         await self._common.migrations.require_upgrade(tr("the move"), VERSION_OF_0_6)
         await self._count_attempt()
         network, cell = (self._common.environment, guard(self._common)), CONSENTS[self._actor]
-        old = await self._credentials.get(cell)
+        stored = await self._credentials.get(cell)
+        old = stored.pending if stored else None
         if not old or (old.tenant, old.client_id, old.user_code) != (tenant, client_id, user_code):
             pending = await start_consent(*network, tenant, client_id)
-            await self._credentials.put(cell, pending)
+            await self._lifetimes.keep_consent(self._actor, pending)
             return pending
         if login := await finish_consent(*network, old):
             await self._credentials.delete(cell)

@@ -135,6 +135,11 @@ class Access(msgspec.Struct, frozen=True):
     entered: float
 
 
+class Consent(msgspec.Struct, frozen=True):
+    pending: PendingConsent
+    requested: float
+
+
 # The backups of every release leave this row out.
 CREDENTIALS_ROW: Final = BACKUPS_ROW
 _HIDDEN: Final = MOVE_CREDENTIALS.decode()
@@ -143,7 +148,7 @@ ACCESS: Final = CREDENTIALS_ROW.columns(
 )
 CONSENTS: Final = CREDENTIALS_ROW.columns(
     f"{_HIDDEN}consent/NAME",
-    json_of(PendingConsent),
+    json_of(Consent),
     "a user's latest request for consent, which Microsoft accepts for some minutes",
 )
 PASSWORDS: Final = CREDENTIALS_ROW.columns(
