@@ -20,6 +20,7 @@ from penncloud.platform.i18n import tr
 # More than the 256 bytes of RFC 5321 4.5.3.1.3: return paths that name the recipient (VERP, SRS) are long.
 MAX_ADDRESS_BYTES = 1000
 MAX_DOMAIN_BYTES = 255
+_MAX_PLAIN_BYTES = 254  # those 256 without the angle brackets
 # Parts between the commas of a name without quotes.
 MAX_NAME_PARTS = 4
 
@@ -97,6 +98,19 @@ def parse_address(text: str) -> Address:
     if len(domain.encode()) > MAX_DOMAIN_BYTES or len(text.encode()) > MAX_ADDRESS_BYTES:
         raise BadAddress(tr("the address is too long"))
     return Address(local, lower_domain(domain))
+
+
+def parse_plain_address(text: str, max_bytes: int = _MAX_PLAIN_BYTES) -> Address:
+    """Like `parse_address`, for an address that a stranger may have typed. Raises BadAddress."""
+    address = parse_address(text)
+    # Quotes would let a stranger write a sentence, and a literal would let them choose the server.
+    if '"' in text + str(address) or not address.local.isprintable():
+        raise BadAddress(tr("the part before the @ is not valid"))
+    if ascii_domain(address.domain).startswith("["):
+        raise BadAddress(tr("the part after the @ is not a valid domain"))
+    if len(text.encode()) > max_bytes:
+        raise BadAddress(tr("the address is too long"))
+    return address
 
 
 def without_tag(local: str) -> str:

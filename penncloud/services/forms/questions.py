@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr, translate
-from penncloud.services.formats.addresses import BadAddress, parse_address
+from penncloud.services.formats.addresses import BadAddress, parse_plain_address
 from penncloud.services.formats.times import day_message, period_message
 
 MAX_QUESTIONS: Final = 100
@@ -267,15 +267,10 @@ def checked_values(
 
 def checked_address(text: str) -> str:
     """Return a mail address with a real domain. Raises BadForm."""
-    refusal = BadForm(tr("Enter a mail address, such as name@example.org."))
     try:
-        address = parse_address(text.strip())
+        return str(parse_plain_address(text.strip()))
     except BadAddress as error:
-        raise refusal from error
-    # A literal would let a stranger choose the server, and quotes would allow a sentence.
-    if address.domain.startswith("[") or '"' in str(address):
-        raise refusal
-    return str(address)
+        raise BadForm(tr("Enter a mail address, such as name@example.org.")) from error
 
 
 def tidy(text: str) -> str:

@@ -370,6 +370,14 @@ class AnswerTests(FormsCase):
         mail = self.do(self.cloud.mail.mailbox("bob").get("inbox", 1))
         self.assertEqual(mail.entry.subject, "Your answer to “Fair” is saved")
 
+    def test_only_plain_addresses_are_accepted(self):
+        self.create(is_public=True)
+        odd = '"a b"@x.org', "a,b@x.org", "a\u200b@x.org", "a@[192.0.2.1]", f"a@{'ü' * 70}.org"
+        for address in (*odd, f"{'a' * 250}@x.org"):
+            self.failureResultOf(self.stranger("Eve", address), BadAnswer)
+        answer, _ = self.do(self.stranger("Eve", " o'jörg+1@Bücher.org "))
+        self.assertEqual(answer.address, "o'jörg+1@bücher.org")
+
     def test_a_stranger_causes_few_mails_and_chooses_none_of_their_text(self):
         self.create(NOTE, is_public=True)
         for number in range(6):

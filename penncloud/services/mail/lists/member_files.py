@@ -13,7 +13,11 @@ from typing import Final
 from attrs import define, field
 
 from penncloud.platform.i18n import tr
-from penncloud.services.formats.addresses import BadAddress, ascii_domain, comparable, parse_address
+from penncloud.services.formats.addresses import (
+    BadAddress,
+    comparable,
+    parse_plain_address,
+)
 from penncloud.services.formats.csv_tables import (
     NotATable,
     decode_table,
@@ -92,14 +96,9 @@ class MemberFile:
 def checked_address(text: str) -> str:
     """Return an address to which a list can send. Raises BadAddress."""
     try:
-        address = parse_address(text)
-        ascii_domain(address.domain)
+        return str(parse_plain_address(text, MAX_ADDRESS_BYTES))
     except BadAddress as error:
         raise _not_an_address(text) from error
-    # Quotes would let a stranger write a sentence, and brackets choose any host.
-    if not address.domain or re.search(r'["\[]', text) or len(text.encode()) > MAX_ADDRESS_BYTES:
-        raise _not_an_address(text)
-    return str(address)
 
 
 def read_members(data: bytes) -> MemberFile:
