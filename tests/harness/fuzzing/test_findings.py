@@ -12,6 +12,8 @@ from penncloud.services.chat.text import _dialect
 from penncloud.services.contacts.fields import fields_of
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.formats.csv_tables import read_rows
+from penncloud.services.formats.sources import Unreadable
+from penncloud.services.moving.dav.nextcloud_shares import file_shares
 from penncloud.services.previews import office_html
 from penncloud.services.previews.documents import read_text
 from penncloud.services.push.protocol import retry_after_s
@@ -32,6 +34,9 @@ class CountedList(list):
 
 
 class FindingTests(SynchronousTestCase):
+    def test_deeply_nested_list_of_shares_is_refused(self):
+        self.assertRaises(Unreadable, list, file_shares(b'{"a":' * 100_000, "ada"))
+
     def test_empty_agent_does_not_swallow_the_rest_of_a_card(self):
         found = card("AGENT:\r\nFN:Ada", "3.0")
         self.assertEqual((found.text("FN"), found.is_clean), ("Ada", True))

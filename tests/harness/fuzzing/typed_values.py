@@ -1,18 +1,26 @@
 """The targets for values that people type or paste."""
 
+import re
 from contextlib import suppress
+from typing import get_args
 from zoneinfo import ZoneInfo
 
 from penncloud.deploy.dns import admin, rfc2136
 from penncloud.deploy.floating.orders import parse_floating
+from penncloud.platform.addresses import Networks, normal_host
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.http.public_address import PublicAddress, typed_url
 from penncloud.platform.i18n.locales import NEUTRAL, Locale, speaking
 from penncloud.platform.text import sizes
 from penncloud.services.base.text_index.dates import BadDate, parse_period
 from penncloud.services.contacts.csv_dates import Birthdays
 from penncloud.services.formats.folding import fold
 from penncloud.services.formats.import_notes import ImportNotes
+from penncloud.services.forms import questions
+from penncloud.services.identity import appearance
 from penncloud.services.identity.meeting_address import BadMeetingService, parse_meeting_service
+from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.services.mail.mailbox import keywords
 from penncloud.web.calendars._typed import read_day
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.time_zones import later_time
@@ -31,6 +39,8 @@ ADDRESSES = [
     b"ns.a.test#5353",
     "<HTTPS://meet.bücher.test:8443/a%20b/?c#d>".encode(),
 ]
+ANSWERS = [b"-1,5e3", b"2030-12-31", b"a@b.test", b"a:yes|b:no", b"a|b"]
+NAMES = [b'"A, B" <a@b.test<mailto:a@b.test>>; c', b"b&apw-ro", b"=c3=bc", "Büro".encode(), b"#a1F"]
 TSIG_KEYS = [
     b'# a\nkey "b.test." { /* c */\r\n\talgorithm HMAC-SHA256; // d\n secret "YW Jj"; };\n'
 ]
@@ -84,3 +94,35 @@ def typed_address(given):
 def tsig_key(given):
     with suppress(ConfigurationError):
         assert rfc2136.parse_key(given.decode(errors="replace")).name.is_absolute()
+
+
+def public_address(given):
+    text = given.decode(errors="replace")
+    normal_host(text)
+    PublicAddress.of(text)
+    with suppress(ConfigurationError):
+        Networks.parse([text], "key")
+    with suppress(ConfigurationError):
+        assert PublicAddress.of(typed_url(text, "lb_url")) or not text.strip()
+
+
+def form_answer(given):
+    texts, kinds = given.decode(errors="replace").split("|"), get_args(questions.QuestionKind)
+    options = tuple(questions.Option(each, each) for each in "ab")
+    design = questions.Design("", tuple(questions.Question(x, x, options, x) for x in kinds))
+    values, problems = questions.checked_values(design, dict.fromkeys(kinds, texts))
+    assert values.keys().isdisjoint(problems)
+    for each in design.questions:
+        str(each.table_value(values, _ZONE)).encode()
+
+
+def typed_name(given):
+    """The names of people and labels, and the name and colour of an organisation."""
+    text = given.decode(errors="replace")
+    with suppress(AmbiguousNames):
+        assert all(user_names(text, ["a.test"]))
+    for each in keywords.label_keywords([text, keywords.keyword_for(text)]):
+        assert keywords.name_for(each).isprintable()
+    with suppress(appearance.BadAppearance):
+        assert "\n" not in appearance.parse_name(text)
+        assert re.fullmatch("#[0-9a-f]{6}", appearance.parse_colour(text))

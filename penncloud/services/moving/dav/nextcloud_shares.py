@@ -53,7 +53,7 @@ def file_shares(answer: bytes, user_id: str) -> Iterator[OldShare | Skipped]:
         for each in msgspec.json.decode(answer, type=_Answer, strict=False).ocs.data:
             if str(each.uid_file_owner) == user_id:
                 yield _file_share(each)
-    except (msgspec.DecodeError, ValueError) as error:
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
         raise Unreadable(tr("the list of shares cannot be read")) from error
 
 

@@ -1,0 +1,56 @@
+"""The targets for the members and fields of mailing lists, and for the reports of other mail servers."""
+
+import gzip
+import re
+from contextlib import suppress
+
+from penncloud.services.formats.csv_tables import NotATable
+from penncloud.services.mail.domain_reports import parsing
+from penncloud.services.mail.lists.member_files import read_members, write_members
+from penncloud.services.mail.message import automatic, list_fields, mime, reports
+from tests.harness.fuzzing.time_limits import LIMIT
+from tests.services.formats.test_archive_members import zip_of
+from tests.services.mail.report_samples import dmarc, mail, record, tls
+
+MEMBERS = [
+    b'Choir\nEmail address,First name,Name,Status\na@b.test,A,"B, C",bouncing\n',
+    b"# a\n=?utf-8?q?B=C3=B6?= <b@c.test>\nd@e.test (F), g.h.test; i@b\xc3\xbc.test\n",
+]
+_XML = dmarc(1000, record("2001:db8::1", 3, "pass"))
+DOMAIN_REPORTS = [_XML, tls(1000), gzip.compress(_XML, mtime=0), zip_of({"a": _XML})]
+AUTOMATIC_MAIL = [
+    b"List-Id: A <b.test>\r\nList-Post: (c) <mailto:d@b.test?subject=e%20f>, <https://b.test>\r\n"
+    b"Auto-Submitted: no (a); b=c\r\nPrecedence: list\r\nFrom: no-reply@b.test\r\n\r\n",
+    b"Content-Type: multipart/report; report-type=delivery-status; boundary=b\r\n\r\n--b\r\n\r\na\r\n--b\r\n"
+    b"Content-Type: message/delivery-status\r\n\r\nReporting-MTA: dns; a\r\n\r\nFinal-Recipient: rfc822; "
+    b"a@b.test\r\nAction: failed\r\nStatus: 5.1.1\r\n\r\n--b\r\nContent-Type: text/rfc822-headers\r\n\r\n"
+    b"Message-ID: <c@d>\r\n--b--\r\n",
+]
+
+
+def member_file(given):
+    LIMIT.leave_reactor()
+    with suppress(NotATable):
+        found = read_members(given).subscribers.values()
+        assert not any(re.search("[\r\n\0]", each.address + each.name) for each in found)
+        write_members(found, is_start=True)
+
+
+def domain_report(given):
+    LIMIT.leave_reactor()
+    with suppress(parsing.BadReport):
+        for each in parsing.read_message(mail(given), 1_000_000):
+            f"{each.organization}{each.id}{each.domain}".encode()
+            assert (
+                min(each.good_sessions, each.failed_sessions, *(x.count for x in each.records)) >= 0
+            )
+
+
+def automatic_mail(given):
+    structure = mime.parse(given)
+    reports.read_report(given, structure)
+    fields = structure.headers
+    automatic.is_automatic_reply(fields)
+    automatic.allows_reply(fields, "a@b.test")
+    list_fields.list_id(fields).encode()
+    assert not any(re.search("[\r\n\0]", x.address) for x in list_fields.mails(fields, "list-post"))
