@@ -61,6 +61,11 @@ class FormsTests(ApiCase):
         await self.visitor.post(f"{self.link}/withdraw", {"receipt": receipt})
         self.assertEqual(((await self.visitor.get(own)).status, await self.names()), (404, []))
 
+    async def test_the_link_names_the_cloud_instead_of_one_frontend(self):
+        await self.make()
+        page = await self.owner.get(f"{self.path}/edit", Host="127.0.0.1:8001")
+        self.assertIn(f'value="http://localhost:8080{self.link}"', page.text)
+
     async def test_sending_again_adds_nothing_but_a_second_person_is_added(self):
         await self.make()
         for name in ("Eve", "Eve", "Fay"):

@@ -71,7 +71,7 @@ def form_page(
         "design": form.design,
         "totals": access.totals,
         "url": path_of(access),
-        "site": request.base_url_for_others,
+        "site": context.config.lb_url.rstrip("/"),
         "is_open": form.is_open(context.environment.now()),
         "nonce": context.environment.entropy(16).hex(),
         "zone": zone,

@@ -150,7 +150,7 @@ class _ManagerPages(Pages):
             problem,
             group=await self._cloud.groups.get(name),
             list=await managed.overview(),
-            public_url=f"{request.base_url_for_others}/lists/{name}",
+            public_url=f"{self._context.config.lb_url.rstrip('/')}/lists/{name}",
             subscribers=found[:_PAGE_SIZE],
             has_more=len(found) > _PAGE_SIZE,
             start=start,

@@ -38,6 +38,11 @@ class ListPageTests(ApiCase):
         found = (await self.ada.call("GET", f"{LIST}/subscribers"))["subscribers"]
         return [each["state"] for each in found if not each["member"]]
 
+    async def test_the_public_page_is_that_of_the_cloud_instead_of_one_frontend(self):
+        await self.visitor.log_in("ada")
+        page = await self.visitor.get(LIST, Host="127.0.0.1:8001")
+        self.assertIn("http://localhost:8080/lists/club", page.text)
+
     async def test_joining_and_leaving_with_one_click(self):
         self.assertIsNone(await self.link("unsubscribe"))
         provider = self.frontend.browser()
