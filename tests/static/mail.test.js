@@ -116,9 +116,13 @@ test("a label can be typed while the message loads, and the open message follows
   const tab = await openInbox(t, ["One"]);
   const held = tab.hold(/\/mail\/inbox\/1/);
   await choose(tab, "One");
+  // The page drops keys that have waited for some seconds, as they can on a busy machine.
+  const now = Date.now();
+  const clock = t.mock.method(tab.window.Date, "now", () => now);
   await tab.write("l#zebrx{Backspace}a{Enter}");
   held.release();
   await tab.shows("#reading .tag", ["#zebra"]);
+  clock.mock.restore();
   const other = await tab.user.open("/mail");
   await other.shows(".message-row .tag", ["#zebra"]);
   await other.write("js");
