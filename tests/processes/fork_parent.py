@@ -3,7 +3,8 @@
 A request has the command line, the working directory and the environment. Its descriptors are a socket for
 the replies, the three standard streams, and the namespaces. The replies are the pid and the exit code.
 
-This file runs as a script, because importing the package `tests` changes a process.
+This file runs as a script, because importing the package `tests` changes a process. It also runs with the
+code of earlier releases, so its first imports have to exist in those.
 """
 
 import atexit
@@ -26,9 +27,9 @@ from twisted.internet.process import Process
 
 import penncloud
 from penncloud.deploy import fork_server
-from penncloud.deploy.agents import processes
-from penncloud.platform.process import loading_code, set_command_line
+from penncloud.platform.process import set_command_line
 
+_PACKAGE = os.path.abspath(f"{__file__}/../../../penncloud")
 _REACTOR = "twisted.internet.reactor"
 # Programs that only run in a new interpreter, and their libraries.
 _NOT_IMPORTED = (
@@ -41,6 +42,8 @@ _NOT_IMPORTED = (
 
 def _import_all():
     """Import all modules of PennCloud, but install no reactor, because each program chooses its own."""
+    from penncloud.platform.process import loading_code
+
     # Some libraries import the reactor for functions that we do not call.
     sys.modules[_REACTOR] = ModuleType(_REACTOR)
     with loading_code():
@@ -170,7 +173,9 @@ class _Standby:
     """A fork of the agent from before it has a reactor. It becomes the next fork server of the agent."""
 
     def __init__(self) -> None:
-        self._create = processes.ServerChild
+        from penncloud.deploy.agents import processes
+
+        self._processes, self._create = processes, processes.ServerChild
         self._channel, other = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._pid = os.fork()
         if self._pid == 0:
@@ -180,7 +185,7 @@ class _Standby:
         processes.ServerChild = self._create_once
 
     def _create_once(self, reactor, *arguments):
-        processes.ServerChild, self._reactor = self._create, reactor
+        self._processes.ServerChild, self._reactor = self._create, reactor
         return self._create(self, *arguments)
 
     def spawnProcess(self, protocol, executable, command, *, env, path, childFDs):
@@ -218,6 +223,9 @@ class _Standby:
 
 
 if __name__ == "__main__":
-    _import_all()
+    if os.path.samefile(penncloud.__path__[0], _PACKAGE):
+        _import_all()
+    else:  # Of an earlier release, only servers are forked.
+        fork_server._import_all()
     if request := _serve():
         _exit_after(partial(_run, *request))

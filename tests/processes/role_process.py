@@ -36,12 +36,12 @@ def start_role(
 ) -> subprocess.Popen[bytes]:
     """Start a server in `directory`. Its log is written to ROLE.out there, and stderr is a pipe.
 
-    `code` is a directory with PennCloud's code. Only that of this checkout can be forked.
+    `code` is a directory with PennCloud's code.
     """
     with (directory / f"{role}.out").open("ab") as log:
         return start_python(
             ["-c", _TWISTD, "-n", "--pidfile=", f"penncloud-{role}", *options],
-            is_forked=is_forked and code == ROOT,
+            is_forked=is_forked,
             namespaces=namespaces,
             cwd=directory,
             stdin=subprocess.DEVNULL,
