@@ -1,13 +1,15 @@
 """Runs at the start of each Python program in the container of `_container.sh`.
 
-It adds the packages of the tests to every environment, and spares pip some work.
+It adds the packages of the tests to every environment, and spares pip and imports some work.
 """
 
 import _imp
 import os
 import sys
+import zlib
 from importlib.machinery import SourceFileLoader
 
+_STARTUP = "/opt/checkout/tests/startup/sitecustomize.py"
 _compile = SourceFileLoader.source_to_code
 
 
@@ -25,3 +27,9 @@ SourceFileLoader.source_to_code = _reuse_compiled
 sys.path.insert(0, "/opt/dependencies")
 # With importlib, pip reads the metadata of all packages again for each requirement.
 os.environ["_PIP_USE_IMPORTLIB_METADATA"] = "0"
+if any(each.endswith("/_in_process.py") for each in sys.orig_argv):  # pip builds a wheel
+    zlib.Z_DEFAULT_COMPRESSION = zlib.Z_BEST_SPEED
+exec(
+    SourceFileLoader("startup", _STARTUP).get_code("startup"),
+    {"__name__": "startup", "__file__": _STARTUP},
+)

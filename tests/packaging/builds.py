@@ -9,6 +9,8 @@ import sys
 import tempfile
 from pathlib import Path
 
+from tests import STARTUP
+
 ROOT = Path(__file__).parent.parent.parent
 _SOURCES = ("penncloud", "twisted", "static", "etc", "docs")
 _FILES = (
@@ -24,7 +26,7 @@ PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check")
 
 def run(*command: str | Path, cwd: Path | None = None, **variables: str) -> str:
     # Trial's workers set a PYTHONPATH that includes the checkout.
-    environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    environment = os.environ | {"PYTHONPATH": STARTUP}
     done = subprocess.run(
         [str(part) for part in command],
         cwd=cwd,

@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import shutil
 import signal
 from pathlib import Path
 from urllib.parse import urlencode
@@ -13,9 +12,10 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.cloud_access import read_records_key
 from penncloud.deploy.data_directory.configuration import current_value
+from tests import STARTUP
 from tests.disasters import disaster
+from tests.packaging.builds import unpacked
 from tests.processes import postgres, s3_server
-from tests.processes.cluster import ROOT
 from tests.processes.machines import PASSWORD, Load, Machines
 from tests.processes.test_upgrade import RELEASE_0_4
 from tests.processes.user import User
@@ -152,15 +152,13 @@ class ChangingCloudTests(PostgresCase):
         self.assertEqual(secret_on(second), SECRET)
 
     def test_a_cloud_of_0_4_grows_and_keeps_its_confirmed_plan(self):
-        release = Path(self.mktemp()).absolute()
-        shutil.unpack_archive(RELEASE_0_4, release)
-        shutil.copytree(ROOT / "static/vendor", release / "static/vendor")
-        old = ["env", f"PYTHONPATH={release}"]
+        key = Path(self.mktemp()).absolute()
+        old = ["env", f"PYTHONPATH={unpacked(RELEASE_0_4)}:{STARTUP}"]
         first = self.machines.new()
         options = [*first.options, *self.options, "--set=smtp.hostname=mx.test"]
         first.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, prefix=old)
         bucket = s3_server.bucket_for(self, "plans")
-        first.run("backup-plan", "set", bucket, f"--key-file={release}.key", prefix=old)
+        first.run("backup-plan", "set", bucket, f"--key-file={key}", prefix=old)
         wait_until(
             lambda: json.loads(first.run("backup-plan", "show", "--json", prefix=old))["check"],
             "no backup is checked",
