@@ -114,6 +114,7 @@ class AgentControl:
         self._directory = directory
         self._fallback = [address for address in fallback if address]
         self._agents: dict[str, str] = {}
+        self._busy_until_s: dict[str, float] = {}
 
     async def start(self, node_id: str) -> None:
         """Start a server and wait until its process runs. Raises NoSuchNode, AgentUnreachable."""
@@ -188,6 +189,12 @@ class AgentControl:
 
     async def _call(self, agent: str, call: Action | AddServer | ListServers) -> Servers:
         host, port = parse_address(agent)
+        clock = self._environment.reactor
+        wait_s = max(CONNECT_TIMEOUT_S, self._busy_until_s.get(agent, 0.0) - clock.seconds())
         async with started(RpcClient(self._environment, host, port, roles=("agent",))) as client:
-            connection = await client.when_connected(CONNECT_TIMEOUT_S)
-            return await connection.call(call, Servers, CALL_TIMEOUT_S)
+            connection = await client.when_connected(wait_s)
+            answer = await connection.call(call, Servers, CALL_TIMEOUT_S)
+        if isinstance(call, StartServer | RestartServer):
+            # In a single process, a starting server keeps the agent from answering.
+            self._busy_until_s[agent] = clock.seconds() + CALL_TIMEOUT_S
+        return answer

@@ -11,6 +11,7 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
+from penncloud.deploy import agent_client
 from penncloud.deploy.agent_client import AgentControl, AgentUnreachable
 from penncloud.deploy.agents.agent import SupervisingAgent
 from penncloud.deploy.data_directory import cluster_file
@@ -133,6 +134,13 @@ class AgentTests(TestCase):
         with self.assertRaises(AgentUnreachable) as caught:
             await self.control().stop("storage-1")
         self.assertIn(address, str(caught.exception))
+
+    async def test_an_agent_that_is_starting_a_server_may_answer_late(self) -> None:
+        control = self.control()
+        await control.restart("storage-1")
+        self.patch(agent_client, "CONNECT_TIMEOUT_S", 0.0)
+        await control.stop("storage-1")
+        self.assertEqual(self.state("storage-1"), "down")
 
     async def test_cluster_file_is_updated(self) -> None:
         """cluster.json has the current pids."""
