@@ -41,6 +41,8 @@ _ABBREVIATIONS: Final = {
     ("restore", ""): {"--d": "--data", "--h": "--help", "--n": "--name", "--s": "--stop-frontends"},
     ("node", "add"): {"--w": "--wait-timeout"},
     ("node", "drain"): {"--w": "--wait-timeout"},
+    ("node", "remove"): {"--a": "--accept-data-loss", "--s": "--secret-file"},
+    ("import", "imap"): {"--con": "--config", "--l": "--login"},
     ("install", ""): {"--d": "--dry-run"},
 }
 # Commands that are now scripts, and their options that take a value.
@@ -104,7 +106,11 @@ def _find(commands: Any, name: str, action: str) -> Any:
 
 
 def _add_alias(parser: Any, name: str, option: str) -> None:
-    alias = copy.copy(parser._option_string_actions[option])
+    action = parser._option_string_actions[option]
+    if action.required:  # A copy would not satisfy the requirement.
+        parser._option_string_actions[name] = action
+        return
+    alias = copy.copy(action)
     alias.option_strings, alias.help, alias.default = [name], argparse.SUPPRESS, argparse.SUPPRESS
     parser._add_action(alias)
 

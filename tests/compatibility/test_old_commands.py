@@ -42,6 +42,8 @@ class OptionTests(WarningCase):
             "restore --d x b --n one --s": {"data": "x", "name": "one", "stop_frontends": True},
             "node add --w 5": {"wait_timeout": 5},
             "node drain a --w 5": {"wait_timeout": 5},
+            "node remove a --a --s x": {"accept_data_loss": True, "secret_file": "x"},
+            "import imap ada --host a --l b --con c": {"login": "b", "config": "c"},
             "install --config c --d": {"dry_run": True},
         }.items():
             parsed = vars(self.parse(line))
