@@ -7,8 +7,8 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr
-from penncloud.services.base.migrations import UpgradePending
+from penncloud.platform.i18n import tr, trc
+from penncloud.services.base.migrations import VERSION_OF_0_6, UpgradePending
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.identity.profiles import MAX_FULL_NAME_CHARS, BadProfile
@@ -163,10 +163,16 @@ class SettingsPages(MailPages):
             vacation = Vacation(
                 entered.text, end_of_day(last, zone), since, entered.sender, addresses
             )
-            return await self._set_vacation(request, vacation)
+            try:
+                return await self._set_vacation(request, vacation)
+            except UpgradePending as error:
+                problem = sentence(error)
         return await self.show(request, problem, entered_vacation=entered)
 
     async def _set_vacation(self, request: WebRequest, vacation: Vacation | None) -> bytes:
+        if vacation and vacation != Vacation(vacation.text, vacation.until):
+            what = trc("what older servers would ignore", "these settings")
+            await self._cloud.migrations.require_upgrade(what, VERSION_OF_0_6)
         await change_settings(self._editable(request), lambda old: replace(old, vacation=vacation))
         return to_settings(request, "vacation")
 

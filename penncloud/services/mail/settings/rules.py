@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
+from penncloud.services.base.migrations import VERSION_OF_0_6
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import Address, BadAddress, comparable, parse_address
@@ -194,7 +195,11 @@ class Rules:
             of_envelope=first.of_envelope,
             labels=await _keywords(mailbox, given.labels or ()),
         )
-        if not is_simple_filter(built):
+        if any(each.of_envelope for each in conditions):
+            await self._common.migrations.require_upgrade(
+                tr("parts of this filter"), VERSION_OF_0_6
+            )
+        elif not is_simple_filter(built):
             await self._common.migrations.require_upgrade(tr("parts of this filter"))
         return built
 
