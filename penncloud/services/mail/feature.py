@@ -51,6 +51,7 @@ from penncloud.services.mail.later.scheduling import Scheduling
 from penncloud.services.mail.leaving import MailTransfer, delete_mailbox
 from penncloud.services.mail.legacy import OLD_FORMATS, convert, keep_bodies, move_sender_name
 from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MAILBOX_ROWS
+from penncloud.services.mail.mailbox.listings import renew_restored_listings
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
 from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, MailboxRow
@@ -290,3 +291,4 @@ class MailFeature(Feature):
         for owner in MAILBOX_ROWS.values_of(row) or ():
             await self.mailbox(owner).folder_list.invalidate_uids()
             await self.scheduling.repair_restored(owner)
+            await renew_restored_listings(self.mailbox(owner))

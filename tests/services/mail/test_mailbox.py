@@ -68,6 +68,16 @@ class MailboxTests(TestCase):
             self.assertIs(one["inbox"].uids, other["inbox"].uids)
             self.assertEqual(len(one["inbox"].uids), count)
 
+    async def test_a_large_folder_opens_without_a_scan_after_a_restore(self) -> None:
+        self.patch(listings, "_LARGE_FOLDER", 2)
+        for token in "ab":
+            await self.deliver(token)
+        await self.world.mail.repair_restored(b"mail/bob")
+        status = await self.box.folder("inbox")
+        scans = self.world.table.record(["scan"])
+        listing = await listings.Listings().read(self.box, status)
+        self.assertEqual((list(listing.uids), scans), ([1, 2], []))
+
     async def subjects(self, folder: str = "inbox") -> list[str]:
         return [each.entry.subject for each in (await self.box.page(folder))[0]]
 

@@ -14,6 +14,7 @@ counters can be equal by mistake until the upkeep that this change requests.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -21,11 +22,13 @@ import zstandard
 from attrs import define, evolve, field
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.long_work import Pace, chunks, paced
 from penncloud.services.base.records import WHOLE_ROW, Codec
 from penncloud.services.base.rights import Read
 from penncloud.services.mail.mailbox.cells import (
     DELETED,
+    FOLDERS,
     INDEX_ROWS,
     SEEN,
     MessageFlags,
@@ -56,6 +59,8 @@ _MAX_LOG_CELLS: Final = 1000
 _DELETIONS_PER_CELL: Final = 20
 # Encoding a smaller listing takes less time than the way to a thread.
 _THREAD_BYTES: Final = 8 * 1024
+# A folder with fewer messages opens within seconds without its listing, even on a busy server.
+_LARGE_FOLDER: Final = 5000
 
 
 @define
@@ -220,6 +225,18 @@ async def store_listings(mailbox: Mailbox[Read], known: Sequence[FolderStatus] =
             held = [put]
             _keep_decoded(_key(mailbox, status), listing, put.value)
     await row.mutate([*held, _CHECKED.put(_Checked(version, new))])
+
+
+async def renew_restored_listings(mailbox: Mailbox[Read]) -> None:
+    """Store the listings of a large mailbox, which a restore has made invalid.
+
+    Otherwise each mail program reads all entries, and gives way to the jobs that rebuild all indexes.
+    """
+    # Listings only save time, so a damaged entry or a full disk must not end the restore.
+    with suppress(PennCloudError, msgspec.MsgspecError):
+        folders = await mailbox.folders() if await mailbox.row.read(FOLDERS) else []
+        if any(x.messages >= _LARGE_FOLDER for x in folders) and await mailbox.row.is_in_use():
+            await store_listings(mailbox, folders)
 
 
 async def delete_listings(mailbox: Mailbox[Read]) -> None:
