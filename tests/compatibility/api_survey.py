@@ -18,7 +18,7 @@ _ADMINISTRATION = (
     "/all-links",
 )
 # These change with each use.
-_VOLATILE = ("last_used", "last_login")
+_VOLATILE = ("last_used", "last_login", "free_bytes")
 _ETAGS = b'<propfind xmlns="DAV:"><prop><getetag/><displayname/></prop></propfind>'
 
 

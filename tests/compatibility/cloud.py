@@ -15,6 +15,8 @@ from functools import partialmethod
 from pathlib import Path
 from urllib.parse import urlencode
 
+from twisted.names import dns
+
 from tests.processes.cluster import ROOT, RunningCluster, program_environment
 from tests.processes.forked_python import start_python
 from tests.processes.ports import free_base_port, port_options
@@ -56,16 +58,42 @@ def post_form(user, path, fields):
     return answer.body.decode()
 
 
+def post_multipart(user, path, fields):
+    """Post a form whose values are texts, or the bytes of files."""
+    user._read_csrf_token("/account")
+    parts = []
+    for name, value in {"csrf": user.csrf, **fields}.items():
+        file, content = (
+            ("", value.encode()) if isinstance(value, str) else ('; filename="a"', value)
+        )
+        head = f'--b\r\nContent-Disposition: form-data; name="{name}"{file}\r\n\r\n'
+        parts += [head.encode(), content, b"\r\n"]
+    body = b"".join([*parts, b"--b--\r\n"])
+    answer = user.request("POST", path, [body], {"content-type": "multipart/form-data; boundary=b"})
+    assert answer.status in (200, 303), answer
+
+
+def _dns_answer(query, texts):
+    message = dns.Message()
+    message.fromStr(query)
+    message.answer = message.recAv = True
+    if (name := str(message.queries[0].name)) in texts:
+        message.answers = [dns.RRHeader(name, dns.TXT, payload=dns.Record_TXT(texts[name]))]
+        return message.toStr()
+    return query[:2] + b"\x81\x83" + query[4:]  # NXDOMAIN
+
+
 class Cloud(contextlib.ExitStack):
     """The cloud in `directory`/data. Its clock starts at `now`, if that is given.
 
-    Its name server knows no names, and its smart host refuses connections, so that mail stays in the queue.
+    Its name server knows only `txt_records`. Its smart host refuses connections, so mail stays queued.
     """
 
     def __init__(self, directory, code=ROOT, now=None):
         super().__init__()
         self.data = Path(directory).absolute() / "data"
         self.cluster = RunningCluster(str(self.data))
+        self.txt_records = {}
         self._environment = program_environment(code)
         self._offset_s = 0 if now is None else now - time.time()
         self._is_forked = code == ROOT
@@ -98,7 +126,7 @@ class Cloud(contextlib.ExitStack):
             with contextlib.suppress(OSError):
                 while True:
                     query, client = server.recvfrom(4096)
-                    server.sendto(query[:2] + b"\x81\x83" + query[4:], client)  # NXDOMAIN
+                    server.sendto(_dns_answer(query, self.txt_records), client)
 
         threading.Thread(target=answer, daemon=True).start()
         return server.getsockname()[1]

@@ -27,30 +27,30 @@ def survey_daily(cloud, secrets):
         "alice": of_alice,
         "dave": of_dave,
         "document": _document(alice, secrets["document"]),
-        "saved": _find(alice, "/chat/saved", 'data-(?:card|remind-at)="(.+?)"'),
-        "threads": _find(alice, "/chat/threads", 'data-card="(.+?)"'),
-        "hours": _find(
+        "saved": find(alice, "/chat/saved", 'data-(?:card|remind-at)="(.+?)"'),
+        "threads": find(alice, "/chat/threads", 'data-card="(.+?)"'),
+        "hours": find(
             alice, "/calendar/preferences", r'value="(\d\d:\d\d|\d+(?=" (?:check|select)ed))'
         ),
-        "settings": _find(
+        "settings": find(
             bob, "/admin/settings", r'value="([^"]*meet\.example[^"]*|fr(?="[^>]* selected))'
         ),
         "property": home.findtext(".//{urn:example}colour"),
     }
 
 
-def _find(user, path, pattern):
+def find(user, path, pattern):
     found = re.findall(pattern, user.get(path).decode())
     assert found, f"{path} lacks {pattern}"
     return found
 
 
 def _document(user, path):
-    states = _find(user, f"{path}/history", r'data-segment="(.*?)" data-number="(\d+)"')
+    states = find(user, f"{path}/history", r'data-segment="(.*?)" data-number="(\d+)"')
     return {
         "text": visit(user, path),
         "history": [
-            _find(
+            find(
                 user,
                 f"{path}/history/state?segment={segment}&number={number}",
                 "# Minutes|Grüße|Agreed",

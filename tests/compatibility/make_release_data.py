@@ -22,7 +22,8 @@ from urllib.parse import urlencode
 from pyotp import TOTP
 
 from penncloud.services.files.tree.entries import ROOT
-from tests.compatibility.cloud import DOMAIN, App, Cloud, password_of, post_form
+from tests.compatibility.cloud import DOMAIN, App, Cloud, password_of, post_form, post_multipart
+from tests.compatibility.club_data import Club
 from tests.compatibility.daily_data import fill_daily
 from tests.compatibility.survey import LINK_PASSWORD, differences, messages, survey
 from tests.compatibility.team_data import fill_teams
@@ -45,6 +46,11 @@ _OWN_SETTINGS = {
     ),
     (0, 4): ("cluster.max_message_bytes=5000000",),
     (0, 5): ("cluster.max_message_bytes=5000000",),
+    (0, 6): (
+        "cluster.max_message_bytes=5000000",
+        "smtp.trusted_networks=127.0.0.1",
+        "http.private_calendar_networks=127.0.0.1",
+    ),
 }
 
 
@@ -131,6 +137,8 @@ def fill(cloud, release):
         result |= fill_teams(cloud, result["logins"])
     if release >= (0, 5):
         result |= fill_daily(cloud, result)
+    if release >= (0, 6):
+        result |= Club(cloud, result).fill()
 
     def is_queue_idle():
         items = json.loads(cloud.run_all("mail queue --json")[0])["queue"]
@@ -201,14 +209,7 @@ def _message(subject, text, attachment=None):
 
 def _write(user, path, **fields):
     """Post the form for a new message."""
-    fields = {"csrf": user.csrf, "token": token_hex(16), "kind": "new"} | fields
-    parts = [
-        f'--b\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'
-        for name, value in fields.items()
-    ]
-    body = "".join([*parts, "--b--\r\n"]).encode()
-    answer = user.request("POST", path, [body], {"content-type": "multipart/form-data; boundary=b"})
-    assert answer.status in (200, 303), answer
+    post_multipart(user, path, {"token": token_hex(16), "kind": "new"} | fields)
 
 
 def _fill_mail(cloud, release, alice, bob):

@@ -12,6 +12,7 @@ from xml.etree import ElementTree
 from penncloud.services.files.tree.entries import ROOT
 from tests.compatibility.api_survey import survey_api
 from tests.compatibility.cloud import App, digest
+from tests.compatibility.club_data import Club
 from tests.compatibility.daily_survey import survey_daily
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -66,6 +67,8 @@ def survey(cloud, release, secrets):
         found["api"] = survey_api(cloud, secrets)
     if release >= (0, 5):
         found["api"]["daily"] = survey_daily(cloud, secrets)
+    if release >= (0, 6):
+        found["api"]["club"] = Club(cloud, secrets).survey()
     return found
 
 
