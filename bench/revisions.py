@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import tempfile
@@ -12,7 +13,7 @@ from typing import Final
 
 from attrs import frozen
 
-from tests.processes.cluster import ROOT, RunningCluster, program_environment
+from tests.processes.cluster import ROOT, RunningCluster
 
 
 @frozen
@@ -29,7 +30,7 @@ class Revision:
             [self.python, *arguments],
             # `python -m` looks in the working directory first.
             cwd=self.code,
-            env=program_environment(self.code),
+            env={**os.environ, "PYTHONPATH": str(self.code)},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -1,11 +1,7 @@
 """Tests of PennCloud."""
 
 import gc
-import os
 import sys
-
-# Its sitecustomize.py lets Python programs start faster.
-STARTUP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "startup")
 
 # With all tests loaded, collecting garbage at the default rate takes a fifth of the time.
 gc.set_threshold(1_000_000, 20, 20)
@@ -36,6 +32,3 @@ if IS_TEST_RUN:
 
     # Only ends tests that hang. On a busy machine, starting servers can take trial's two minutes.
     util.DEFAULT_TIMEOUT_DURATION = 600.0
-
-    # First, because the path of trial's workers contains Debian's own sitecustomize.py.
-    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [STARTUP, os.getenv("PYTHONPATH")]))

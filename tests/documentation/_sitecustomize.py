@@ -1,6 +1,6 @@
 """Runs at the start of each Python program in the container of `_container.sh`.
 
-It adds the packages of the tests to every environment, and spares pip and imports some work.
+It adds the packages of the tests to every environment, and spares pip some work.
 """
 
 import _imp
@@ -9,7 +9,6 @@ import sys
 import zlib
 from importlib.machinery import SourceFileLoader
 
-_STARTUP = "/opt/checkout/tests/startup/sitecustomize.py"
 _compile = SourceFileLoader.source_to_code
 
 
@@ -29,7 +28,3 @@ sys.path.insert(0, "/opt/dependencies")
 os.environ["_PIP_USE_IMPORTLIB_METADATA"] = "0"
 if any(each.endswith("/_in_process.py") for each in sys.orig_argv):  # pip builds a wheel
     zlib.Z_DEFAULT_COMPRESSION = zlib.Z_BEST_SPEED
-exec(
-    SourceFileLoader("startup", _STARTUP).get_code("startup"),
-    {"__name__": "startup", "__file__": _STARTUP},
-)

@@ -9,8 +9,6 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests import STARTUP
-
 ROOT = Path(__file__).parent.parent.parent
 _SOURCES = ("penncloud", "twisted", "static", "etc", "docs")
 _FILES = (
@@ -26,7 +24,7 @@ PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check")
 
 def run(*command: str | Path, cwd: Path | None = None, **variables: str) -> str:
     # Trial's workers set a PYTHONPATH that includes the checkout.
-    environment = os.environ | {"PYTHONPATH": STARTUP}
+    environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     done = subprocess.run(
         [str(part) for part in command],
         cwd=cwd,

@@ -65,8 +65,7 @@ exec chroot . /usr/bin/env -i container=unshare PATH=/usr/sbin:/usr/bin:/sbin:/b
 """
 
 _PROGRAM = """#!/bin/sh
-export PYTHONPATH=/opt/checkout:/opt/packages:/opt/checkout/tests/startup
-export PYTHONDONTWRITEBYTECODE=1 LD_LIBRARY_PATH=/opt/python/lib
+export PYTHONPATH=/opt/checkout:/opt/packages PYTHONDONTWRITEBYTECODE=1 LD_LIBRARY_PATH=/opt/python/lib
 exec {python} -P -c '{code}' "$@"
 """
 _CODE = {

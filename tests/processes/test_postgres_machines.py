@@ -12,7 +12,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.cloud_access import read_records_key
 from penncloud.deploy.data_directory.configuration import current_value
-from tests import STARTUP
 from tests.disasters import disaster
 from tests.packaging.builds import unpacked
 from tests.processes import postgres, s3_server
@@ -153,7 +152,7 @@ class ChangingCloudTests(PostgresCase):
 
     def test_a_cloud_of_0_4_grows_and_keeps_its_confirmed_plan(self):
         key = Path(self.mktemp()).absolute()
-        old = ["env", f"PYTHONPATH={unpacked(RELEASE_0_4)}:{STARTUP}"]
+        old = ["env", f"PYTHONPATH={unpacked(RELEASE_0_4)}"]
         first = self.machines.new()
         options = [*first.options, *self.options, "--set=smtp.hostname=mx.test"]
         first.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, prefix=old)
