@@ -83,7 +83,7 @@ class Sheets:
     async def open_file(self, visitor: Visitor, address: Address) -> Document[Read]:
         """Return the document of a spreadsheet. The file is not parsed, and does not change."""
         _kind((await visitor.find(self.trees, address))[1])
-        await self._require_upgrade()
+        await self.require_upgrade()
         return await self._documents.open_file(visitor, address, as_text=False)
 
     def turn(self, document_id: str, work: str) -> AbstractAsyncContextManager[bool]:
@@ -152,7 +152,7 @@ class Sheets:
             raise NoSuchDocument
         if existing:
             return
-        await self._require_upgrade()
+        await self.require_upgrade()
         tree = self.trees.tree(slot.value.owner)
         _, file = await tree.find_id(slot.value.file_id)
         known, extents = await self._workbooks.examine(tree, file, _kind(file))
@@ -162,7 +162,7 @@ class Sheets:
         head = SheetHead(known, tip.position, digest, file.etag, extents, tree.now(), file.size)
         await row.mutate([slot.if_unchanged(), *existing.replace(head), TIP.put(tip)])
 
-    async def _require_upgrade(self) -> None:
+    async def require_upgrade(self) -> None:
         migrations = self.trees.storage.common.migrations
         await migrations.require_upgrade(tr("the changes of a spreadsheet"), VERSION_OF_0_6)
 
