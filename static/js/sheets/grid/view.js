@@ -50,6 +50,12 @@ function sizeOf(sheet) {
   return { rowCount: count("rows", sheet.cells.length), columnCount: count("columns", width) };
 }
 
+/** Return for each row of the grid what hides it, or "". @param {any} worksheet */
+function hiddenRows(worksheet) {
+  const { rowData, rowCount } = worksheet.getConfig();
+  return Array.from({ length: rowCount }, (_, row) => (worksheet.getRowFiltered(row) ? "filter" : rowData[row]?.hd ? "user" : ""));
+}
+
 /** Return whether results change without an edit. The server's can be old, and its time is UTC. @param {{sheets: {cells: any[][]}[], names?: any[]}} workbook */
 function isVolatile(workbook) {
   const hasCall = (/** @type {any} */ cell) => cell?.f && VOLATILE.test(cell.f);
@@ -229,8 +235,15 @@ export class View {
       this.#fitRows(sheet, Object.keys(cellValue).map(Number));
     }
     if (withLayout || size.rowCount > worksheet.getRowCount() || size.columnCount > worksheet.getColumnCount()) {
+      const before = hiddenRows(worksheet);
       this.#drawLayout(sheet);
       this.#drawFilter(sheet);
+      // SUBTOTAL leaves out hidden rows.
+      const changed = hiddenRows(worksheet).flatMap((state, row) => (state === (before[row] ?? "") ? [] : row));
+      if (changed.length) {
+        const range = toGridRange([changed[0], 0, changed[changed.length - 1], worksheet.getColumnCount() - 1]);
+        this.#run(formulas.SetTriggerFormulaCalculationStartMutation, 0, { dirtyRanges: [{ unitId, sheetId: worksheet.getSheetId(), range }] });
+      }
     }
   }
 
