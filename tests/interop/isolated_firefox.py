@@ -37,6 +37,10 @@ _CLICK_NOTIFICATION = """
 const alert = [...Services.wm.getEnumerator("alert:alert")].at(-1);
 alert.document.getElementById("alertBox").click();"""
 _TABS = "return gBrowser.tabs.map((tab) => tab.linkedBrowser.currentURI.spec)"
+_ACTIVE_CELL = """return document.querySelector(
+  '[data-state=saved] [aria-busy=false] ~ * [data-active-cell]')?.textContent.trim()"""
+_HAS_CELLS = "return Services.clipboard.hasDataMatchingFlavors(['text/html'], 1)"
+_ENTER, _CONTROL, _UP, _DOWN = "\ue006", "\ue009", "\ue013", "\ue015"
 
 
 class PushService:
@@ -163,6 +167,31 @@ class FirefoxTests(SynchronousTestCase):
             url, json={"text": text}, auth=("grace", PASSWORD), timeout=PATIENCE_S
         )
         answer.raise_for_status()
+
+    def type_in_grid(self, keys, active_cell, held=""):
+        steps = [("keyDown", key) for key in held]
+        steps += [(kind, key) for key in keys for kind in ("keyDown", "keyUp")]
+        steps += [("keyUp", key) for key in held]
+        actions = [{"type": kind, "value": key} for kind, key in steps]
+        keyboard = {"type": "key", "id": "keyboard", "actions": actions}
+        self.firefox.command("WebDriver:PerformActions", actions=[keyboard])
+        self.wait(lambda: self.firefox.run(_ACTIVE_CELL) == active_cell)
+
+    def test_cells_are_typed_copied_and_saved(self):
+        self.sign_up("ada")
+        url, login = self.cluster.url, ("ada", PASSWORD)
+        requests.put(url + "dav/Budget.xlsx", auth=login, timeout=PATIENCE_S).raise_for_status()
+        self.open("files/Budget.xlsx?open=1")
+        self.wait(lambda: self.firefox.run(_ACTIVE_CELL) == "A1")
+        for row, text in enumerate(["007", "1234.5", "=A2*2"], 2):
+            self.type_in_grid(text + _ENTER, f"A{row}")
+        self.type_in_grid(_UP, "A3 2469")
+        self.type_in_grid("c", "A3 2469", held=_CONTROL)
+        self.wait(lambda: self.in_chrome(_HAS_CELLS))
+        self.type_in_grid(_DOWN, "A4")
+        self.type_in_grid("v", "A4 4938", held=_CONTROL)
+        cells = requests.get(url + "api/v1/cells?path=/Budget.xlsx", auth=login, timeout=PATIENCE_S)
+        self.assertEqual(cells.json()["values"], [["007"], [1234.5], [2469], [4938]])
 
     def test_whole_life_of_a_subscription(self):
         self.sign_up("grace")

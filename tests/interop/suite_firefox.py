@@ -14,7 +14,7 @@ _SCRIPT = 'ip link set lo up && exec "$0" -m twisted.trial tests.interop.isolate
 
 
 class FirefoxTests(SynchronousTestCase):
-    def test_push_messages_and_offline_page(self):
+    def test_push_messages_offline_page_and_spreadsheet(self):
         for program in ("unshare", "ip", "openssl", "firefox-esr"):
             if not shutil.which(program):
                 self.skipTest(f"{program} is not installed")
