@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { damagedParts, partsLeftByCut } from "../../static/js/sheets/damage.js";
-import { copiedAttributes, pasteReader } from "../../static/js/sheets/grid/clipboard.js";
+import { copiedAttributes, pasteReader, readCell, withStyleElements } from "../../static/js/sheets/grid/clipboard.js";
 import { typingOperations } from "../../static/js/sheets/grid/input.js";
 import { core, formulas, library, sheets, toGridRange, unitId } from "../../static/js/sheets/grid/library.js";
 import { Notation, splitCells } from "../../static/js/sheets/grid/notation.js";
@@ -74,6 +74,26 @@ test("opening calculates the date, and keeps the other values of the server", as
   const grid = open(t, [[1, { f: "Rate*2", v: 99 }, { f: "SIGN(TODAY())", v: 0 }]], { names: [{ name: "Rate", formula: "One!$A$1" }] });
   await grid.calculated();
   assert.deepEqual([grid.shown(0, 1), grid.shown(0, 2)], [99, 1]);
+});
+
+test("the first change after opening reaches names, hidden sheets and the results of arrays", async (t) => {
+  const cells = [[2, { f: "SEQUENCE(A1)", v: 1, array: [2, 1], spills: true }, { f: "Total*10", v: 30 }], [null, 2]];
+  const hidden = { id: 2, name: "Two", hidden: true, cells: [[{ f: "SUM(One!B:B)", v: 3 }]] };
+  const grid = open(t, [], { sheets: [{ id: 1, name: "One", cells }, hidden], names: [{ name: "Total", formula: "Two!$A$1" }] });
+  await grid.calculated();
+  assert.deepEqual([grid.shown(1, 1), grid.shown(0, 2)], [2, 30]);
+  grid.receive({ op: "set", sheet: 1, cells: [[0, 0, 3]] });
+  await grid.calculated();
+  assert.deepEqual([grid.shown(2, 1), grid.shown(0, 2)], [3, 60]);
+});
+
+test("a subtotal follows the filter of somebody else", async (t) => {
+  const grid = open(t, [["n"], [1], [2], [{ f: "SUBTOTAL(9,A2:A3)", v: 3 }]]);
+  for (const [filter, sum] of [[{ range: [0, 0, 2, 0], columns: [[0, ["2"]]] }, 2], [null, 3]]) {
+    grid.receive({ op: "filter", sheet: 1, filter }, { op: "resize", sheet: 1, axis: "rows", at: 1, count: 1, hidden: Boolean(filter) });
+    await grid.calculated();
+    assert.equal(grid.shown(3, 0), sum);
+  }
 });
 
 test("an insertion is sent with the style of its neighbour, and without the formulas that it moves", async (t) => {
@@ -237,11 +257,47 @@ test("pasted numbers are read as the other program has written them", () => {
   assert.deepEqual(values("", "1.125", "2"), [1125, 2]);
 });
 
+test("cells of LibreOffice keep their values and formats, whatever its region and ours", () => {
+  for (const [text, sdval, sdnum, value, format = ""] of [
+    ["1.234,57", "1234,567", "1031;1031;#.##0,00", 1234.567, "#,##0.00"],
+    ["1,235", "1234.567", "1033;0;#,##0", 1234.567, "#,##0"],
+    ["1\u202f234,5", "1234,5", "1036;0;#\u202f##0,0", 1234.5, "#,##0.0"],
+    ["-2,50 €", "-2,5", "1031;1031;0,00 [$€-407];[ROT]-0,00 [$€-407]", -2.5, "0.00 [$€-407];[Red]-0.00 [$€-407]"],
+    ["007", "7", "1031;1031;000", 7, "000"],
+    ["03.02.26 12:00", "46056,5", "1031;1031;TT.MM.JJ HH:MM", 46056.5, "m/d/yy h:mm"],
+    ["WAHR", "1", "1031;1031;LOGISCH", true],
+    ["#DIV/0!", "0", "1031;", "#DIV/0!"],
+    ["1.5", null, null, "1.5"],
+  ]) {
+    const cell = readCell(text, (name) => ({ sdval, sdnum })[name] ?? null);
+    for (const region of ["de-DE", "en-US"]) {
+      const pasted = pasteReader(new Notation(region), "a.comment-indicator {}", [cell])(cell);
+      assert.deepEqual([pasted.value, pasted.format ?? ""], [value, format], `${text} in ${region}`);
+    }
+  }
+});
+
+test("the date format of a file has the dots of the region", () => {
+  const shown = (format, region) => toGridStyle({ format }, new Notation(region).dateFormat).n.pattern;
+  assert.deepEqual([shown("dd/mm/yy", "de-DE"), shown("dd/mm/yy", "en-GB"), shown("m/d/yy", "de-DE")], ["dd.mm.yy", "dd/mm/yy", "m/d/yy"]);
+});
+
 test("a copy has exact numbers, and no markup from the workbook", (t) => {
-  const { view } = open(t, [[{ v: 0.125, s: 1 }, "007"]], { styles: [{}, { format: '0"<b>"' }] });
-  assert.deepEqual(copiedAttributes(view, 0, 0), { sdval: "0.125", sdnum: "1033;1033;0&#34;&#60;b&#62;&#34;" });
-  assert.equal(copiedAttributes(view, 0, 1).sdnum, "1033;1033;@");
+  const { view } = open(t, [[{ v: 0.125, s: 1 }, "007", "1.10"]], { styles: [{}, { format: '0"<b>"' }] });
+  assert.deepEqual(copiedAttributes(view, 0, 0), { sdval: "0.125", sdnum: "1033;0;0", "data-number": "0.125", "data-format": "0&#34;&#60;b&#62;&#34;" });
+  assert.deepEqual([1, 2].map((column) => copiedAttributes(view, 0, column).sdnum), ["1033;0;@", "1033;0;@"]);
+  assert.equal(withStyleElements("5", toGridStyle({ bold: true, color: '#ff0000">' }, "")), '<b><font color="#ff0000">5</font></b>');
   assert.doesNotMatch(core.handleStyleToString(toGridStyle({ font: '"><img src=x>', color: '">', fill: '">', top: 'thin ">' }, "")), /["<>]/);
+});
+
+test("a copy has a built-in format for LibreOffice, and its own for another tab", (t) => {
+  const cases = [[44594, "d mmm yyyy", "46056", "1033;0;MM/DD/YYYY"], [2.5, "#,##0.00 €", "2.5", "1033;0;#,##0.00"], [0.5, "0.0%", "0.5", "1033;1033;0.00%"], [7, "000", undefined, "1033;0;@"]];
+  const { view } = open(t, [cases.map(([v], index) => ({ v, s: index + 1 }))], { date1904: true, styles: [{}, ...cases.map(([, format]) => ({ format }))] });
+  cases.forEach(([value, format, sdval, sdnum], column) => {
+    const attributes = copiedAttributes(view, 0, column);
+    assert.deepEqual([attributes.sdval, attributes.sdnum], [sdval, sdnum]);
+    assert.deepEqual(pasteReader(view.notation, "", [])(readCell("?", (name) => attributes[name] ?? null)), { value, format });
+  });
 });
 
 test("a function in another language is named", (t) => {
@@ -252,6 +308,11 @@ test("cutting names the charts of all sheets, and the comments of its own", () =
   const workbook = { sheets: [{ id: 1, parts: [{ kind: "comment" }, { kind: "picture" }] }, { id: 2, parts: [{ kind: "chart" }, { kind: "link" }] }] };
   assert.deepEqual(partsLeftByCut(workbook, 1), ["Comments, Charts, if they refer to the moved cells"]);
   assert.deepEqual(partsLeftByCut(workbook, undefined), []);
+});
+
+test("a number that is typed in groups is shown so, unless its cell has a format", () => {
+  const format = (...typed) => new Notation("de-DE").parse(...typed).format;
+  assert.deepEqual([format("1.200,50"), format("1.200"), format("1200,50"), format("1.200,50", "0.0")], ["#,##0.00", "#,##0", undefined, undefined]);
 });
 
 test("a column becomes wide enough for money", (t) => {

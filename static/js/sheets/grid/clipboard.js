@@ -9,17 +9,62 @@ import { MAX_LINES, typeOf } from "./view.js";
 
 /** @typedef {import("./view.js").View} View */
 /** @typedef {import("./recorder.js").Recorder} Recorder */
-/** @typedef {{text: string, number?: number, isText?: boolean, isDate?: boolean, isRightAligned?: boolean}} Pasted */
+/** @typedef {{text: string, exact?: number | boolean, format?: string, isText?: boolean, isDate?: boolean, isRightAligned?: boolean, style?: object}} Pasted */
 
-// LibreOffice puts the languages of the document and of the format before a format.
-const ENGLISH_FORMAT = "1033;1033;";
+// LibreOffice puts the languages of the document and of the format before a format. It translates that of 0 for its user.
+const [ENGLISH_FORMAT, REGIONAL_FORMAT] = ["1033;1033;", "1033;0;"];
+const LITERALS = /("[^"]*"|\[\$[^\]]*\]|\[Red\]|[\\_*].)/;
+const ERROR = /^(#\p{Lu}|\p{L}+ ?:\d{3}$)/u;
 
 /** @param {string} html */
 const parseHtml = (html) => new DOMParser().parseFromString(html, "text/html");
 /** @param {Document} page */
 const tablesOf = (page) => [...page.querySelectorAll("table")].flatMap(readTable);
 
-/** Return the cells of a table by row and column, with the exact number where LibreOffice, Excel or Google Sheets tell it. @param {HTMLTableElement} table */
+/** Return a number format of LibreOffice in English, or "". It comes as in the user's region: `#.##0,00;[ROT]-#.##0,00`. @param {string} local */
+function englishFormat(local) {
+  const pieces = local.replace(/\[R[A-Z]+\]/g, "[Red]").split(LITERALS);
+  const codes = pieces.filter((_, index) => index % 2 === 0).join("");
+  const hasComma = /0,[0#]|#[.\s]##0/.test(codes);
+  /** @param {string} piece */
+  const translate = (piece) => piece.replace(/(?<=[0#])[.,'’\u00a0\u202f](?=[0#])/g, (mark) => (mark === (hasComma ? "," : ".") ? "." : ","));
+  const isPlain = codes.includes("0") && /^[0#?.,'’%();+\s\p{Sc}-]+$/u.test(codes);
+  return isPlain ? pieces.map((piece, index) => (index % 2 ? piece : translate(piece))).join("") : "";
+}
+
+/**
+ * Return a pasted cell, with its exact value where another tab, LibreOffice, Excel or Google Sheets tell it.
+ * @param {string} text @param {(name: string) => string | null} attribute @returns {Pasted}
+ */
+export function readCell(text, attribute) {
+  const [ownNumber, ownFormat] = [parseFloat(attribute("data-number") ?? ""), attribute("data-format")];
+  if (Number.isFinite(ownNumber) && ownFormat && attribute("sdnum")) {
+    return { text, exact: ownNumber, format: ownFormat };
+  }
+  const google = attribute("data-sheets-value") ?? "";
+  const number = Number(attribute("sdval")?.replace(",", ".") || attribute("x:num") || google.match(/"3": *([-\d.eE+]+)/)?.[1]);
+  const format = attribute("sdnum")?.replace(/^\d+;(\d+;)?/, "") ?? attribute("data-sheets-numberformat") ?? "";
+  // LibreOffice gives an error the value 0.
+  if (!Number.isFinite(number) || (number === 0 && ERROR.test(text))) {
+    return { text, isText: /"1": *2\b/.test(google) || attribute("x:str") !== null || format === "@" };
+  }
+  // It also translates the letter of the year, and the name of the format for TRUE and FALSE.
+  const exact = /^(BOOL|LOGI)/.test(format) ? number !== 0 : number;
+  return { text, exact, format: englishFormat(format), isDate: /\b(YY|JJ|AA|MMM)/i.test(format) };
+}
+
+/** Return the style that Univer misses, because LibreOffice does not write it in CSS. @param {HTMLTableCellElement} cell @param {string} text */
+function styleOutsideCss(cell, text) {
+  const [fill, color] = [cell.getAttribute("bgcolor"), cell.querySelector("font[color]")?.getAttribute("color")];
+  return {
+    ...(fill && { bg: { rgb: fill } }),
+    ...(color && { cl: { rgb: color } }),
+    ...(cell.getAttribute("align") === "center" && { ht: core.HorizontalAlign.CENTER }),
+    ...(text.includes("\n") && { tb: core.WrapStrategy.WRAP }),
+  };
+}
+
+/** Return the cells of a table by row and column. @param {HTMLTableElement} table */
 function readTable(table) {
   /** @type {Pasted[][]} */
   const rows = [...table.rows].map(() => []);
@@ -35,13 +80,8 @@ function readTable(table) {
       cell.querySelectorAll("script, style").forEach((each) => each.remove());
       cell.querySelectorAll("br").forEach((each) => each.replaceWith("\v"));
       const text = (cell.textContent ?? "").replace(/ *\r?\n\s*/g, " ").trim().replace(/\v */g, "\n");
-      const google = cell.dataset.sheetsValue ?? "";
-      const number = Number(cell.getAttribute("sdval") || cell.getAttribute("x:num") || google.match(/"3": *([-\d.eE+]+)/)?.[1]);
-      const format = cell.getAttribute("sdnum") ?? cell.dataset.sheetsNumberformat ?? "";
-      const isText = /"1": *2\b/.test(google) || cell.hasAttribute("x:str") || format.endsWith(";@");
-      // LibreOffice translates the letter of the year.
-      const isDate = /\b(YY|JJ|AA|MMM)/i.test(format);
-      rows[row][column] = Number.isFinite(number) ? { text, number, isDate } : { text, isText, isRightAligned: cell.style.textAlign === "right" };
+      const pasted = readCell(text, (name) => cell.getAttribute(name));
+      rows[row][column] = { ...pasted, isRightAligned: pasted.exact === undefined && cell.style.textAlign === "right", style: styleOutsideCss(cell, text) };
     }
   });
   return rows;
@@ -55,17 +95,37 @@ export function pasteReader(own, html, cells) {
   // Excel names its decimal point. That of Google Sheets shows only in the numbers.
   const point = html.match(/mso-displayed-decimal-separator:\s*"\\?([.,])/)?.[1];
   const isForeign = point ? point !== own.point : countNumbers(other) > countNumbers(own);
-  return (/** @type {Pasted} */ { text, number, isText, isDate }) => {
+  // Only LibreOffice Calc has this rule in its style sheet. It tells the value of each number.
+  const marksNumbers = html.includes("a.comment-indicator");
+  return (/** @type {Pasted} */ { text, exact, format: theirs, isText, isDate }) => {
     // Accounting formats put spaces after the sign, and a dash for zero.
     const plain = text.replace(/^-\s+(?=\p{Sc}$)/u, "0 ").replace(/^(-?\p{Sc}?)\s+(?=\d)/u, "$1");
     // Nothing tells whether 2/3/2026 from another region is in February.
-    const staysText = isText || (isForeign && /^\d\d?[/-]/.test(text));
+    const staysText = isText || (marksNumbers && exact === undefined) || (isForeign && /^\d\d?[/-]/.test(text));
     const { value, format } = (isForeign ? other : own).parse(plain, staysText ? "@" : "");
-    if (number === undefined || typeof value === "boolean") {
+    if (exact === undefined || typeof value === "boolean") {
       return { value: typeof value === "string" ? text : value, format, staysText };
     }
-    return { value: number, format: format || (isDate ? (Number.isInteger(number) ? SHORT_DATE : SHORT_DATE_TIME) : "") };
+    const chosen = theirs || format || (isDate ? (Number.isInteger(exact) ? SHORT_DATE : SHORT_DATE_TIME) : "");
+    return { value: kindOf(chosen) === "date" ? Number(exact) - own.epochDays : exact, format: chosen };
   };
+}
+
+/** Return the nearest of LibreOffice's own formats. For any other, a pasted cell gets an arbitrary one of its document. @param {string} format @param {number} value */
+function builtInFormat(format, value) {
+  const digits = format.includes("0.0") ? "0.00" : "0";
+  switch (kindOf(format)) {
+    case "date":
+      return REGIONAL_FORMAT + (Number.isInteger(value) ? "MM/DD/YYYY" : "YYYY-MM-DD HH:MM:SS");
+    case "time":
+      return REGIONAL_FORMAT + (value >= 1 ? "[HH]:MM:SS" : /s/i.test(format) ? "HH:MM:SS" : "HH:MM");
+    case "percent":
+      return `${ENGLISH_FORMAT}${digits}%`;
+    case "number":
+      return REGIONAL_FORMAT + (/\.[0#]{3}|\.#|E[+-]|\?\//.test(format) ? "General" : format.includes("#,#") ? `#,##${digits}` : digits);
+    default:
+      return `${REGIONAL_FORMAT}General`;
+  }
 }
 
 /** Return the attributes by which a copied number stays exact, and a text such as 007 a text. @param {View} view @param {number} row @param {number} column */
@@ -74,12 +134,24 @@ export function copiedAttributes(view, row, column) {
   const value = valueOf(worksheet.getCellRaw(row, column));
   /** @type {string} */
   const format = worksheet.getComposedCellStyle(row, column).n?.pattern ?? "General";
-  // LibreOffice would show the bare number of a date.
-  if (typeof value === "number" && !["date", "time"].includes(kindOf(format))) {
-    return { sdval: String(value), sdnum: ENGLISH_FORMAT + format.replace(/["&<>]/g, (each) => `&#${each.charCodeAt(0)};`) };
+  if (typeof value === "boolean") {
+    return { sdval: String(Number(value)), sdnum: `${ENGLISH_FORMAT}BOOLEAN` };
+  }
+  if (typeof value === "number") {
+    const exact = kindOf(format) === "date" ? value + view.notation.epochDays : value;
+    const own = { "data-number": String(exact), "data-format": format.replace(/["&<>]/g, (each) => `&#${each.charCodeAt(0)};`) };
+    // Without its format, a postcode would lose its zeros.
+    return /^(\[.*\])?00+$/.test(format) ? { ...own, sdnum: `${REGIONAL_FORMAT}@` } : { ...own, sdval: String(exact), sdnum: builtInFormat(format, value) };
   }
   const wouldChange = typeof value === "string" && /^(0\d+$|\d{16,}$|[=@]|[+-].*[(|])/s.test(value);
-  return wouldChange ? { sdnum: `${ENGLISH_FORMAT}@`, style: "mso-number-format:'\\@'" } : null;
+  const looksNumeric = typeof value === "string" && !view.isCsv && /^[\d\s.,:/%+-]+$/.test(value);
+  return wouldChange || looksNumeric ? { sdnum: `${REGIONAL_FORMAT}@`, style: "mso-number-format:'\\@'" } : null;
+}
+
+/** LibreOffice reads no CSS in a pasted cell. Return its content with the elements for its style. @param {string} html @param {any} style */
+export function withStyleElements(html, { bl, it, ul, cl }) {
+  const colored = cl?.rgb ? `<font color="${cl.rgb}">${html}</font>` : html;
+  return html && [bl && "b", it && "i", ul?.s && "u"].filter(Boolean).reduce((inner, name) => `<${name}>${inner}</${name}>`, colored);
 }
 
 /** Univer makes formulas of the texts in a pasted table that begin with "=". This sets them back. @param {any} source @param {any} target @param {any} cells */
@@ -117,8 +189,19 @@ export function connectClipboard(view, recorder) {
     return true;
   }
 
-  clipboard.addClipboardHook({ id: "exact-values", priority: Infinity, onPasteCells: keepTexts, onCopyCellStyle: copiedAttributes.bind(null, view) });
-  // For formulas from another tab, the browser would ask for a permission at each paste.
+  /** @param {number} row @param {number} column */
+  const styleAt = (row, column) => view.book.getActiveSheet().getComposedCellStyle(row, column);
+  /** @param {number} row @param {number} column */
+  function onCopyCellStyle(row, column) {
+    const { bg, ht } = styleAt(row, column);
+    return { ...copiedAttributes(view, row, column), ...(bg?.rgb && { bgcolor: bg.rgb }), ...(ht === core.HorizontalAlign.CENTER && { align: "center" }) };
+  }
+
+  const copying = clipboard.getClipboardHooks().find((/** @type {any} */ hook) => hook.isDefaultHook && hook.onCopyCellContent);
+  override(copying, "onCopyCellContent", (content, row, column) => withStyleElements(content(row, column), styleAt(row, column)));
+  clipboard.addClipboardHook({ id: "exact-values", priority: Infinity, onPasteCells: keepTexts, onCopyCellStyle });
+  // For formulas from another tab, the browser would ask for a permission at each copy and paste.
+  override(view.get(library("ui").IClipboardInterfaceService), "write", (write, text, html) => write(text, html));
   override(view.get(SheetClipboardController), "_readFormulaClipboardPayload", async () => undefined);
   override(clipboard, "_pastePlainText", async (_, text, kind, target) => pasteTexts(splitCells(text), kind, target));
   override(clipboard, "legacyPaste", (paste, html, text, _files, ...rest) => paste(/<table/i.test(html) || !text ? html : "", text, [], ...rest));
@@ -141,7 +224,7 @@ export function connectClipboard(view, recorder) {
       const v = typeof value === "string" && !staysText && kindOf(theirs) ? cell.v : value;
       // With a format, Univer does not read the value again.
       const n = toGridStyle({ format: format || theirs || "General" }, view.notation.dateFormat).n;
-      Object.assign(cell, { v, p: undefined, t: typeOf(v ?? ""), s: { ...cell.s, n } });
+      Object.assign(cell, { v, p: undefined, t: typeOf(v ?? ""), s: { ...cell.s, ...pasted.style, n } });
     });
     return converted;
   });

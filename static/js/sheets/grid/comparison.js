@@ -86,7 +86,7 @@ function resizeOperations(view, sheet, axis) {
 }
 
 /** @param {string} format */
-const neededWidth = (format = "") => DATE_WIDTHS[format] ?? (/\p{Sc}/u.test(format) ? MONEY_WIDTH : 0);
+const neededWidth = (format = "") => DATE_WIDTHS[format] ?? (/\p{Sc}|#,##0/u.test(format) ? MONEY_WIDTH : 0);
 
 /** Widen the columns that get dates or money, which would be shown as "####". @param {View} view @param {any[]} operations */
 export function wideningOperations(view, operations) {

@@ -42,7 +42,9 @@ export class Notation {
     this.dateFormat = fields.join(date.map(({ value }) => value).join("").match(/[./-]/)?.[0] ?? "/");
     this.point = (1.5).toLocaleString(region, latin)[1];
     this.#order = fields.map(([letter]) => letter).join("");
-    this.#epochMs = isDate1904 ? Date.UTC(1904, 0, 1) : Date.UTC(1899, 11, 30);
+    /** By so many days, the numbers of dates are lower than in most workbooks. */
+    this.epochDays = isDate1904 ? 1462 : 0;
+    this.#epochMs = Date.UTC(1899, 11, 30 + this.epochDays);
     const mark = (1e6).toLocaleString(region, latin).match(/\D/)?.[0] ?? ",";
     const group = /\s/.test(mark) ? "\\s" : /[.,]/.test(mark) ? `[${mark}]` : "['’]";
     const lakhs = (1e6).toLocaleString(region, latin).startsWith("10") ? `(?:${group}\\d\\d)*` : "";
@@ -79,7 +81,8 @@ export class Notation {
     if (after.endsWith("%")) {
       return { value: rounded(value / 100), format: `0${decimals}%` };
     }
-    return { value, format: before || after ? `${before && `"${before}"`}#,##0${decimals}${after && `"${after}"`}` : "" };
+    const grouped = whole === integer ? "" : `#,##0${fraction && `.${"0".repeat(Math.min(fraction.length, MAX_DIGITS))}`}`;
+    return { value, format: before || after ? `${before && `"${before}"`}#,##0${decimals}${after && `"${after}"`}` : grouped };
   }
 
   /** @param {string} text @returns {Typed | null} */

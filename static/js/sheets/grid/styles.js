@@ -14,6 +14,9 @@ const SIDES = ["top", "right", "bottom", "left"];
 /** @param {string} dateFormat */
 const regionalFormats = (dateFormat) => [[SHORT_DATE, dateFormat], [SHORT_DATE_TIME, `${dateFormat} h:mm`]];
 
+/** A file has 03.02.26 as `dd/mm/yy`, where "/" stands for the mark of the region. @param {string | undefined} format @param {string} dateFormat */
+const withRegionalMarks = (format, dateFormat) => (dateFormat.startsWith("dd.") ? format?.replace(/\b(dd?)\/(mm?)\/(?=y)/i, "$1.$2.") : format);
+
 /** @param {{rgb?: string} | undefined} color */
 function hexOf(color) {
   const parsed = color?.rgb && new core.ColorKit(color.rgb);
@@ -29,7 +32,7 @@ export function toGridStyle(style, dateFormat) {
     const [line, rgb] = withoutMarkup(style[side]).split(" ");
     return [side[0], { s: LINES.indexOf(line), cl: { rgb } }];
   });
-  const pattern = regionalFormats(dateFormat).find(([stored]) => stored === style.format)?.[1] ?? style.format;
+  const pattern = regionalFormats(dateFormat).find(([stored]) => stored === style.format)?.[1] ?? withRegionalMarks(style.format, dateFormat);
   return {
     ...(style.font && { ff: withoutMarkup(style.font) }),
     ...(style.size && { fs: style.size }),
