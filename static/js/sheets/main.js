@@ -104,6 +104,16 @@ function store(operations, cutFrom) {
   return false;
 }
 
+/** The grid still shows these changes. They are sent if the right or the login comes back. */
+function showUnconfirmed() {
+  const notice = root.querySelector('[data-tells="unconfirmed"]');
+  notice.hidden = session.state !== "ended" || !session.hasUnconfirmed;
+  if (!notice.hidden) {
+    const value = session.unconfirmedText;
+    Object.assign(notice.querySelector("textarea"), { value, hidden: !value });
+  }
+}
+
 function showParts() {
   const [line, names] = [root.querySelector("[data-parts]"), partNames(session.workbook)];
   line.firstElementChild.textContent = tr("Kept in the file, but not shown here: {parts}.", { parts: names.join(", ") });
@@ -132,10 +142,13 @@ opened.catch((error) => {
 
 showState(session, (/** @type {string} */ address) => `/f/${address}`);
 followReturns();
+session.on("state", showUnconfirmed);
 session.on("workbook", showParts);
 session.on("notice", (/** @type {string} */ text) => showNotice(text));
 askForName(() => session.reconnect());
 damageDialog.querySelector("[data-keep-copy]")?.addEventListener("click", keepCopy);
+// A busy browser handles input before its timers, so one undo would take back several entries.
+["keydown", "pointerdown"].forEach((type) => addEventListener(type, () => session.endStep(), { capture: true }));
 // Tab moves between cells, so another key has to leave the grid.
 addEventListener("keydown", (event) => {
   if (event.key === "F6") {

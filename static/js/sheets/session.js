@@ -48,6 +48,11 @@ export class SheetSession extends RoomClient {
     return this.#replica?.workbook;
   }
 
+  /** The values that the server has not confirmed. */
+  get unconfirmedText() {
+    return [...this.#outbox.entries.values()].map(({ changes }) => textOf(cellsOf(changes))).join("\n");
+  }
+
   get canUndo() {
     return this.canEdit && Boolean(this.#replica?.steps.undo.some((each) => each.length));
   }
@@ -61,10 +66,15 @@ export class SheetSession extends RoomClient {
     if (this.#replica && operations.length) {
       this.#replica.edit(operations, this.#continuesStep);
       this.#continuesStep = true;
-      setTimeout(() => { this.#continuesStep = false; });
+      setTimeout(() => this.endStep());
       this.#show({ operations: [], lost: null });
       this.#send();
     }
+  }
+
+  /** Let the next edit be undone by itself. */
+  endStep() {
+    this.#continuesStep = false;
   }
 
   undo() {

@@ -47,12 +47,24 @@ test("what a closed tab has not sent finds its cell later", async (t) => {
   const [first, other] = await Promise.all(["own", "other"].map(open));
   user.setOnline(false);
   first.edit([set(1, 1, "late")]);
+  assert.equal(first.unconfirmedText, "late");
   first.tab.close();
   user.setOnline(true);
   other.edit([{ op: "delete", sheet: 1, axis: "rows", at: 0, count: 1 }]);
   await areSaved(other);
   assert.equal((await open("own")).workbook.sheets[0].cells[0][1], "late");
   await hasFile(user, "b,late\n");
+});
+
+test("undo takes back the edits since the last key, also if no timer has run", async (t) => {
+  const session = await (await withFile(t, "a.csv", "a,b,c\n")).open("own");
+  session.edit([set(0, 0, "1")]);
+  session.endStep();
+  session.edit([set(0, 1, "2")]);
+  session.edit([set(0, 2, "3")]);
+  session.undo();
+  assert.equal(session.workbook.sheets[0].cells.join(), "1,b,c");
+  await areSaved(session);
 });
 
 test("an upload appears, and an unsent value is returned if its row has changed", async (t) => {
