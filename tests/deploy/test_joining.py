@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.cli.running._growth import dns_advice
+from penncloud.cli.running._growth import dns_advice, proxy_advice
 from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration, encode
 from penncloud.deploy.data_directory.configuration import Setting, write_configuration
 from penncloud.deploy.data_directory.layout import Layout
@@ -110,6 +110,11 @@ class DirectoryTests(SynchronousTestCase):
         self.configure()
         self.assertIn("this computer", dns_advice(self.layout, ["127.0.0.1", "127.0.0.2"]))
         self.assertNotIn("this computer", dns_advice(self.layout, ["192.0.2.1", "192.0.2.2"]))
+
+    def test_a_proxy_is_told_the_address_on_which_the_machine_listens(self):
+        self.configure(Setting("lb", "trusted_proxies", ["127.0.0.1"]))
+        self.assertIn("Point it at 192.0.2.2", proxy_advice(self.layout, "192.0.2.2"))
+        self.assertRegex(proxy_advice(self.layout, "::"), r"run one here, too\.$")
 
     def test_dns_records(self):
         self.configure(

@@ -10,6 +10,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.lb.node import LbNode
 from penncloud.platform.config import Cluster, Http, Lb
+from penncloud.services.health import proxy_findings
 from penncloud.services.health import proxy_probe as probe
 from penncloud.services.health.proxy_findings import check_address
 from penncloud.services.health.reports import ServerReport, parse_metrics
@@ -152,3 +153,14 @@ class PublicAddressTests(TestCase):
         other = start_frontend(reactor)
         self.addCleanup(other.stop)
         self.assertRegex(await self.findings(other.url), "warn: .* not lead to this cloud")
+
+    async def test_each_address_of_the_name_is_asked(self):
+        async def addresses(_reactor, _host):
+            return ["127.0.0.2", "127.0.0.1", "::1"]
+
+        await self.start()
+        self.config = replace(self.config, max_upload_bytes=1)
+        self.patch(proxy_findings, "host_addresses", addresses)
+        found = await self.findings(f"http://other.test:{self.node.port}/")
+        self.assertIn("(127.0.0.2) does not answer", found)
+        self.assertEqual(found.count("does not"), 1)

@@ -17,7 +17,7 @@ from penncloud.cli._command import print_line
 from penncloud.deploy.data_directory.configuration import current_value, read_cluster
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.machines.network_check import check_network
-from penncloud.platform.addresses import is_loopback, is_public, parse_ip
+from penncloud.platform.addresses import is_loopback, is_public, is_wildcard, parse_ip
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
@@ -123,6 +123,17 @@ def dns_advice(layout: Layout, hosts: Sequence[str]) -> str:
             f" http.host_names={web}"
         )
     return "\n".join(lines)
+
+
+def proxy_advice(layout: Layout, host: str) -> str:
+    """Return what a machine that listens on `host` needs if the others have local proxies, or ""."""
+    trusted = current_value(layout, (), "lb", "trusted_proxies") or ()
+    if is_loopback(host) or not any(is_loopback(each.partition("/")[0]) for each in trusted):
+        return ""
+    text = "The cloud is behind a proxy. If its name leads to this machine, run one here, too."
+    if is_wildcard(host):
+        return text
+    return f"{text} Point it at {host} instead of 127.0.0.1, and add {host} to lb.trusted_proxies."
 
 
 def _address_record(host: str) -> str:

@@ -17,7 +17,7 @@ from penncloud.cli._cluster import add_data_option
 from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
 from penncloud.cli.running import install
-from penncloud.cli.running._growth import show_growth, show_network
+from penncloud.cli.running._growth import proxy_advice, show_growth, show_network
 from penncloud.cli.running._running import (
     continue_in_background,
     create_cluster,
@@ -221,6 +221,8 @@ class _Join:
         else:
             data = shlex.quote(str(self._layout.root))
             print_line(f"After a stop or a reboot, start it with: penncloud up --data {data}")
+        if advice := proxy_advice(self._layout, self._topology.host):
+            print_line(advice)
         async with open_cloud(self._environment, self._layout) as cloud:
             await show_growth(self._environment.reactor, cloud, self._layout, self._stop)
         if not self._stop.called:

@@ -6,13 +6,15 @@ All problems are warnings: a machine may be unable to reach its own public addre
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Any, Final
 
+from penncloud.platform.addresses import ip_version
 from penncloud.platform.config import Http
+from penncloud.platform.dns.lookups import LookupFailed, host_addresses
 from penncloud.platform.http.public_address import NAMES_CLIENT, PublicAddress
 from penncloud.platform.i18n import tr
 from penncloud.platform.text.sizes import size_text
-from penncloud.services.base.concurrency import both
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.findings import Finding
 from penncloud.services.cluster.certificates import public_names
 from penncloud.services.common import Common
@@ -28,6 +30,7 @@ from penncloud.store.client.directory import NodeInfo
 
 SUBJECT: Final = tr("public address")
 _TOKEN_S: Final = 300
+_MAX_ADDRESSES: Final = 16
 _RELAYED: Final = "penncloud_http_relayed_requests_total"
 _SET_ADDRESS: Final = tr(
     "set the address that users type with `penncloud settings --set http.lb_url=URL`"
@@ -56,15 +59,37 @@ async def check_address(
         )
         return [_warning("address", text, _SET_ADDRESS)]
     token = await common.authenticator.tokens.create(TOKEN_PURPOSE, "", _TOKEN_S)
-    probe = Probe(common.environment.reactor, address, token)
-    arrival = await probe.arrival()
-    if arrival == 404 and len({each.version for each in reports.values()} - {""}) > 1:
+    reactor = common.environment.reactor
+    answers = await _ask_each_address(reactor, address, token)
+    statuses = {ip: each for ip, each in answers.items() if isinstance(each, int)}
+    arrivals = {ip: each for ip, each in answers.items() if isinstance(each, Arrival)}
+    if 404 in statuses.values() and len({each.version for each in reports.values()} - {""}) > 1:
         return []  # During an upgrade, a frontend of 0.5 may have answered.
-    if isinstance(arrival, int):
-        return [_unreachable(address.origin, arrival)]
+    if not arrivals:
+        return [_unreachable(address.origin, max(statuses.values(), default=0))]
+    problems = [
+        _unreachable(f"{address.origin} ({ip})", status, f"address {ip}")
+        for ip, status in statuses.items()
+        # This machine may have no route for one kind of addresses.
+        if status or ip_version(ip) in map(ip_version, arrivals)
+    ]
+    first = next(iter(arrivals))
+    probe = Probe(reactor, address, token, first)
     live, uploads = await both(_check_live(probe), _check_uploads(probe, http.max_upload_bytes))
-    problems = [*_check_headers(address, arrival), *live, *uploads]
+    problems += [*_check_headers(address, arrivals[first]), *live, *uploads]
     return problems or [Finding("ok", SUBJECT, tr("{url} leads to this cloud", url=address.origin))]
+
+
+async def _ask_each_address(
+    reactor: Any, address: PublicAddress, token: str
+) -> dict[str, Arrival | int]:
+    """Return the answers by IP address, because each machine can have its own proxy."""
+    try:
+        ips = (await host_addresses(reactor, address.host))[:_MAX_ADDRESSES]
+    except LookupFailed:
+        return {}
+    answers = await gather(Probe(reactor, address, token, ip).arrival() for ip in ips)
+    return dict(zip(ips, answers, strict=True))
 
 
 def _is_at(address: PublicAddress, balancer: NodeInfo, names: Sequence[str]) -> bool:
@@ -76,7 +101,7 @@ def _warning(key: str, text: str, advice: str) -> Finding:
     return Finding("warn", SUBJECT, text, advice, key)
 
 
-def _unreachable(url: str, status: int) -> Finding:
+def _unreachable(url: str, status: int, key: str = "address") -> Finding:
     text = tr("{url} does not answer this machine", url=url)
     if status:
         text = tr("{url} does not lead to this cloud (status {status})", url=url, status=status)
@@ -84,7 +109,7 @@ def _unreachable(url: str, status: int) -> Finding:
         "correct lb_url in [http], its DNS record or the proxy's target; if the address works for"
         " users, accept this warning"
     )
-    return _warning("address", text, advice)
+    return _warning(key, text, advice)
 
 
 def _check_headers(address: PublicAddress, arrival: Arrival) -> list[Finding]:

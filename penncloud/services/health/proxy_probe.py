@@ -69,6 +69,7 @@ class Probe:
     _reactor: Any
     _address: PublicAddress
     _token: str
+    _ip_address: str = ""  # Empty: any address of the host.
 
     async def arrival(self) -> Arrival | int:
         """Return how a request arrives. If it does not, return the status of the answer, or 0."""
@@ -104,7 +105,8 @@ class Probe:
     ) -> bytes:
         """Return what has arrived when `until` has, or when the connection ends. Nothing if time runs out."""
         address = self._address
-        endpoint: Any = client_endpoint(self._reactor, address.host, address.port, _CONNECT_S)
+        host = self._ip_address or address.host
+        endpoint: Any = client_endpoint(self._reactor, host, address.port, _CONNECT_S)
         if address.is_https:
             endpoint = wrapClientTLS(UnverifiedTls(address.host), endpoint)
         lines = [f"{method} {PATH} HTTP/1.1", f"Host: {address.authority}", "User-Agent: PennCloud"]
