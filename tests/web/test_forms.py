@@ -140,6 +140,15 @@ class FormsTests(ApiCase):
         [sheet] = workbooks.read((await self.owner.get(f"{self.path}/answers.xlsx")).body).sheets
         self.assertEqual(sheet.cells[1][1:], ["Eve", None, None, "Late", "=1+1", -1.5, "007", 0])
 
+    async def test_numbers_are_read_and_shown_as_the_region_writes_them(self):
+        await self.make(**{f"{x}-{y}": "number" for y in "abc" for x in ("title", "kind")})
+        self.visitor.headers["Accept-Language"] = "de-DE"
+        sent = await self.send(**{"q-a": "1.200", "q-b": "1,200", "q-c": "12.5"})
+        table = await self.owner.get(f"{self.path}/answers.csv")
+        self.assertIn(",1200,1.200,12.5\r\n", table.text)
+        page = await self.visitor.get(sent.header("location") + "&change=1")
+        self.assertRegex(page.text, '<input type="text"[^>]* value="1,200"')
+
     async def test_visible_results_have_no_texts(self):
         await self.make(results="on")
         await self.send(**{"q-n": "my essay"})

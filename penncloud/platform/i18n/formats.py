@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from datetime import date, datetime
 from typing import Any
@@ -25,6 +26,21 @@ def _number_text(number: float, decimals: int, region: str) -> str:
     from babel.numbers import format_decimal
 
     return format_decimal(plain, f"{whole}.{'0' * decimals}".rstrip("."), data)
+
+
+def decimal_mark() -> str:
+    """Return the comma or the point, whichever the reader types before decimals."""
+    return "," if "," in number_text(0.5, 1) else "."
+
+
+def plain_number(typed: str) -> str:
+    """Return "1200.50" for a German reader's "1.200,50". Any other text is unchanged."""
+    mark = "." if decimal_mark() == "," else ","
+    separator = f"[{mark}\\s'\u2019]"
+    grouped = f"[-+]?[1-9][0-9]{{0,2}}({separator}[0-9]{{3}})+([{decimal_mark()}][0-9]*)?"
+    if not re.fullmatch(f"{grouped}|[-+]?[0-9]*[{decimal_mark()}][0-9]+", typed.strip()):
+        return typed
+    return re.sub(separator, "", typed).replace(",", ".")
 
 
 def date_text(moment: date | datetime, skeleton: str) -> str | None:

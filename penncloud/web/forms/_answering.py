@@ -11,6 +11,7 @@ from urllib.parse import SplitResult, urlencode
 from attrs import define, field, frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.i18n.formats import plain_number
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.rights import Read
 from penncloud.services.base.throttle import TooManyAttempts
@@ -164,6 +165,9 @@ def _submission(
     for key, texts in fields.fields.items():
         if key.startswith("q-"):
             values.setdefault(key.split("-")[1], []).extend(texts)
+    for each in access.form.design.asked:
+        if each.kind == "number" and each.id in values:
+            values[each.id] = [plain_number(x) for x in values[each.id]]
     receipt, name, address = (fields.text(each, "") for each in ("receipt", "name", "address"))
     if not receipt and needs_receipt(access):
         files = [(each.name, each.writer.size) for each in uploads.values()]

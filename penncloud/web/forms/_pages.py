@@ -7,6 +7,7 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.i18n.formats import decimal_mark
 from penncloud.services.base.rights import Read
 from penncloud.services.forms.forms import Access, Forms, NoSuchForm
 from penncloud.services.forms.questions import AVAILABILITIES, SCALE
@@ -69,6 +70,7 @@ def form_page(
         "access": access,
         "form": form,
         "design": form.design,
+        "decimal_mark": decimal_mark(),
         "totals": access.totals,
         "url": path_of(access),
         "site": context.config.lb_url.rstrip("/"),
