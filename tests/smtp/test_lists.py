@@ -202,6 +202,14 @@ class PostTests(ListCase):
         copy = read((await self.copies())[KIM][1])
         self.assertEqual((copy["from"], copy["list-post"]), ("alice@penncloud", "NO"))
 
+    async def test_the_successor_of_a_manager_is_told_of_held_posts(self):
+        await self.receive("team", message=post("eve@y.org"), sender="eve@y.org")
+        await self.distribute()
+        await self.world.cloud.groups.update("team", managers=["bob"])
+        await self.distribute()
+        news = await self.world.cloud.notifications.news("bob")
+        self.assertEqual([each.kind for each in news.notifications], ["held_post"])
+
     async def test_post_held_by_two_lists_outlasts_one_decision_and_the_collector(self):
         other = await self.create("other")
         await self.receive("team", "other", message=post("eve@y.org"), sender="eve@y.org")

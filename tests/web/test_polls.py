@@ -94,6 +94,15 @@ class ChatPollTests(ApiCase):
         await self.ada.refusal("POST", f"{CHANNEL}/polls", POLL, idempotency_key="1")
         await self.assert_deleted()
 
+    async def test_the_poll_outlasts_its_author_and_stays_hidden_from_an_heir_outside(self):
+        await self.post()
+        feature = self.cloud.feature(FormsFeature)
+        await feature.hand_over("ada", "admin")
+        await feature.delete("ada")
+        self.assertIn('"1" checked', (await self.guest.get(self.page)).text)
+        self.assertIsNone(await feature.forms.find("admin", self.message["poll"]))
+        self.assertEqual([each async for each in feature.export("admin")], [])
+
     async def test_the_poll_goes_with_its_channel(self):
         await self.post()
         channel = (await self.ada.call("GET", CHANNEL))["id"]

@@ -13,7 +13,7 @@ from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.blobs import BlobDamaged
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
-from penncloud.services.base.records import UNKNOWN
+from penncloud.services.base.records import UNKNOWN, Identity
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.secrets import Secret
@@ -122,8 +122,10 @@ class FormsFeature(Feature):
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         async for access in self.forms.all_of(owner):
             form = access.form
-            yield json_file(f"{form.id}/form.json", form.design)
-            if form.audience and not await self.forms.find(owner, form.id):
+            is_outside = form.audience and not await self.forms.find(owner, form.id)
+            if not (is_outside and form.creator):
+                yield json_file(f"{form.id}/form.json", form.design)
+            if is_outside:
                 continue
             yield ExportedFile(f"{form.id}/answers.csv", self.as_csv(access, UTC))
             async for each in self.forms.row(form.id).scan(FILES):
@@ -152,16 +154,16 @@ class FormsFeature(Feature):
 
     async def hand_over(self, owner: str, heir: str) -> None:
         async def apply(change: Change) -> None:
-            change.form = replace(change.form, owner=heir, creator=UNKNOWN)
+            # A poll stays with its message. An heir outside its audience cannot read it.
+            creator = Identity(owner) if change.form.audience else UNKNOWN
+            change.form = replace(change.form, owner=heir, creator=creator)
 
         async for access in self.forms.all_of(owner):
-            # The heir need not be among the people of an audience.
-            if not access.form.audience:
-                inherited = replace(access.form, owner=heir)
-                await self.forms.enlist(inherited)
-                await self.forms.change(inherited.id, apply)
-                await self.forms.count(inherited)
-                await self.forms.count(access.form)
+            inherited = replace(access.form, owner=heir)
+            await self.forms.enlist(inherited)
+            await self.forms.change(inherited.id, apply)
+            await self.forms.count(inherited)
+            await self.forms.count(access.form)
 
     async def promote_guest(self, guest: str, user: str) -> None:
         await self.answers.pass_on(guest, user)

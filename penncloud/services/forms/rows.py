@@ -42,7 +42,8 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
     link_secret: ends the address while the design `is_public`.
     outcome: the id of the option that was chosen when it was closed.
     revision: counts the changes of the design.
-    creator: the member who has made the form of a group, and is told of its answers.
+    creator: the member who has made the form of a group, and is told of its answers. For the poll of
+        an audience, it is the former owner after a transfer.
     zone: the time zone in which the times of a poll for a date were offered.
     """
 

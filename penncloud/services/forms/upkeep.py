@@ -19,10 +19,12 @@ from penncloud.services.forms.answers import Answers
 from penncloud.services.forms.dates import DatePolls
 from penncloud.services.forms.forms import Change, Forms, NoSuchForm
 from penncloud.services.forms.rows import ANSWERS, DELETED, Answer, Form
-from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.accounts import find_account, find_identity
+from penncloud.services.identity.groups import find_group
 
 _PLACE: Final = Kind("place", tr("Places from waiting lists"))
 _ANSWER: Final = Kind("form_answer", tr("Answers to your forms"))
+_MAX_TOLD_MEMBERS: Final = 20
 _TOLD_PER_RUN: Final = 100
 
 
@@ -79,23 +81,32 @@ class Upkeep:
                         found.form, answer, subject, f"forms/{form_id}/{answer_id}/{number}"
                     )
             if announced := found.totals.unannounced:
-                await self._announce(found.form, announced)
+                for user in await self._responsible(found.form):
+                    await self._announce(user, found.form, announced)
             if told or announced:
                 with suppress(NoSuchForm):
                     await forms.change(form_id, partial(_forget, told, announced))
         return await forms.blobs.next_collection(row)
 
-    async def _announce(self, form: Form, number: int) -> None:
-        """Tell the owner of new answers, unless an earlier notification is still unread."""
-        account = await find_account(self._common.table, name_of(form.creator) or form.owner)
-        if account is None or (form.creator and form.creator != account.identity):
-            return
+    async def _responsible(self, form: Form) -> Sequence[str]:
+        """Return the users who are told of new answers."""
+        table = self._common.table
+        group = await find_group(table, form.owner)
+        if group is None:
+            return [form.owner] if await find_account(table, form.owner) else []
+        creator = name_of(form.creator)
+        if creator in group.members and await find_identity(table, creator) == form.creator:
+            return [creator]
+        return group.managers or group.members[:_MAX_TOLD_MEMBERS]
+
+    async def _announce(self, user: str, form: Form, number: int) -> None:
+        """Tell a user of new answers, unless an earlier notification is still unread."""
         notifications, prefix = self._common.notifications, announcement_prefix(form)
-        news = await notifications.news(account.name, [FormNotifications(self._forms)])
+        news = await notifications.news(user, [FormNotifications(self._forms)])
         if not any(each.key.startswith(prefix) for each in news.notifications):
             title = tr("New answers to “{title}”", title=form.design.title)
             await notifications.add(
-                account.name,
+                user,
                 Notification(
                     f"{prefix}{number}", _ANSWER.name, title, "", f"/forms/{form.id}/results"
                 ),

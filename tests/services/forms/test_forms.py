@@ -413,6 +413,13 @@ class NotificationTests(FormsCase):
         self.do(self.answer("bob", receipt(1)))
         self.assertEqual(self.titles(), [])
 
+    def test_a_group_that_inherits_a_form_is_told_of_answers(self):
+        self.do(GROUP_ROW.open(self.table).put(GROUPS["lab"], Group(("ada",))))
+        self.create()
+        self.do(self.feature.hand_over("ada", "lab"))
+        self.do(self.answer("bob"))
+        self.assertEqual(self.titles(), ["New answers to “Fair”"])
+
     def test_the_creator_of_a_form_of_a_group_is_told_only_as_a_member(self):
         groups = GROUP_ROW.open(self.table)
         self.do(groups.put(GROUPS["lab"], Group(("ada",))))

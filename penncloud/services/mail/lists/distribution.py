@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import aclosing, suppress
 from typing import Final
+from zlib import crc32
 
 from attrs import evolve
 from msgspec.structs import replace
@@ -122,12 +123,14 @@ class Distribution:
                 await self._list.common.notifications.purge(user)
             await self._row.mutate(stored.replace(None))
             return None
-        if post.stage == "held" and not post.is_announced:
+        digest = crc32(" ".join(self._list.group.managers).encode())
+        if post.stage == "held" and not (post.is_announced and post.managers_digest == digest):
             await announce(self._list, post)
-            await self._row.mutate(stored.replace(replace(post, is_announced=True)))
+            told = replace(post, is_announced=True, managers_digest=digest)
+            await self._row.mutate(stored.replace(told))
         elif post.stage == "held" or not self._list.group.is_list:
             if now < (expiry := post.time + WAITING_DAYS * _DAY_S):
-                return expiry
+                return min(expiry, now + _DAY_S)  # The managers may change.
             await self._row.mutate(stored.replace(replace(post, stage="done")))
         elif not post.copy:
             await self._roster.follow_group()

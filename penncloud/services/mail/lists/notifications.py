@@ -39,7 +39,7 @@ async def announce(found: MailingList, post: Post) -> None:
     url = f"/account/groups/{found.name}/list/held/{post.id}"
     for user in await found.moderators():
         await found.common.notifications.add(user, Notification(key, HELD.name, title, text, url))
-    if post.own_author and post.reason != "restored":
+    if post.own_author and post.reason != "restored" and not post.is_announced:
         text = tr("Your post “{subject}” is sent when a manager approves it.", subject=post.subject)
         await found.common.offered(NoticeSender).send(post.own_author, title, text, key)
 

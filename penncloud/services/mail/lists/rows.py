@@ -68,6 +68,7 @@ class Post(msgspec.Struct, frozen=True, omit_defaults=True):
     reason: HoldReason | None = None
     own_author: str = ""  # the address of the user who has sent it after a login
     is_announced: bool = False  # the managers know that it is held
+    managers_digest: int = 0  # of the managers who were told, so that their successors are, too
     copy: str = ""  # the id of the body that subscribers get
     after: str = ""  # the last subscriber who has it in this stage
 
