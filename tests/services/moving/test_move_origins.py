@@ -3,7 +3,7 @@
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.mail.mailbox import folders
 from penncloud.services.moving.plans.people_lists import MovePerson
-from penncloud.services.moving.plans.systems import BadMove, DavServer, TakeoutExport
+from penncloud.services.moving.plans.systems import BadMove, DavServer, ImapServer, TakeoutExport
 from tests.harness.jobs import run_due_jobs
 from tests.services.moving.destination_case import card, event
 from tests.services.moving.old_dav import BOOKS, CALENDARS, FILES, OldDav
@@ -55,6 +55,14 @@ class OriginTests(TakeoutCase):
         adding = self.cloud.moving.administered("eve").correct(move_id, None, [MovePerson("eve")])
         self.assertIn("your own files", str(self.assertRaises(BadMove, self.do, adding)))
         self.do(self.command.correct(move_id, None, [MovePerson("eve")]))
+
+    def test_the_mail_of_a_group_without_a_mailbox_does_not_count_as_copied(self):
+        self.do(self.cloud.groups.create("lab"))
+        people = [MovePerson("lab", "info", "pw")]
+        move_id = self.do(self.command.create(ImapServer("old.test"), people))
+        [group] = self.start(self.command, move_id).people
+        self.assertEqual(group.state, "failed")
+        self.assertIn("no shared mailbox", group.problem)
 
     def test_only_a_group_needs_no_password_for_dav(self):
         self.do(self.cloud.groups.create("lab"))

@@ -25,8 +25,9 @@ from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import Row
 from penncloud.services.common import Common
 from penncloud.services.formats.sources import SourceError, TryLater
-from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.accounts import NoSuchAccount, find_account
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.mail.feature import MailFeature
 from penncloud.services.moving.destination import Destination
 from penncloud.services.moving.origin import Origin
 from penncloud.services.moving.plans.lifetimes import CLOUD, Lifetimes
@@ -225,6 +226,8 @@ class Lanes:
         """Survey or copy. Return the seconds until the next run, or 0 for none."""
         mover = ledger.mover
         system, password = await self._credentials(move, mover)
+        if move.kind == "imap" and mover.is_group:
+            await self._require_mailbox(mover.name)
         origin = await self._make_origin(move, system, mover, password)
         is_repeated = mover.copied is not None and mover.round < move.round
         if move.stage == "survey" or mover.surveyed is None or is_repeated:
@@ -234,6 +237,15 @@ class Lanes:
         await origin.copy_to(Destination(self._common, mover.name, ledger))
         ledger.note_complete(self._now())
         return system.interval_s
+
+    async def _require_mailbox(self, group: str) -> None:
+        """Raise SourceError, because a group without a mailbox would count as copied."""
+        try:
+            await self._common.feature(MailFeature).shared.check_owner(group)
+        except NoSuchAccount as error:
+            raise SourceError(
+                tr("the group has no shared mailbox; switch it on, and try again")
+            ) from error
 
     async def _credentials(self, move: Move, mover: Mover) -> tuple[OldSystem, str]:
         row = CREDENTIALS_ROW.open(self._common.table)
