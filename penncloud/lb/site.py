@@ -49,7 +49,7 @@ _PAGE: Final = """<!DOCTYPE html>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
-{refresh}<title>{title} - PennCloud</title>
+{refresh}<title>{title}</title>
 </head>
 <body>
 <main>
@@ -156,7 +156,7 @@ class Balancer(Resource):
             self.count("health" if is_probe else "unavailable")
             request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
             reason = self._frontends.unavailable_reason()
-            return _page(request, 503, tr("PennCloud is not available"), reason, RETRY_AFTER_S)
+            return _page(request, 503, tr("The cloud is not available"), reason, RETRY_AFTER_S)
         self.count("redirect")
         return _redirect(request, 307, url_at(frontend, host, target))
 
@@ -168,7 +168,7 @@ class Balancer(Resource):
         _set_common_headers(request)
         request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
         text = tr("The web server did not respond. It may or may not have completed your request.")
-        page = _page(request, status, tr("PennCloud is not available"), text)
+        page = _page(request, status, tr("The cloud is not available"), text)
         request.setHeader(b"content-length", b"%d" % len(page))
         return page
 

@@ -37,6 +37,9 @@ class ColourTests(SynchronousTestCase):
                 )
                 self.assertGreaterEqual(min(contrast(*each) for each in pairs), 4.5, parts)
 
+    def test_buttons_keep_their_colour_in_the_dark(self):
+        self.assertEqual(shades_of("#1b7a34")["accent-fill"], ("#1b7a34", "#1b7a34"))
+
     def test_usual_spellings_are_one_colour(self):
         self.assertEqual({*map(parse_colour, (" #AA0000 ", "a00", "#A00"))}, {"#aa0000"})
 
@@ -79,6 +82,13 @@ class AppearanceTests(ApiCase):
             image = Image.open(BytesIO((await visitor.get(icon["src"])).body)).convert("RGB")
             self.assertEqual(f"{image.width}x{image.height}", icon["sizes"])
             self.assertEqual(image.getpixel((image.width // 4, image.height // 2)), (255, 0, 0))
+
+    async def test_apps_and_the_offline_page_do_not_get_the_name_of_the_product(self):
+        await self.save()
+        profile = await self.console.get("/account/apple.mobileconfig")
+        self.assertIn("Küsten", profile.text)
+        settings = (await self.console.get("/service-worker.js")).text.partition("\n")[0]
+        self.assertNotIn("PennCloud", profile.text + settings)
 
     async def test_white_logo_gets_a_dark_background_and_all_can_be_reset(self):
         await self.save(logo=_wide_logo("white"))

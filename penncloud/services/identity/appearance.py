@@ -17,6 +17,7 @@ _LIGHT: Final = "#e3e3e3"
 _DARK: Final = "#363c45"
 _WHITE: Final = "#ffffff"
 _BLACK: Final = "#000000"
+_FILL_CONTRAST: Final = 1.5
 _TEXT_CONTRAST: Final = 4.5  # WCAG 2.2, 1.4.3
 
 # PNG files by name: `logo.png` has the logo's own shape, and the others are the square icons of the app.
@@ -68,7 +69,9 @@ def parse_colour(typed: str) -> str:
 def shades_of(colour: str) -> dict[str, tuple[str, str]]:
     """Return the variables of the pages' style, for light and dark. All text stays readable."""
     fill, bright = _readable(colour, _WHITE), _readable(colour, _DARK)
-    dark_fill = _readable(bright, _WHITE)
+    # Mixing with white and then with black makes a colour grey, so only dark ones get that.
+    is_visible = contrast(fill, _DARK) >= _FILL_CONTRAST
+    dark_fill = fill if is_visible else _readable(bright, _WHITE)
     return {
         "accent": (_readable(colour, _LIGHT), bright),
         "accent-fill": (fill, dark_fill),

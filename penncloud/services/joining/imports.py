@@ -191,8 +191,9 @@ class Imports:
         name, token = person.username, self._common.environment.entropy(24).hex()
         link = reset_link(cloud_url, name, token)
         if person.mailed:
+            label = person.full_name or (await self._common.people.get(name)).label
             paragraphs = (
-                tr("Hello {name},", name=person.full_name or name),
+                tr("Hello {name},", name=label),
                 tr(
                     "you have a new account at {cloud}. Your username is {name}.",
                     cloud=cloud_url,

@@ -147,7 +147,7 @@ class SettingsPages(LoginSteps):
     async def passkey_options(self, request: WebRequest) -> bytes:
         await self._require_confirmation(request)
         options = await self._cloud.passkeys.creation_options(
-            request.login.name, _origin(request), request.csrf
+            request.login.name, _origin(request), request.csrf, self._cloud.settings.appearance.name
         )
         request.setHeader(b"content-type", b"application/json")
         return options.encode()
@@ -211,7 +211,9 @@ class SettingsPages(LoginSteps):
         from pyotp import TOTP
 
         user = f"{request.login.name}@{self._context.cluster.domain}"
-        uri = TOTP(secret).provisioning_uri(user, issuer_name="PennCloud")
+        # Apps divide the label at these characters.
+        issuer = self._cloud.settings.appearance.name.replace(":", "").replace("/", "-")
+        uri = TOTP(secret).provisioning_uri(user, issuer_name=issuer)
         return self._context.page(
             request,
             "account/authenticator_app.html",

@@ -154,7 +154,9 @@ class AppPages(Pages):
         headers = {name.decode(): value.decode() for name, value in SECURITY_HEADERS}
         settings = {
             "version": self._statics.version,
-            "offlinePage": template.render(files=files, lb_url=self._context.config.lb_url),
+            "offlinePage": template.render(
+                files=files, lb_url=self._context.config.lb_url, domain=self._context.cluster.domain
+            ),
             "offlineFiles": list(files.values()),
             "pageHeaders": headers | {"content-type": "text/html; charset=utf-8"},
             "startPages": ["/", "/share", *(x.path for x in self._context.navigation.entries)],

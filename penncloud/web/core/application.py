@@ -433,7 +433,7 @@ class Application(Klein):
                 return WebError(
                     503,
                     tr(
-                        "PennCloud is temporarily unavailable. Nothing was lost. Please try again in a "
+                        "The cloud is temporarily unavailable. Nothing was lost. Please try again in a "
                         "moment."
                     ),
                     {"retry-after": str(_STORE_RETRY_S)},

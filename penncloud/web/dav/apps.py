@@ -32,7 +32,7 @@ def mount_pages(app: Application, context: WebContext, files_url: str) -> None:
     async def profile(request: WebRequest) -> bytes:
         person = await context.cloud.people.get(request.login.name)
         request.setHeader("content-type", "application/x-apple-aspen-config")
-        request.setHeader("content-disposition", 'attachment; filename="PennCloud.mobileconfig"')
+        request.setHeader("content-disposition", 'attachment; filename="accounts.mobileconfig"')
         return _profile(context, person.name, person.label)
 
 
@@ -81,6 +81,5 @@ def _profile(context: WebContext, user: str, full_name: str) -> bytes:
             f"{protocol}PrincipalURL": f"{PRINCIPALS_URL}/{user}/",
         }
         accounts.append(payload(f"com.apple.{protocol.lower()}.account", title, **settings))
-    return plistlib.dumps(
-        payload("Configuration", f"PennCloud ({address})", PayloadContent=accounts)
-    )
+    name = context.cloud.settings.appearance.name
+    return plistlib.dumps(payload("Configuration", f"{name} ({address})", PayloadContent=accounts))

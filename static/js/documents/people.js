@@ -3,17 +3,20 @@
 import { tr } from "../core/i18n.js";
 
 const SHOWN_AVATARS = 3;
+// All readers get the same list, so the server marks guests in English.
+const GUEST = /^(.+) \(guest\)$/;
 
 export function labelOf({ name, is_guest: isGuest }) {
   if (!isGuest) {
-    return name;
+    const [, guest] = name.match(GUEST) ?? [];
+    return guest ? tr("{name} (guest)", { name: guest }) : name;
   }
   return name ? tr("{name} (visitor)", { name }) : tr("Visitor");
 }
 
 function avatar(person) {
   const element = document.createElement("span");
-  const words = (person.name || labelOf(person)).split(" ");
+  const words = (person.name.replace(GUEST, "$1") || labelOf(person)).split(" ");
   element.className = `avatar tone-${person.tone}`;
   element.ariaHidden = "true";
   element.dataset.letters = [words[0], ...words.slice(1).slice(-1)].map(([first]) => first).join("");

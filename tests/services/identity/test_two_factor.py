@@ -237,7 +237,7 @@ class PasskeyTests(_Services):
         return Passkeys(environment, accounts, authenticator.tokens, authenticator.two_factor)
 
     async def create(self, passkey: SoftwarePasskey) -> list[str]:
-        options = await self.passkeys.creation_options("anna", ORIGIN, BROWSER)
+        options = await self.passkeys.creation_options("anna", ORIGIN, BROWSER, "Club")
         response = passkey.create(options)
         return await self.passkeys.create(
             "anna", "Phone", response, ORIGIN, BROWSER, requester=SYSTEM
@@ -283,7 +283,7 @@ class PasskeyTests(_Services):
         """The signature must match the stored key, and the device must have verified the user."""
         await self.create(self.passkey)
         thief = SoftwarePasskey(ORIGIN)
-        thief.create(await self.passkeys.creation_options("anna", ORIGIN, BROWSER))
+        thief.create(await self.passkeys.creation_options("anna", ORIGIN, BROWSER, "Club"))
         await raised(InvalidPasskey, self.log_in(thief))
         await raised(InvalidPasskey, self.create(SoftwarePasskey(ORIGIN, verifies_user=False)))
 

@@ -107,7 +107,7 @@ class ReadingTests(MailCase):
     async def test_a_signature_is_said_to_be_unchecked(self):
         page = await self.text(await self.deliver(message(smime(signed(TEXT)))))
         self.assertIn("Outer text", page)
-        self.assertIn("PennCloud has not checked it", page)
+        self.assertIn("The cloud has not checked it", page)
 
     async def test_an_encrypted_message_says_so(self):
         page = await self.text(await self.deliver(message(smime(enveloped(TEXT)))))

@@ -64,7 +64,7 @@ class Passkeys:
     _tokens: SignedTokens
     _two_factor: TwoFactor
 
-    async def creation_options(self, name: str, origin: str, client: str) -> str:
+    async def creation_options(self, name: str, origin: str, client: str, cloud_name: str) -> str:
         """Return the options of `navigator.credentials.create()` as JSON."""
         # `webauthn` is imported when it is used, because it needs 4 MB of memory.
         from webauthn import generate_registration_options, options_to_json
@@ -78,7 +78,7 @@ class Passkeys:
         factors = await self._two_factor.get(name)
         options = generate_registration_options(
             rp_id=_host(origin),
-            rp_name="PennCloud",
+            rp_name=cloud_name,
             # The browser returns it at the login, which needs no username then.
             user_id=name.encode(),
             user_name=name,

@@ -5,8 +5,8 @@
 {% for each in other_domains %}
     <domain>{{ each }}</domain>
 {% endfor %}
-    <displayName>PennCloud ({{ domain }})</displayName>
-    <displayShortName>PennCloud</displayShortName>
+    <displayName>{{ domain }}</displayName>
+    <displayShortName>{{ domain }}</displayShortName>
 {% for server in servers %}
 {% set element = "incomingServer" if server.protocol == "IMAP" else "outgoingServer" %}
     <{{ element }} type="{{ server.protocol | lower }}">
