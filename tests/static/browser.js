@@ -313,6 +313,10 @@ class Tab {
       // A module that awaits something does not delay the page.
       await (type === "module" ? Promise.race([this.#import(src).catch(report), nextTurn()]) : window.eval(scriptAt(src).source));
     }
+    // Mail drops keys that have waited for some seconds, as they can on a busy machine.
+    if (window.document.querySelector("#mail-list")) {
+      (await this.import("js/mail/choice.js")).turns.now = () => 0;
+    }
     window.document.dispatchEvent(new window.Event("DOMContentLoaded", { bubbles: true }));
   }
 
