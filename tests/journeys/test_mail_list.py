@@ -56,7 +56,7 @@ class MailListJourney(MailCase):
         expect(page.get_by_text("2 messages moved to Archive.")).to_be_visible()
         expect(page.locator(".message-row")).to_have_count(1)
         page.get_by_role("button", name="Undo").click()
-        expect(page.locator(".message-row")).to_have_count(3)
+        expect(page.locator(".message-row:not([aria-busy])")).to_have_count(3)
         self.line(page, "Three").drag_to(archive)
         expect(page.get_by_text("1 message moved to Archive.")).to_be_visible()
         expect(self.line(page, "Three")).to_have_count(0)

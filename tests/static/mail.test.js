@@ -116,13 +116,9 @@ test("a label can be typed while the message loads, and the open message follows
   const tab = await openInbox(t, ["One"]);
   const held = tab.hold(/\/mail\/inbox\/1/);
   await choose(tab, "One");
-  // The page drops keys that have waited for some seconds, as they can on a busy machine.
-  const now = Date.now();
-  const clock = t.mock.method(tab.window.Date, "now", () => now);
   await tab.write("l#zebrx{Backspace}a{Enter}");
   held.release();
   await tab.shows("#reading .tag", ["#zebra"]);
-  clock.mock.restore();
   const other = await tab.user.open("/mail");
   await other.shows(".message-row .tag", ["#zebra"]);
   await other.write("js");
@@ -244,11 +240,39 @@ test("a message that is taken back does not interrupt a reply to the next one", 
   await isOpen(tab, "B");
   await tab.find("#message");
   await tab.click("Undo");
+  await choose(tab, "B");
   await tab.click(await tab.find("#reading a[href*='reply']"));
   await tab.hasFocus("#reading textarea");
   held.release();
   await tab.shows("#mail-list:not([aria-busy]) .message-row .subject", [/A$/, /B$/]);
   assert.equal(tab.path, "/mail/inbox/1");
+});
+
+test("a message that is taken back is chosen at once, and what the user does follows it to its new address", async (t) => {
+  const tab = await openInbox(t, [..."BA"]);
+  await choose(tab, "A");
+  await isOpen(tab, "A");
+  const held = tab.hold(/\/mail\/change$/);
+  await tab.write("ez");
+  assert.deepEqual(tab.all("#reading .title").map(textOf), ["A"]);
+  await choose(tab, "B");
+  await choose(tab, "A");
+  await tab.click("Star", "#changes");
+  await tab.click("Labels", "#changes");
+  await tab.write("Urgent{Enter}");
+  held.release();
+  await showsMessage(tab, "A", 3);
+  const other = await tab.user.open("/mail/starred");
+  await other.shows(".message-row:has(.tag) .subject", ["A"]);
+
+  await choose(tab, "B");
+  await isOpen(tab, "B");
+  const again = tab.hold(/\/mail\/change$/);
+  await tab.write("ezrYes");
+  again.release();
+  await showsMessage(tab, "B", 4);
+  await tab.hasValue("#reading textarea", "Yes");
+  await tab.hasFocus("#reading textarea");
 });
 
 test("reading does not keep the user on the page", async (t) => {
@@ -270,12 +294,14 @@ test("messages are snoozed by keys and buttons", async (t) => {
   await tab.find("dialog", "Snooze until");
   await tab.write("\nk");
   await hasRows(tab, ..."AC");
+  const undoing = tab.hold(/\/mail\/change$/);
   await tab.press("z");
-  await hasRows(tab, ..."ABC");
 
+  // Other messages do not wait for the one that returns.
   await choose(tab, "C");
   await tab.click("Snooze", "#changes");
   await tab.fill(/^Another time/, "2020-01-01T08:00");
+  undoing.release();
   await tab.press("Enter");
   await tab.says("This time has passed.");
   await hasRows(tab, ..."ABC");

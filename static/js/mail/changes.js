@@ -4,11 +4,11 @@
 import { postJson } from "../core/http.js";
 import { tr, trn } from "../core/i18n.js";
 import { act, allAnswered, showNotice } from "../core/notice.js";
-import { choiceAt, choiceOfRows, isChoiceKnown, selection, turns } from "./choice.js";
+import { choiceAt, choiceOfRows, hasAddresses, isChoiceKnown, selection, turns } from "./choice.js";
 import { describeLabelling, labelEffect, watchLabelMenu } from "./labels.js";
 import { chooseTime } from "./later.js";
 import { describeChange, staysInView, successorOf } from "./list-logic.js";
-import { currentRow, focusRow, focusedRow, list, pathOf, rowWith, rows } from "./list.js";
+import { currentRow, focusRow, focusedRow, list, pathOf, presentRowOf, rowWith, rows } from "./list.js";
 import { closeMessage, openRow } from "./navigation.js";
 import { all, find, focusedIn, folderOf, get, mailUrl, messageAt, on } from "./page.js";
 import { openPath, showStar } from "./reading-pane.js";
@@ -33,16 +33,18 @@ function actOnList({ apply, revert }, others) {
 }
 
 /**
- * A message that is moved back gets a new UID. When the list has it, the user returns to it, unless they have gone elsewhere.
+ * Return to a message that is moved back, unless the user is writing. Its row gets the focus when the list has it.
  * @param {Row} old @param {boolean} wasOpen
  */
-function returnTo({ dataset: { id, thread } }, wasOpen) {
+function returnTo(old, wasOpen) {
+  if (wasOpen && !focusedIn("textarea, iframe")) {
+    turns.keeping(() => openRow(old));
+    return;
+  }
   const url = location.href;
   document.addEventListener("mail-list", () => {
-    const row = url === location.href && (rows().find((each) => each.dataset.id === id) ?? rowWith(thread));
-    if (row && wasOpen && !focusedIn("textarea, iframe")) {
-      turns.keeping(() => openRow(row));
-    } else if (row && !openPath() && !focusedIn("textarea, iframe")) {
+    const row = url === location.href && presentRowOf(old);
+    if (row && !openPath() && !focusedIn("textarea, iframe, .menu")) {
       focusRow(row);
     }
   }, { once: true });
@@ -71,7 +73,7 @@ function removalOf(choice, target = "") {
   function revert() {
     removed.forEach((row, index) => gaps[index].replaceWith(row));
     staying.forEach((row) => row.removeAttribute("inert"));
-    list.invalidate(url);
+    list.invalidate(url, first ? [first, ...removed] : removed);
     if (first && url === list.url()) {
       returnTo(first, wasOpen);
     }
@@ -200,12 +202,14 @@ export function pressButton(button, choice) {
 
 on("click", ":is(#list, #changes, #single, #row-menu, #move-menu) button:is([name], [data-snooze])", (button, event) => {
   event.preventDefault();
-  if (button.matches(".star")) {
+  if (button.matches("#changes .star") && list.outdatedRow(openPath())) {
+    turns.add(toggleStar, isChoiceKnown);
+  } else if (button.matches(".star")) {
     toggleStar(/** @type {Row | null} */ (button.closest(".message-row")));
   } else if (button.id === "empty") {
     confirmDeletion(() => changeEverything({ action: "delete" }, JSON.parse(button.dataset.selection ?? "")));
   } else {
-    turns.add(() => pressButton(button, choiceAt(button)), isChoiceKnown);
+    turns.add(() => pressButton(button, choiceAt(button)), () => isChoiceKnown(button));
   }
 });
 
@@ -216,5 +220,13 @@ on("beforetoggle", "#move-menu", (menu) => {
 
 watchLabelMenu((opener) => {
   const choice = choiceAt(opener);
-  return choice && { rows: choice.rows, isOpen: includesOpen(choice), change: (action) => changeMessages(action, renewed(choice)) };
+  if (!choice) {
+    return null;
+  }
+  const old = choice.rows.length ? choice.rows : choice.paths.flatMap((path) => list.outdatedRow(path) ?? []);
+  /** @type {(action: Action) => void} */
+  const change = hasAddresses(choice)
+    ? (action) => changeMessages(action, renewed(choice))
+    : (action) => turns.add(() => changeMessages(action, choiceOfRows(old.map((row) => presentRowOf(row) ?? row))), () => !list.isBusy());
+  return { rows: choice.rows, isOpen: includesOpen(choice), change };
 });

@@ -109,8 +109,17 @@ export function choiceAt(element) {
   return element?.closest(".conversation") ? choiceOfOpenMessage(Boolean(element.closest("#single"))) : choiceOfSelection();
 }
 
-/** Return whether enough is loaded to know the choice. The form of a folder has an action, and the same buttons as its messages. */
-export const isChoiceKnown = () => !list.isBusy() && (!openPath() || isMessageShown() || Boolean(rowWith(openPath()) && find("#list[action]")));
+/** Return whether there is a choice, and none of its messages is being moved back. @param {Choice | null} choice */
+export const hasAddresses = (choice) => Boolean(choice && ![...choice.paths, ...choice.rows.map(pathOf)].some(list.outdatedRow));
+
+/** Return whether enough is loaded to know the choice of a button, or else of a key. @param {HTMLElement} [button] */
+export function isChoiceKnown(button) {
+  if (list.isBusy() && !(find("#list") && (button ? [choiceAt(button)] : [choiceOfOpenMessage(), currentChoice()]).every(hasAddresses))) {
+    return false;
+  }
+  // The form of a folder has an action, and the same buttons as its messages.
+  return !openPath() || isMessageShown() || Boolean(button?.closest("#list") || (rowWith(openPath()) && find("#list[action]")));
+}
 
 export const turns = new Turns();
 

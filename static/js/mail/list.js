@@ -30,6 +30,8 @@ export const keyOf = (row) => row.dataset.thread ?? pathOf(row);
 
 export const rows = () => all(".message-row", section);
 export const rowWith = (/** @type {string | undefined} */ key) => rows().find((row) => keyOf(row) === key || pathOf(row) === key);
+/** Return the row that has the message of an earlier one. A message that is moved gets a new UID. @param {Row} old */
+export const presentRowOf = ({ dataset: { id, thread } }) => rows().find((row) => row.dataset.id === id) ?? rowWith(thread);
 export const selectedRows = () => rows().filter((row) => checkboxOf(row).checked);
 export const focusedRow = () => focusedIn(".message-row") ?? undefined;
 /** Return the row of the open message, or that of its conversation. */
@@ -43,6 +45,8 @@ class MessageList {
   #holds = { begun: 0, ended: 0 };
   /** @type {{ hasMissedRefresh: boolean } | null} While the mouse button is down, new rows or links could take its click or drag. */
   #press = null;
+  /** @type {Row[]} */
+  #outdated = [];
   #shown;
 
   /** @param {string} url */
@@ -65,13 +69,16 @@ class MessageList {
   cursorRow = () => rowWith(this.#shown.cursor);
   /** Return whether the rows are missing or have outdated addresses, and are being loaded. */
   isBusy = () => Boolean(section.ariaBusy);
+  /** Return the row that had a path, while its new one is not known. @param {string} path */
+  outdatedRow = (path) => this.#outdated.find((row) => pathOf(row) === path);
   /** Load the list and the sidebar again. */
   refresh = () => this.#shown.reload();
 
-  /** Note that the rows of a list have outdated addresses. @param {string} url */
-  invalidate(url) {
+  /** Note that a list lacks rows, or the new addresses of some. @param {string} url @param {Row[]} moved */
+  invalidate(url, moved = []) {
     if (url === this.url()) {
-      section.ariaBusy = "true";
+      this.#outdated.push(...moved.flatMap((row) => [row, presentRowOf(row) ?? row]));
+      [section, ...this.#outdated].forEach((each) => (each.ariaBusy = "true"));
     }
     delete this.#earlier.get(url)?.kept;
   }
@@ -134,6 +141,7 @@ class MessageList {
 
   #announce({ isBusy = false } = {}) {
     section.ariaBusy = isBusy ? "true" : null;
+    this.#outdated.splice(0).forEach((row) => (row.ariaBusy = null));
     this.markCurrentRow();
     document.dispatchEvent(new Event("mail-list"));
   }

@@ -3,10 +3,11 @@
 
 import { Navigation, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
 import { whileTyping } from "../core/search.js";
+import { turns } from "./choice.js";
 import { plainListUrl, successorOf } from "./list-logic.js";
-import { currentRow, focusRow, list, pathOf, rows } from "./list.js";
+import { currentRow, focusRow, list, pathOf, presentRowOf, rows } from "./list.js";
 import { find, focusedIn, folderLink, folderOf, get, mailUrl, on } from "./page.js";
-import { chooseMessage, isMessageShown, isPaneShown, openPath, showFailure, showMessage } from "./reading-pane.js";
+import { chooseMessage, isMessageShown, isPaneShown, openPath, replies, showFailure, showMessage } from "./reading-pane.js";
 
 /** @import { Row } from "./page.js" */
 
@@ -31,6 +32,7 @@ class View {
   #messageTop = NaN;
   /** @type {{ state?: string, until: number, page: Promise<Document | null> } | null} The next message, while its row stays the same. */
   #prepared = null;
+  #keepsFocus = false;
 
   constructor() {
     history.scrollRestoration = "manual";
@@ -66,9 +68,9 @@ class View {
         focusRow(list.cursorRow());
         (hadMessage ? list.cursorRow() : null)?.scrollIntoView({ block: "nearest" });
       }
-    } else if (isPaneShown() && currentRow() && !focusedIn("#reading")) {
+    } else if (!this.#keepsFocus && isPaneShown() && currentRow() && !focusedIn("#reading")) {
       focusRow(currentRow());
-    } else if (!focusedIn("#changes")) {
+    } else if (!this.#keepsFocus && !focusedIn("#changes")) {
       pane.focus({ preventScroll: true });
     }
     document.dispatchEvent(new Event("mail-choice"));
@@ -76,6 +78,11 @@ class View {
 
   /** Lists load themselves. @param {URL} url @param {AbortSignal} signal */
   load = async (url, signal) => {
+    const outdated = list.outdatedRow(url.pathname);
+    if (outdated) {
+      document.addEventListener("mail-list", () => this.#follow(outdated), { once: true, signal });
+      return null;
+    }
     const prepared = this.#prepared;
     const isValid = prepared && !url.search && prepared.state === stateOf(currentRow()) && Date.now() < prepared.until;
     this.#prepared = null;
@@ -99,6 +106,16 @@ class View {
   };
 
   fail = showFailure;
+
+  /** Open the chosen message at the address that it has after it was moved back. @param {Row} old */
+  #follow(old) {
+    const row = presentRowOf(old) ?? old;
+    replies.move(pathOf(row));
+    this.#keepsFocus = Boolean(focusedIn("input, textarea, iframe, .menu"));
+    pane.blur(); // It has the focus if the row was missing.
+    turns.keeping(() => openRow(row, { replace: true }));
+    this.#keepsFocus = false;
+  }
 
   #savePositions() {
     if (isListShown() && this.#isListPlaced) {

@@ -6,7 +6,7 @@ import { onContextMenu, openMenu, openerOf } from "../core/menu.js";
 import { onSwipe } from "../core/swipe.js";
 import { addTask } from "../tasks/add-task.js";
 import { changeMessages, pressButton } from "./changes.js";
-import { choiceAt, choiceOfRows } from "./choice.js";
+import { choiceAt, choiceOfRows, hasAddresses } from "./choice.js";
 import { focusRow, keyOf, list, pathOf, rowWith, subjectOf } from "./list.js";
 import { openRow } from "./navigation.js";
 import { all, copyOf, find, folderOf, get, mailUrl, messageAt, on } from "./page.js";
@@ -59,7 +59,7 @@ more.addEventListener("click", () => openRowMenu(tools.parentElement ?? undefine
 /** @param {Row} [row] */
 export function openRowMenu(row, isAtEnd = false) {
   const choice = row && choiceAt(row);
-  if (choice) {
+  if (choice && hasAddresses(choice)) {
     const buttons = buttonsFor(choice.rows);
     for (const each of buttons) {
       each.className = "";
@@ -95,7 +95,7 @@ const swipeButton = (/** @type {Row} */ row, /** @type {string} */ side) =>
   buttonsFor([row]).find((each) => each.matches("[data-quick][name=to]") && each.matches("[value=trash]") === (side === "start")) ?? null;
 
 onSwipe(get("#mail-list"), {
-  selector: ".message-row",
+  selector: ".message-row:not([aria-busy])",
   onMove(row, offsetPx) {
     const side = (offsetPx < 0) === (document.dir === "rtl") ? "end" : "start";
     if (offsetPx && !row.dataset.swipe) {
@@ -142,7 +142,7 @@ on("drop", TARGET, (link, event) => {
   const choice = row && choiceAt(row);
   event.preventDefault();
   link.classList.remove("dropping");
-  if (choice) {
+  if (choice && hasAddresses(choice)) {
     changeMessages(label ? { action: "label", label } : { action: "move", target }, choice);
   }
 });

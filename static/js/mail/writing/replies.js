@@ -63,6 +63,16 @@ export class Replies {
     this.show();
   }
 
+  /** Keep the reply with the open conversation, which is about to get another path. @param {string} path */
+  move(path) {
+    const reply = this.#current();
+    if (reply) {
+      store(reply.path);
+      store(path, reply.frame.isChanged ? [reply.url, reply.frame.source] : undefined);
+      reply.path = path;
+    }
+  }
+
   /** Show the reply to the open conversation, and put the others away. */
   show() {
     const current = this.#current();
@@ -98,9 +108,9 @@ export class Replies {
         }
         store(reply.path);
         this.#remove(reply);
-        this.page.onSent(path);
+        this.page.onSent(reply.path || path);
       },
-      reopen: (address) => (path === this.page.openPath() ? this : dock).open(address),
+      reopen: (address) => ((reply.path || path) === this.page.openPath() ? this : dock).open(address),
     });
     const reply = { path, url, frame };
     this.#all.add(reply);
