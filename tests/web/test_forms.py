@@ -149,6 +149,18 @@ class FormsTests(ApiCase):
         page = await self.visitor.get(sent.header("location") + "&change=1")
         self.assertRegex(page.text, '<input type="text"[^>]* value="1,200"')
 
+    async def test_a_workbook_has_dates_as_dates_unless_they_are_too_early(self):
+        await self.make(**{f"{x}-{y}": "date" for y in "abc" for x in ("title", "kind")})
+        await self.send(**{"q-n": "2030-01-01", "q-a": "2030-01-01", "q-b": "1900-02-28"})
+        book = workbooks.read((await self.owner.get(f"{self.path}/answers.xlsx")).body)
+        time, *_, note, day, early = book.sheets[0].cells[1][:8]
+        self.assertEqual((note, day.v, early), ("2030-01-01", 47484, "1900-02-28"))
+        self.assertEqual(
+            [book.styles[x.s].format for x in (time, day)], ["m/d/yy h:mm", "mm-dd-yy"]
+        )
+        table = await self.owner.get(f"{self.path}/answers.csv")
+        self.assertRegex(table.text, r"\n[\d-]{10} [\d:]{8},Eve,.*,2030-01-01,1900-02-28,\r")
+
     async def test_visible_results_have_no_texts(self):
         await self.make(results="on")
         await self.send(**{"q-n": "my essay"})

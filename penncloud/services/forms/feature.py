@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, date, datetime, tzinfo
 from decimal import Decimal
 from typing import Self
 
@@ -90,7 +90,7 @@ class FormsFeature(Feature):
 
     async def as_rows(
         self, access: Access[Read], zone: tzinfo
-    ) -> AsyncIterator[list[list[str | Decimal]]]:
+    ) -> AsyncIterator[list[list[str | Decimal | date]]]:
         """Yield the headings and a row for each answer, in the reader's language. Raises NotAllowed."""
         design, totals = access.form.design, access.totals
         has_waiting = design.has_waiting_list or bool(totals.waiting)
@@ -100,16 +100,16 @@ class FormsFeature(Feature):
             else [tr("Time"), trc("of a person", "Name"), tr("Username"), tr("Mail address")]
         )
         heads += [tr("Waiting list")] if has_waiting else []
-        rows: list[list[str | Decimal]] = [
+        rows: list[list[str | Decimal | date]] = [
             [*map(translate, heads), *(each.title for each in design.questions)]
         ]
         async for answers in self.answers.pages(access):
             people = await self._common.people.identify(x.author for x in answers if x.author)
             for answer in answers:
-                cells: list[str | Decimal] = []
+                cells: list[str | Decimal | date] = []
                 if not design.is_anonymous:
                     person = people[answer.author]
-                    time = f"{datetime.fromtimestamp(answer.created_s, zone):%Y-%m-%d %H:%M:%S}"
+                    time = datetime.fromtimestamp(int(answer.created_s), zone).replace(tzinfo=None)
                     cells += [time, answer.name or person.label, person.name, answer.address]
                 if has_waiting:
                     cells.append(Decimal(totals.position(answer.id)) or "")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from decimal import Decimal
 from typing import Final, Literal, TypeAlias, TypeVar
@@ -139,9 +140,12 @@ class Question(msgspec.Struct, frozen=True, omit_defaults=True):
             ]
         return [x.label for x in self.options if x.id in given] if self.has_options else list(given)
 
-    def table_value(self, values: Values, zone: tzinfo) -> str | Decimal:
+    def table_value(self, values: Values, zone: tzinfo) -> str | Decimal | date:
         """Return the answer to this question for a spreadsheet."""
         text = "; ".join(self.texts(values, zone))
+        if self.kind == "date":
+            with suppress(ValueError):
+                return date.fromisoformat(text)
         return (
             Decimal(text) if self.kind in ("number", "scale") and _AMOUNT.fullmatch(text) else text
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncGenerator, Sequence
+from datetime import date, datetime, time, timedelta
 from typing import Final
 
 import msgspec
@@ -116,14 +117,26 @@ class Spreadsheets:
         )
 
     async def create(
-        self, client: str, sheet_name: str, rows: Sequence[Sequence[Content]] = ()
+        self, client: str, sheet_name: str, rows: Sequence[Sequence[Content | date]] = ()
     ) -> bytes:
         """Return a new xlsx file. The first row has headings. The name loses what a sheet's cannot have."""
         name = re.sub(r"[\x00-\x1f\\/?*:\[\]]", " ", sheet_name)[:31].strip("' ") or "Sheet1"
         cells = [
-            (at, column, each) for at, row in enumerate(rows) for column, each in enumerate(row)
+            (at, column, _date_value(each) if isinstance(each, date) else each)
+            for at, row in enumerate(rows)
+            for column, each in enumerate(row)
         ]
         operations: list[Operation] = [model.RenameSheet(1, name), model.SetCells(1, cells)]
+        formats = {
+            column: model.SHORT_DATE_TIME if isinstance(each, datetime) else model.SHORT_DATE
+            for row in rows
+            for column, each in enumerate(row)
+            if isinstance(each, date) and each.year > 1900
+        }
+        operations += (
+            model.SetStyle(1, (1, column, len(rows) - 1, column), model.Style(format=each))
+            for column, each in formats.items()
+        )
         if width := len(rows[0]) if rows else 0:
             operations += [
                 model.SetStyle(1, (0, 0, 0, width - 1), model.Style(bold=True)),
@@ -178,3 +191,9 @@ def _raw(operations: Operations) -> msgspec.Raw:
 async def _pieces(*pieces: bytes) -> AsyncGenerator[bytes, None]:
     for piece in pieces:
         yield piece
+
+
+def _date_value(day: date) -> float | str:
+    """Return the serial number of a date. Programs disagree about those until 1900, which stay texts."""
+    moment = day if isinstance(day, datetime) else datetime.combine(day, time())
+    return (moment - datetime(1899, 12, 30)) / timedelta(days=1) if day.year > 1900 else str(day)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import date
+from decimal import Decimal
 from functools import partial
 from typing import Any, Final
 from urllib.parse import quote
@@ -110,10 +112,12 @@ class ResultPages:
         too_large = WebError(
             422, tr("The answers are too large for a spreadsheet. Download them as CSV.")
         )
-        rows: list[list[model.Value]] = []
+        rows: list[list[model.Value | date]] = []
         characters, title = 0, access.form.design.title
         async for page in self._feature.as_rows(access, time_zone(request)):
-            rows += ([(x or None) if isinstance(x, str) else float(x) for x in row] for row in page)
+            rows += (
+                [float(x) if isinstance(x, Decimal) else x or None for x in row] for row in page
+            )
             lengths = [len(x) for row in page for x in row if isinstance(x, str)]
             characters += sum(lengths)
             if (
