@@ -166,7 +166,7 @@ class SettingsPages(MailPages):
             try:
                 return await self._set_vacation(request, vacation)
             except UpgradePending as error:
-                problem = sentence(error)
+                return await self.show(request, sentence(error), entered_vacation=entered)
         return await self.show(request, problem, entered_vacation=entered)
 
     async def _set_vacation(self, request: WebRequest, vacation: Vacation | None) -> bytes:
