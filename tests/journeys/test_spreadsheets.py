@@ -84,6 +84,14 @@ class SpreadsheetJourney(DocumentJourney):
         stored = self.call(visitors[0], "GET", "/api/v1/cells?path=/Budget.xlsx&range=A2:C3")
         self.assertEqual(stored.json()["values"], cells[1:3])
 
+        press(bob, "Control+End", "C3")
+        press(bob, "PageUp", "C1")
+        press(bob, "Control+Home", "A1")
+        bob.keyboard.type("late")
+        share = {"path": "/Budget.xlsx", "recipient": visitors[1].name, "can_edit": False}
+        self.call(visitors[0], "POST", "/api/v1/shares", share)
+        expect(bob.get_by_role("textbox", name="What you have entered")).to_have_value("late")
+
     def open_new_spreadsheet(self, visitors):
         owner, page = visitors[0], visitors[0].page
         page.goto(self.origin(owner) + "/files")

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { damagedParts, partsLeftByCut } from "../../static/js/sheets/damage.js";
 import { copiedAttributes, pasteReader, readCell, withStyleElements } from "../../static/js/sheets/grid/clipboard.js";
+import { ENGLISH_NAMES } from "../../static/js/sheets/grid/function-names.js";
 import { typingOperations } from "../../static/js/sheets/grid/input.js";
 import { core, formulas, library, sheets, toGridRange, unitId } from "../../static/js/sheets/grid/library.js";
 import { Notation, splitCells } from "../../static/js/sheets/grid/notation.js";
@@ -68,6 +69,74 @@ test("a formula follows a cell that it reaches only through OFFSET", async (t) =
   grid.type(0, 0, "5");
   await grid.calculated();
   assert.equal(grid.shown(0, 3), 11);
+});
+
+test("conditional sums have the results of the server", async (t) => {
+  const expected = {
+    'SUMIF(A1:A4,">1",C1)': 90,
+    'SUMIF(A1:A4,">1", One!$C$1:$C$2)': 90,
+    'SUMIF(A1:A2,">1",C:C)': 20,
+    'SUMIF(A:A,">1",C1:C2)': 140,
+    'SUMIF(OFFSET(A1,0,0,3,1),">1",C1)': 50,
+    'AVERAGEIF(A1:A4,">1",C1)': 30,
+    'SUM(SUMIF(B1:B4,{"a","b"},C1))': 60,
+    "SUMIF(A2,2)+COUNTIF(A2,2)+SUMIFS(C2,A2,2)": 23,
+    'SUMIFS(C1:C4,A1:A2,">1")': "#VALUE!",
+    '2*SUMIF(B:B,"<>a",C:C)': 220,
+    'COUNTIF(B1:B9,"<>"&B1)': 7,
+    'COUNTIF(B1:B9,"<>"&B4)': 8,
+    'COUNTIF(B1:B9,"<>"&B5)': 4,
+    'COUNTIFS(B1:B5,"<>a",B1:B5,"<>b",A1:A5,"<>x")': 2,
+    'AVERAGEIF(B1:B9,"<>b",C1:C9)': 32.5,
+    'MAXIFS(C:C,B:B,"<>a")&MINIFS(C:C,A:A,"<>a")&MINIFS(C:C,B:B,"<>a",A:A,9)': "50100",
+    'COUNTIF(B1:B9,"<>")': 4,
+    'COUNTIF(B1:B9,"")': 5,
+    'COUNTIF(B1:B9,"A")': 2,
+    'COUNTIF(B1:B9,"*")': 3,
+    'COUNTIF(B1:B9,"<>a*")': 7,
+    'COUNTIF(B1:B9,"<9")': 1,
+    'COUNTIF(B1:B9,">1")': 1,
+    'COUNTIF(B1:B9,0)': 0,
+    'COUNTIF(B1:B9,"<>0")': 9,
+    'SUMIF(B1:B5,"",C1:C5)': 50,
+    'SUMIFS(C1:C5,B1:B5,"<>")': 100,
+    'SUMIFS(C1:C5,B1:B5,"<>7")': 110,
+    'SUMIFS(C1:C5,B1:B5,"<>A")': 110,
+  };
+  const texts = Object.keys(expected);
+  const grid = open(t, [[1, "a", 10], [2, "b", 20], [3, "a", 30], [4, 7, 40], [5, null, 50]]);
+  grid.receive({ op: "set", sheet: 1, cells: texts.map((f, row) => [row, 4, { f }]) });
+  await grid.calculated();
+  assert.deepEqual(Object.fromEntries(texts.map((text, row) => [text, grid.shown(row, 4)])), expected);
+  grid.type(2, 2, "300");
+  await grid.calculated();
+  assert.deepEqual([0, 1, 2, 3, 5, 6].map((row) => grid.shown(row, 4)), [360, 360, 20, 410, 120, 330]);
+});
+
+test("functions can be typed in German, French and Spanish", (t) => {
+  const grid = open(t, [], { names: [{ name: "Rest", formula: "LAMBDA(x,x)" }] });
+  for (const [typed, stored] of Object.entries({
+    '=summe(b1:b3)&"SUMME("': 'SUM(B1:B3)&"SUMME("',
+    "=zählenwenn(Tag!Y:Y;falsch)+ANZAHL2(O:O)": "COUNTIF(Tag!Y:Y,FALSE)+COUNTA(O:O)",
+    "=SI(NB.SI(B:B;1,5);AÑO(B1))": "IF(COUNTIF(B:B,1.5),YEAR(B1))",
+    "=REST(1)": "REST(1)",
+  })) {
+    assert.equal(grid.type(0, 0, typed)[0].cells[0][2].f, stored);
+  }
+  const { functions } = grid.view;
+  assert.deepEqual([...ENGLISH_NAMES].filter(([other, english]) => functions.hasExecutor(other) || !functions.hasExecutor(english)), []);
+});
+
+test("a sheet that somebody else adds is shown", (t) => {
+  const grid = open(t, []);
+  grid.receive({ op: "add_sheet", sheet: 2, name: "Two", at: 1 }, { op: "set", sheet: 2, cells: [[0, 0, 5]] });
+  assert.equal(grid.view.worksheet(2).getCell(0, 0).v, 5);
+});
+
+test("a sheet comes back if its removal is not stored", async (t) => {
+  const grid = open(t, [], { canEdit: false, sheets: [{ id: 1, name: "One", cells: [[5]] }, { id: 2, name: "Two", cells: [] }] });
+  await grid.run("remove-sheet", [0, 0, 0, 0]);
+  assert.equal(grid.shown(0, 0), 5);
 });
 
 test("opening calculates the date, and keeps the other values of the server", async (t) => {

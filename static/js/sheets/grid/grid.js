@@ -6,6 +6,7 @@ import { showNotice } from "../../core/notice.js";
 import { columnName } from "../references.js";
 import { connectClipboard } from "./clipboard.js";
 import { connectEditor } from "./input.js";
+import { addKeys } from "./keys.js";
 import { core, formulas, library, override, sheets, unitId } from "./library.js";
 import { kindOf } from "./notation.js";
 import { Recorder } from "./recorder.js";
@@ -135,6 +136,7 @@ export async function openGrid(root, session, { store, giveBack }) {
   await whenUsable(view);
   connectEditor(view, recorder, showNotice);
   connectClipboard(view, recorder);
+  addKeys(view);
   adjustSorting(view);
   if (view.isCsv) {
     sumTexts(view);
@@ -145,7 +147,15 @@ export async function openGrid(root, session, { store, giveBack }) {
   refreshFormulaBar();
 
   const [permissions, { id }] = [view.get(core.IPermissionService), new sheets.WorkbookEditablePermission(unitId)];
-  const followRight = () => permissions.getPermissionPoint(id).value !== session.canEdit && permissions.updatePermissionPoint(id, session.canEdit);
+  function followRight() {
+    if (permissions.getPermissionPoint(id).value !== session.canEdit) {
+      if (!session.canEdit) {
+        // If the session has ended, the page tells the reason already.
+        afterDrawing(session.ending ? "" : tr("You can only read this file."), closeEditor(view));
+      }
+      permissions.updatePermissionPoint(id, session.canEdit);
+    }
+  }
   permissions.setShowComponents(false);
   session.on("state", followRight);
   followRight();

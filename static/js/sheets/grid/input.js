@@ -3,6 +3,7 @@
 import { tr } from "../../core/i18n.js";
 import { copyFormula } from "../references.js";
 import { textOf, valueOf } from "./comparison.js";
+import { ENGLISH_NAMES } from "./function-names.js";
 import { cellsIn, core, formulas, fromGridRange, library, override, sheets } from "./library.js";
 import { SHORT_DATE, SHORT_DATE_TIME } from "./notation.js";
 import { styleOperations } from "./styles.js";
@@ -16,12 +17,20 @@ const DATE_FUNCTION = /^(?:TODAY|DATE|EDATE|EOMONTH|WORKDAY|(NOW))\([^()]*\)([+-
 /** @param {any} worksheet @param {number} row @param {number} column @returns {string} */
 const formatAt = (worksheet, row, column) => worksheet.getComposedCellStyle(row, column).n?.pattern ?? "";
 
+/** Translate "summe(" or "wahr", unless the workbook defines that name. @param {View} view @param {string} word */
+function inEnglish(view, word) {
+  const [name, bracket = ""] = word.toUpperCase().split(/(?=\()/);
+  const english = ENGLISH_NAMES.get(name);
+  return english && (bracket || ["TRUE", "FALSE"].includes(english)) && view.unknownFunction(`${name}(`) ? english + bracket : null;
+}
+
 /** Return a typed formula as a file has it. @param {View} view @param {string} text */
 function formulaOf(view, text) {
   const lexer = view.get(formulas.LexerTreeBuilder);
   const narrow = text.replace(/"[^"]*"|'[^']*'|\[[^\]]*\]|([！-～])/g, (whole, wide) => wide?.normalize("NFKC") ?? whole);
+  const hasOwnFunctions = /LAMBDA\(/i.test(narrow);
   const formula = view.notation.formula(narrow).replace(/"[^"]*"|'[^']*'|\[[^\]]*\]|[\p{L}\d_.$]+[(!]?/gu, (word) =>
-    /^([\w.]+\(|\$?[a-z]{1,3}\$?\d+|true|false)$/i.test(word) ? word.toUpperCase() : word,
+    (!hasOwnFunctions && inEnglish(view, word)) || (/^([\w.]+\(|\$?[a-z]{1,3}\$?\d+|true|false)$/i.test(word) ? word.toUpperCase() : word),
   );
   return formula.slice(1) + ")".repeat(Math.max(0, lexer.checkIfAddBracket(formula)));
 }

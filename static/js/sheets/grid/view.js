@@ -73,6 +73,39 @@ function shortenCalculations(view) {
   });
 }
 
+/** Return the calls of SUMIF and AVERAGEIF in a parsed formula. @param {any} node @returns {any[]} */
+function conditionalSums(node) {
+  const inner = node.getChildren().flatMap(conditionalSums);
+  return /^(SUM|AVERAGE)IF$/i.test(node.getToken()) ? [node, ...inner] : inner;
+}
+
+/** The last range of SUMIF takes the size of the first. Univer sums those cells, but would miss their changes. @param {View} view */
+function followResizedRanges(view) {
+  const generator = view.get(formulas.IFormulaDependencyGenerator);
+  override(generator, "_getRangeListByNode", async (rangesOf, formula) => {
+    const ranges = await rangesOf(formula);
+    for (const call of formula.node ? conditionalSums(formula.node) : []) {
+      const [first, , last] = call.getChildren();
+      /** @param {any} node */
+      const rangeOf = async (node) => {
+        const reference = await generator._executeNode(node, formula.refOffsetX, formula.refOffsetY);
+        node.setValue(null);
+        return reference?.toUnitRanges()[0];
+      };
+      const arePlain = last && generator._isStaticReference(first) && generator._isStaticReference(last);
+      const [tested, summed] = arePlain ? [await rangeOf(first), await rangeOf(last)] : [];
+      if (tested && summed) {
+        const [[top, left, bottom, right], [row, column, ...end]] = [tested.range, summed.range].map(fromGridRange);
+        const wanted = [row + bottom - top, column + right - left];
+        if (wanted[0] > end[0] || wanted[1] > end[1]) {
+          ranges.push({ ...summed, range: toGridRange([row, column, ...wanted]) });
+        }
+      }
+    }
+    return ranges;
+  });
+}
+
 export class View {
   /** Whether the mutations that run now are ours, and not the user's. */
   isDrawing = false;
@@ -106,6 +139,7 @@ export class View {
     this.functions = this.get(formulas.IFunctionService);
     this.functions.unregisterExecutors(...FETCHING);
     shortenCalculations(this);
+    followResizedRanges(this);
     this.drawAll({ hasFreshValues: true });
   }
 
@@ -315,7 +349,7 @@ export class View {
   #drawTabs() {
     this.#sheets.forEach((sheet, index) => {
       if (!this.worksheet(sheet.id)) {
-        this.#run(sheets.InsertSheetMutation, sheet.id, { index, sheet: this.#emptySnapshot(sheet) });
+        this.#run(sheets.InsertSheetMutation, sheet.id, { index, sheet: core.mergeWorksheetSnapshotWithDefault(this.#emptySnapshot(sheet)) });
       }
       const worksheet = this.worksheet(sheet.id);
       const fromOrder = this.book.getSheetIndex(worksheet);
