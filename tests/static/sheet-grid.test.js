@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { damagedParts, partsLeftByCut } from "../../static/js/sheets/damage.js";
+import { applyWithInverse } from "../../static/js/sheets/differences.js";
 import { copiedAttributes, pasteReader, readCell, withStyleElements } from "../../static/js/sheets/grid/clipboard.js";
 import { ENGLISH_NAMES } from "../../static/js/sheets/grid/function-names.js";
 import { typingOperations } from "../../static/js/sheets/grid/input.js";
@@ -386,4 +387,51 @@ test("a number that is typed in groups is shown so, unless its cell has a format
 
 test("a column becomes wide enough for money", (t) => {
   assert.deepEqual(open(t, []).type(0, 0, "1.234,50 €").map(({ op }) => op), ["set", "style", "resize"]);
+});
+
+/** Return the tabs, layouts, contents and styles of a grid, without the results of formulas. */
+function drawn({ view }) {
+  const lines = [...Array(6).keys()];
+  return view.book.getSheets().map((sheet) => ({
+    tab: [sheet.getName(), sheet.isSheetHidden()],
+    layout: [sheet.getFreeze(), sheet.getMergeData(), view.filter(sheet.getSheetId())?.getRange()],
+    lines: lines.map((at) => [sheet.getRowVisible(at), sheet.getRowHeight(at), sheet.getColVisible(at), sheet.getColumnWidth(at)]),
+    cells: lines.map((row) => lines.map((column) => {
+      const cell = sheet.getCellRaw(row, column);
+      return [cell?.f ?? cell?.v ?? null, view.book.getStyles().getStyleByCell(cell) ?? null];
+    })),
+  }));
+}
+
+test("after each operation of somebody else, its undo and its redo, the grid is like a freshly opened one", (t) => {
+  const grid = open(t, [[3, "c"], [1, "a"], [2, "b"]]);
+  for (const operation of [
+    { op: "set", cells: [[0, 2, { f: "SUM(A1:A3)" }], [0, 1, null]] },
+    { op: "style", range: [0, 0, 1, 1], style: { bold: true, format: "0.0", top: "thin #000000" } },
+    { op: "reorder", range: [0, 0, 2, 1], order: [1, 2, 0] },
+    { op: "merge", range: [3, 1, 4, 2], merged: true },
+    { op: "freeze", rows: 1, columns: 1 },
+    { op: "filter", filter: { range: [0, 0, 2, 1], columns: [[1, ["b"]]] } },
+    { op: "resize", axis: "rows", at: 2, count: 1, hidden: true },
+    { op: "resize", axis: "columns", at: 1, count: 1, size: 99 },
+    { op: "insert", axis: "rows", at: 1, count: 1 },
+    { op: "delete", axis: "columns", at: 0, count: 1 },
+    { op: "add_sheet", sheet: 2, name: "Two", at: 1 },
+    { op: "rename_sheet", name: "First" },
+    { op: "move_sheet", at: 1 },
+    { op: "hide_sheet", hidden: true },
+    { op: "remove_sheet" },
+  ]) {
+    const operations = [{ sheet: 1, ...operation }];
+    const before = drawn(grid);
+    const { inverse } = applyWithInverse(grid.session.workbook, operations);
+    grid.receive(...operations);
+    const fresh = drawn(open(t, [], grid.session.workbook));
+    assert.notDeepEqual(fresh, before);
+    assert.deepEqual(drawn(grid), fresh);
+    grid.receive(...inverse);
+    assert.deepEqual(drawn(grid), before);
+    grid.receive(...operations);
+    assert.deepEqual(drawn(grid), fresh);
+  }
 });

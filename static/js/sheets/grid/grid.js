@@ -67,6 +67,16 @@ function paintFirst(view) {
   override(view.get(formulas.FormulaCalculationTriggerService), "_flush", (flush) => (document.hidden ? flush() : requestAnimationFrame(() => setTimeout(flush))));
 }
 
+/** Univer sums the selection again only when its cells are set, and not when they are moved or hidden. @param {View} view */
+function refreshSums(view) {
+  const refresh = core.debounce(() => {
+    const ranges = view.get(sheets.SheetsSelectionsService).getCurrentSelections().map((/** @type {any} */ { range }) => range);
+    view.get(ui.StatusBarController)._calculateSelection(ranges, ownSelection(view)?.primary);
+  }, 100);
+  // The view ends each drawing of a layout with this mutation.
+  view.commands.onCommandExecuted((/** @type {any} */ { id }) => id === sheets.SetWorksheetRowCountMutation.id && refresh());
+}
+
 /** Tell the others, and screen readers, which cell is active. @param {View} view @param {any} session @param {HTMLElement} root */
 function followSelection(view, session, root) {
   const [spoken, kept] = /** @type {HTMLElement[]} */ ([root.querySelector("[data-active-cell]"), root.querySelector("[data-kept]")]);
@@ -141,6 +151,7 @@ export async function openGrid(root, session, { store, giveBack }) {
   if (view.isCsv) {
     sumTexts(view);
   }
+  refreshSums(view);
   followSelection(view, session, root);
   showOthers(view, session);
   view.fitAllRows();
