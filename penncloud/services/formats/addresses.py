@@ -103,7 +103,7 @@ def parse_address(text: str) -> Address:
 def parse_plain_address(text: str, max_bytes: int = _MAX_PLAIN_BYTES) -> Address:
     """Like `parse_address`, for an address that a stranger may have typed. Raises BadAddress."""
     address = parse_address(text)
-    # Quotes would let a stranger write a sentence, and a literal would let them choose the server.
+    # A quoted local part can carry any text, and an address literal can name any server.
     if '"' in text + str(address) or not address.local.isprintable():
         raise BadAddress(tr("the part before the @ is not valid"))
     if ascii_domain(address.domain).startswith("["):

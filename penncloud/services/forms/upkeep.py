@@ -89,7 +89,7 @@ class Upkeep:
         return await forms.blobs.next_collection(row)
 
     async def _responsible(self, form: Form) -> Sequence[str]:
-        """Return the users who are told of new answers."""
+        """Return the users to notify of new answers."""
         table = self._common.table
         group = await find_group(table, form.owner)
         if group is None:

@@ -42,7 +42,7 @@ Border = Annotated[str, Meta(pattern=rf"^(({_LINES}) #[0-9a-fA-F]{{6}})?\Z")]
 
 
 class Dialect(Struct, frozen=True, omit_defaults=True):
-    """What is known of a CSV file. "" is guessed, and a byte order mark or `sep=` overrules the rest."""
+    """The format of a CSV file. Empty fields are guessed. A byte order mark or `sep=` takes precedence."""
 
     separator: str = ""
     codec: str = ""

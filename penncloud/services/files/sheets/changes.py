@@ -108,7 +108,7 @@ def may_outgrow(
     old_cells, cells = (sum(x.cells for x in each) for each in states)
     old_places, places = (sum(x.rows * x.columns for x in each) for each in states)
     if isinstance(kind, model.Dialect):
-        # A character takes up to four bytes. One that a code page lacks makes the whole file UTF-8.
+        # A character takes up to four bytes. If the code page lacks it, the file becomes UTF-8.
         changes_bytes = 4 * (changes_bytes + max(places - old_places, 0))
         if not kind.codec.startswith("utf-") and not msgspec.json.encode(operations).isascii():
             file_bytes *= 3

@@ -29,7 +29,7 @@ _AT_ONCE: Final = 8
 async def notify_of_unsaved(
     tree: Tree[Read], file: Entry, document_id: str, mark: SheetMark, authors: Iterable[Identity]
 ) -> None:
-    """Tell the authors once. The owner is told too, because visitors have no notifications."""
+    """Notify each author once, and also the owner, because visitors get no notifications."""
     common, url = tree.storage.common, ""
     title = tr("A change of a spreadsheet could not be saved")
     if mark.is_version:

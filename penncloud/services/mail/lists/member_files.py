@@ -55,7 +55,7 @@ _LEFT: Final = frozenset(
 _SUSPENDED: Final = frozenset({"suspended", "bouncing", "bybounces", "bymoderator", "cleaned"})
 # Mailman 3 does not quote names, whatever signs they have. "#" begins a comment, except in "#1".
 _UNQUOTED_NAME: Final = re.compile(r'(?!"|#\D)(?P<name>[^@]{1,200}) <(?P<address>[^\s<>]+)>')
-# Between addresses, this is one that lacks its "@".
+# An entry like "ann.example.org" in a list is probably an address without its "@".
 _MISTYPED: Final = re.compile(r"(?:^|[,;]) *+([\w+-]++(?:\.[\w-]{2,}+)++) *+(?=[,;]|$)(?<![0-9])")
 # Google's export in another language has about so many columns, whose values we could not obey.
 _MANY_COLUMNS: Final = 6

@@ -83,7 +83,7 @@ def to_mime(item: Item, warnings: list[str]) -> tuple[bytes, str]:
     """Return the message, and a digest of the item, which must stay the same in all releases."""
     own = [item.data(key) for key in (_MESSAGE_ID, _SENT, _DELIVERED, _HEADER, BODY, HTML, RTF)]
     own += [item.subject.encode(), *(item.data(key) for _, key in _RECIPIENTS.values())]
-    if not item.data(_MESSAGE_ID):  # Form letters and reports can differ in nothing else.
+    if not item.data(_MESSAGE_ID):  # Form letters and reports may differ only in these fields.
         own += [each.data(key) for each in (item, *item.recipients) for key in _PEOPLE]
         own += [item.data(_REPORT), *(x.properties.file_name.encode() for x in item.attachments)]
     plain, html, rtf = item.bodies(warnings)

@@ -31,7 +31,7 @@ class GetFolder(Struct, tag=True):
 
 
 class GetItem(Struct, tag=True):
-    """With a `copy` above 0, other items have its UID. Each number gives a new one."""
+    """Asks for an item. If its UID is taken, each `copy` above 0 gives it a different UID."""
 
     route: tuple[int, ...]
     index: int

@@ -91,7 +91,7 @@ _RANGED: Final[dict[str, PartKind]] = {
     "protectedRange": "protection",
     "table": "table",
 }
-# The parts of a sheet that are named by their elements, or that nobody misses.
+# These linked parts need no warning of their own: their elements cause one, or they are unimportant.
 _KNOWN_LINKS: Final = (
     *_COMMENTS,
     *("drawing", "vmlDrawing", "image", "table", "pivotTable", "ctrlProp", "control"),
