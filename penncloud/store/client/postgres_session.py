@@ -212,22 +212,21 @@ class Session:
 
         Raises Retry if the connection is lost, StorageFull and StorageFailed.
         """
-        if self._is_aborted:
-            self._begin_again()
+        self._check_not_aborted()
         try:
             if self._connection is None or self._connection.closed:
                 self.close()
                 self._connection = open_connection(self._url)
                 self._connection.add_notice_handler(self._notice)
+                self._check_not_aborted()
             return function(self._connection)
         except psycopg.Error as error:
             self.close()
             raise _translated(error) from error
 
-    def _begin_again(self) -> None:
-        """Use a new name and connection after `abort`."""
-        self.close()
-        self._name, self._seq, self._is_aborted = self._new_name(), 0, False
+    def _check_not_aborted(self) -> None:
+        if self._is_aborted:
+            raise Retry("the connection has been closed")
 
     def _notice(self, notice: psycopg.errors.Diagnostic) -> None:
         if notice.severity_nonlocalized == "WARNING":
@@ -237,8 +236,6 @@ class Session:
     def mutate(self, mutation: Mutation, *, is_repeated: bool, is_record: bool = False) -> Reply:
         """Execute a mutation. If its outcome is unknown, repeat it with `is_repeated`."""
         if not is_repeated:
-            if self._is_aborted:
-                self._begin_again()
             # Also if connecting fails: a repetition must not find the result of the previous mutation.
             self._seq += 1
 
@@ -350,7 +347,7 @@ class Session:
             raise
 
     def abort(self) -> None:
-        """Abort the call in progress. Its outcome is unknown, and it must not be repeated."""
+        """Abort the call in progress, whose outcome is unknown, and all others until `finish`."""
         self._is_aborted = True
         connection = self._connection
         if connection is None:
@@ -361,6 +358,12 @@ class Session:
             socket.socket(fileno=socket.dup(connection.fileno())) as shared,
         ):
             shared.shutdown(socket.SHUT_RDWR)
+
+    def finish(self) -> None:
+        """End a request, after its last call. If it was aborted, the next has a new name and connection."""
+        if self._is_aborted:
+            self.close()
+            self._name, self._seq, self._is_aborted = self._new_name(), 0, False
 
 
 def open_connection(url: str) -> Connection:

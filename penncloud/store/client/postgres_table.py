@@ -374,6 +374,7 @@ class PostgresTable(ReadMethods, MutationMethods):
             _when_done(running, lambda: self._release(session))
 
     def _release(self, session: Session) -> None:
+        session.finish()
         self._idle.append(session)
         self._turns.release()
 

@@ -5,9 +5,11 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.store.client import s3
+from penncloud.store.client.postgres_session import Retry, Session
 from penncloud.store.client.table_directory import REPORT_INTERVAL_S
 from penncloud.store.client.turns import MAX_WAITING, MAX_WAITING_IF_SILENT, SILENT_S, Turns
 from penncloud.store.table import Unavailable
+from penncloud.store.wire.messages import Mutate, PutCell
 from tests.processes.postgres import MISSING
 from tests.store.client.fake_s3 import FakeS3
 from tests.store.client.test_postgres_table import WithDatabase
@@ -80,6 +82,26 @@ class DatabaseTests(WithDatabase, TestCase):
         ]
         await table.stop()
         await gatherResults(reads)
+
+    async def test_stop_ends_requests_whose_threads_have_not_begun(self):
+        table = self.make_table()
+        table._threads.adjustPoolsize(maxthreads=0)
+        requests = [table.get(b"row", b"c"), table.put(b"row", b"c", b"v")]
+        ends = [Deferred.fromCoroutine(raised(Unavailable, each)) for each in requests]
+        stopped = Deferred.fromCoroutine(table.stop())
+        table._threads.adjustPoolsize(1, 1)
+        await gatherResults([*ends, stopped])
+
+    def test_repetition_that_is_aborted_before_it_begins_is_not_executed(self):
+        self.make_table()
+        session = Session(self.url, iter("ab").__next__)
+        self.addCleanup(session.close)
+        mutation = Mutate(b"row", (PutCell(b"c", b"v"),))
+        first = session.mutate(mutation, is_repeated=False)
+        session.abort()
+        self.assertRaises(Retry, session.mutate, mutation, is_repeated=True)
+        session.finish()
+        self.assertEqual(session.mutate(mutation, is_repeated=False).version, first.version + 1)
 
     async def test_read_that_waits_for_a_lock_ends_at_its_deadline(self):
         table = self.make_table()
