@@ -13,6 +13,7 @@ from typing import Final
 
 from attrs import frozen
 
+from tests import IS_MEASURED
 from tests.processes.cluster import ROOT, RunningCluster
 
 
@@ -50,6 +51,8 @@ class Revision:
     ) -> bytes:
         """Run a command on a cluster, and return its output."""
         data = f"--data={cluster.layout.root}"
+        if self is WORKING_TREE and not IS_MEASURED:
+            return cluster.command([*arguments, data], timeout_s=timeout_s).stdout
         return self.run("-m", "penncloud.cli", *arguments, data, timeout_s=timeout_s)
 
 

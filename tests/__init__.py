@@ -1,6 +1,7 @@
 """Tests of PennCloud."""
 
 import gc
+import os
 import sys
 
 # With all tests loaded, collecting garbage at the default rate takes a fifth of the time.
@@ -8,6 +9,8 @@ gc.set_threshold(1_000_000, 20, 20)
 
 # Benchmarks also import parts of this package, and have to measure the real costs.
 IS_TEST_RUN = "twisted.trial" in sys.modules
+# A benchmark that a test has started only has to work.
+IS_MEASURED = not IS_TEST_RUN and "PENNCLOUD_TEST_CACHE" not in os.environ
 if IS_TEST_RUN:
     from hypothesis import HealthCheck, settings
     from hypothesis.internal.conjecture import providers

@@ -6,6 +6,7 @@ fi
 set -eu
 exec </dev/null >&2
 export HOME=/root LC_ALL=C.UTF-8 PATH=/usr/local/bin:/usr/sbin:/usr/bin
+export PENNCLOUD_TEST_CACHE=$(mktemp -d)
 
 for each in /opt/checkout /opt/packages /opt/python; do mount -o remount,bind,ro $each; done
 rm -rf /opt/penncloud /etc/penncloud /var/lib/penncloud /etc/systemd/system/penncloud* /usr/local/bin/* \

@@ -31,7 +31,7 @@ from penncloud.deploy.data_directory import cluster_file
 from penncloud.deploy.data_directory.cluster_file import ClusterFile
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Coordinator
-from tests import IS_TEST_RUN
+from tests import IS_MEASURED
 from tests.processes.forked_python import start_python
 from tests.processes.ports import free_base_port, port_options
 from tests.waiting import PATIENCE_S
@@ -100,7 +100,7 @@ class RunningCluster:
             # Enough for a primary on each storage server.
             "--set=coordinator.initial_tablets=6",
         ]
-        if IS_TEST_RUN:
+        if not IS_MEASURED:
             settings += FEW_HEARTBEATS
             if set(WITHOUT_REPLICAS) <= set(self._options):
                 settings.append("--set=coordinator.heartbeat_ms=500")
@@ -201,7 +201,7 @@ class RunningCluster:
         code that the process executes first.
         """
         # Benchmarks measure the memory of the agent, which a fork would change.
-        is_forked = IS_TEST_RUN or arguments[0] not in _STARTING
+        is_forked = not IS_MEASURED or arguments[0] not in _STARTING
         program = ["-c", f"{before}\n{_MAIN}"] if before else ["-m", "penncloud.cli"]
         with start_python(
             [*program, *arguments],
