@@ -121,6 +121,9 @@ test("functions can be typed in German, French and Spanish", (t) => {
     "=zählenwenn(Tag!Y:Y;falsch)+ANZAHL2(O:O)": "COUNTIF(Tag!Y:Y,FALSE)+COUNTA(O:O)",
     "=SI(NB.SI(B:B;1,5);AÑO(B1))": "IF(COUNTIF(B:B,1.5),YEAR(B1))",
     "=REST(1)": "REST(1)",
+    "=SUMME(B1*0,19)": "SUM(B1*0.19)",
+    "=WENN(B1>1,2,3)": "IF(B1>1,2,3)",
+    '=ROUND(B1/3,2)&"SUMME("': 'ROUND(B1/3,2)&"SUMME("',
   })) {
     assert.equal(grid.type(0, 0, typed)[0].cells[0][2].f, stored);
   }

@@ -244,7 +244,8 @@ class Delete(_Operation, tag="delete"):
 class Reorder(_Operation, tag="reorder"):
     """Sort: row `i` of the range gets the cells and styles of its row `order[i]`. Both count from its top.
 
-    The formulas that move change as if they were copied. References to the range stay as they are.
+    The formulas that move change as if they were copied, except for their references to other sheets.
+    References to the range stay as they are.
     """
 
     range: Range

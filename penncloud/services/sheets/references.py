@@ -155,10 +155,15 @@ def move_references(
     return _map_areas(formula, move) if is_local or "!" in formula else formula
 
 
-def copy_formula(formula: str, rows: int, columns: int) -> str:
-    """Return a formula as it is when it is copied down and to the right."""
+def copy_formula(formula: str, rows: int, columns: int, only_sheet: str = "") -> str:
+    """Return a formula as it is when it is copied down and to the right.
 
-    def move(_: str, corners: list[_Corner]) -> list[_Corner]:
+    With `only_sheet`, the references that name another sheet stay as they are.
+    """
+
+    def move(sheet: str, corners: list[_Corner]) -> list[_Corner]:
+        if only_sheet and sheet and sheet.lower() != only_sheet.lower():
+            return corners
         moved = [
             _Corner(
                 row if row is None or row_sign else row + rows,

@@ -71,9 +71,16 @@ export function shiftFormula(formula, shift, sheetName, isLocal) {
   });
 }
 
-/** Return a formula as it is when it is copied down and to the right. @param {string} formula @param {number} rows @param {number} columns */
-export function copyFormula(formula, rows, columns) {
-  return mapAreas(formula, (_, corners) => {
+/**
+ * Return a formula as it is when it is copied down and to the right. With `onlySheet`, the references that name another sheet stay as they are.
+ *
+ * @param {string} formula @param {number} rows @param {number} columns
+ */
+export function copyFormula(formula, rows, columns, onlySheet = "") {
+  return mapAreas(formula, (sheet, corners) => {
+    if (onlySheet && sheet && !isSameName(sheet, onlySheet)) {
+      return corners;
+    }
     const moved = corners.map((each) => ({
       ...each,
       row: each.row === null || each.rowSign ? each.row : each.row + rows,

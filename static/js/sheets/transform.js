@@ -234,14 +234,14 @@ function sortPastShift(sort, shift) {
   return [{ ...sort, range, order }];
 }
 
-/** @param {Operation} operation @param {Reorder} sort @returns {Operation[]} */
+/** @param {Named} operation @param {Reorder & Named} sort @returns {Operation[]} */
 function pastSort(operation, sort) {
   const [top] = sort.range;
   if (operation.op === "set") {
     const places = invertOrder(sort.order);
     return mapCells(operation, [], ([row, column, content]) => {
       const place = overlap([row, column, row, column], reachOf(sort)) ? top + places[row - top] : row;
-      return [place, column, withFormula(content, (formula) => copyFormula(formula, place - row, 0))];
+      return [place, column, withFormula(content, (formula) => copyFormula(formula, place - row, 0, sort.sheetName ?? operation.sheetName))];
     });
   }
   if (operation.op === "style") {

@@ -314,7 +314,7 @@ function reordered(sheet, { range: [top, left, , right], order }) {
     const source = sheet.cells[top + from] ?? [];
     const end = Math.min(right + 1, Math.max(source.length, sheet.cells[top + to]?.length ?? 0));
     for (let column = left; column < end; column++) {
-      contents.push([top + to, column, withFormula(source[column] ?? null, (formula) => copyFormula(formula, to - from, 0))]);
+      contents.push([top + to, column, withFormula(source[column] ?? null, (formula) => copyFormula(formula, to - from, 0, sheet.name))]);
     }
   });
   return written(sheet, contents);

@@ -148,6 +148,12 @@ class CalculationTests(SynchronousTestCase):
         )
         self.assertEqual(values(b"", NUMBERS, totals, *hiding)[3:], [[5], [5]])
 
+    def test_a_subtotal_follows_the_filter_of_the_sheet_that_it_sums(self):
+        totals = typed(A4="=SUBTOTAL(9,Other!A1:A3)", B4="=SUBTOTAL(9,A1:A3)")
+        hiding = [Resize(each, "rows", 1, 1, hidden=True) for each in (1, 2)]
+        other = typed(2, A1=30, A2=10, A3=20), SetFilter(2, Filter((0, 0, 2, 0), [(0, ["20"])]))
+        self.assertEqual(values(workbook(), NUMBERS, totals, *hiding, *other)[3], [50, 6])
+
     def test_a_shared_formula_outlives_its_first_cell(self):
         first = '<row><c r="B1"><f t="shared" ref="B1:B3" si="0">A1*2</f></c></row>'
         content = workbook(first + '<row><c/><c><f t="shared" si="0"/></c></row>' * 2)

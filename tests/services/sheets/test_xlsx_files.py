@@ -202,6 +202,11 @@ class XlsxTests(SynchronousTestCase):
         self.assertEqual(values(content)[1][:2], ["Tea", 7])
         self.assert_has(content, data=['"C2"><f>B2*$B$5', 'link ref="A2"'], comments=['"B2"'])
 
+    def test_sorted_rows_keep_what_they_take_from_other_sheets(self):
+        rows = typed(A1=2, B1="=Other!A1+A1", A2=1, B2="=Other!A2+data!A2")
+        sort = model.Reorder(1, (0, 0, 1, 1), [1, 0])
+        self.assertEqual(values(workbook(), typed(2, A1=20, A2=10), rows, sort), [[1, 11], [2, 22]])
+
     def test_the_columns_of_a_table_follow_its_headings(self):
         for operation, columns, formula in (
             (typed(B1="No. #"), ["Item", "No. #"], "SUM(Costs[No. '#])+B3"),

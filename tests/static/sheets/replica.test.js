@@ -177,3 +177,13 @@ test("a cell can be followed while it is edited", () => {
   assert.deepEqual(moveCell(cell, [set(0, 1, "x"), sort([1, 0]), shift("insert", 0)]), { ...cell, row: 2 });
   assert.equal(moveCell(cell, [shift("delete", 0)]), null);
 });
+
+test("a sorted formula keeps its references to other sheets, also if it crosses the sort", () => {
+  for (const isSortFirst of [false, true]) {
+    const [typist, sorter] = threeEditors();
+    typist.edit(set(0, 1, { f: "A1&one!A1&Two!A1" }));
+    sorter.edit(sort([1, 0]));
+    settle(...(isSortFirst ? [sorter, typist] : [typist, sorter]));
+    assert.equal(typist.rows[1][1].f, "A2&one!A2&Two!A1");
+  }
+});

@@ -169,7 +169,9 @@ class _Calculation:
         self._book, self._tasks = book, tasks
         self._indexes = {sheet.name.lower(): index for index, sheet in enumerate(book.sheets)}
         self._filtered = {
-            sheet.id for sheet in book.sheets if any(len(x) for _, x in layout.filters(sheet))
+            sheet.name.lower()
+            for sheet in book.sheets
+            if any(len(x) for _, x in layout.filters(sheet))
         }
         self._height = max(max(sheet.cells, default=0) for sheet in book.sheets) + 2
         self._functions: dict[str, str] = {}  # the names that stand for a LAMBDA
@@ -261,14 +263,6 @@ class _Calculation:
                 token.text = self._area(token)
             elif token.kind == "error" and token.text.endswith(BROKEN):
                 token.text = BROKEN
-            elif token.kind == "value":
-                # The engine does not know which rows a filter hides.
-                if (
-                    token.calls[-1:] == ("SUBTOTAL",)
-                    and not token.argument
-                    and task.sheet.id in self._filtered
-                ):
-                    token.text = f"MOD({token.text},100)+100"
             elif own and token.text.strip("[](").lower() in own:
                 continue
             elif token.kind == "name":
@@ -282,8 +276,17 @@ class _Calculation:
                 and tokens[at - 1].kind in ("area", "name", "close")
             ):
                 raise _Lacking  # The engine would ignore the second range of an intersection.
+        self._leave_out_filtered_rows(tokens, task)
         shorten = partial(self._without_empty_end, task)
         return corrected(tokens, shorten, is_array=bool(task.formula.array))
+
+    def _leave_out_filtered_rows(self, tokens: list[Token], task: _Task) -> None:
+        """Let a SUBTOTAL of a filtered sheet skip hidden rows. The engine knows no filters."""
+        for at, token in enumerate(tokens if self._filtered else ()):
+            if token.kind == "value" and token.calls[-1:] == ("SUBTOTAL",) and not token.argument:
+                sheet = next((name for name, _ in ranges_in(formulas.join(tokens[at:]))), "")
+                if (sheet or task.sheet.name).lower() in self._filtered:
+                    token.text = f"MOD({token.text},100)+100"
 
     def _insert_formula_texts(self, tokens: list[Token], task: _Task) -> None:
         """Replace FORMULATEXT of a single cell with its result in parentheses."""

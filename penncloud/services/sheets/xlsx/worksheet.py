@@ -322,8 +322,8 @@ class Worksheet:
             del self.cells[row][column]
         for row, column, cell in moving:
             self.cells.setdefault(targets[row], {})[column] = cell
-            if cell.formula:
-                cell.formula.text = copy_formula(cell.formula.text, targets[row] - row, 0)
+            if formula := cell.formula:
+                formula.text = copy_formula(formula.text, targets[row] - row, 0, self.name)
 
     def default_width(self) -> float:
         """Return the width of columns, in digits."""

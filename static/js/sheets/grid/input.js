@@ -29,8 +29,9 @@ function formulaOf(view, text) {
   const lexer = view.get(formulas.LexerTreeBuilder);
   const narrow = text.replace(/"[^"]*"|'[^']*'|\[[^\]]*\]|([！-～])/g, (whole, wide) => wide?.normalize("NFKC") ?? whole);
   const hasOwnFunctions = /LAMBDA\(/i.test(narrow);
-  const formula = view.notation.formula(narrow).replace(/"[^"]*"|'[^']*'|\[[^\]]*\]|[\p{L}\d_.$]+[(!]?/gu, (word) =>
-    (!hasOwnFunctions && inEnglish(view, word)) || (/^([\w.]+\(|\$?[a-z]{1,3}\$?\d+|true|false)$/i.test(word) ? word.toUpperCase() : word),
+  const translate = (/** @type {string} */ word) => !hasOwnFunctions && inEnglish(view, word);
+  const formula = view.notation.formula(narrow, translate).replace(/"[^"]*"|'[^']*'|\[[^\]]*\]|[\p{L}\d_.$]+[(!]?/gu, (word) =>
+    translate(word) || (/^([\w.]+\(|\$?[a-z]{1,3}\$?\d+|true|false)$/i.test(word) ? word.toUpperCase() : word),
   );
   return formula.slice(1) + ")".repeat(Math.max(0, lexer.checkIfAddBracket(formula)));
 }

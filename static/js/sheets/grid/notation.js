@@ -9,6 +9,8 @@ const MAX_DIGITS = 15;
 const TIME = /(?:^|,?\s+|T)(\d{1,4}):([0-5]\d)(?::([0-5]\d))?\s*(?:([ap])m)?$/i;
 // Texts, names of sheets, arrays, and columns of tables.
 const QUOTED = /("[^"]*"|'[^']*'|\{[^}]*\}|\[[^\]]*\])/;
+// Brackets with the names of their functions, semicolons, and what can be numbers with a decimal comma.
+const FORMULA_TOKEN = /[\p{L}\w.]{0,40}\(|[);]|(?<![\w$.])\d+,\d+/gu;
 
 /** @typedef {{value: string | number | boolean | null, format?: string}} Typed */
 
@@ -137,16 +139,22 @@ export class Notation {
     return kind === "percent" ? `${this.numberText(value * 100)}%` : this.numberText(value);
   }
 
-  /** Return a formula in the notation of files. It may have ";" between arguments, and then decimal commas. @param {string} text */
-  formula(text) {
+  /**
+   * Return a formula in the notation of files. It may have ";" between arguments, and then decimal commas. So may the only argument
+   * of a translated function, as in SUMME(A1*0,19).
+   *
+   * @param {string} text @param {(call: string) => unknown} isTranslated gets a name with its bracket
+   */
+  formula(text, isTranslated = () => false) {
     const pieces = text.split(QUOTED);
     const hasSemicolons = pieces.some((piece, index) => index % 2 === 0 && piece.includes(";"));
-    /** For each open bracket, whether it is that of a function. @type {boolean[]} */
+    const hasOtherCommas = pieces.some((piece, index) => index % 2 === 0 && piece.replace(FORMULA_TOKEN, "").includes(","));
+    /** For each open bracket, whether commas can separate arguments in it. @type {boolean[]} */
     const brackets = [];
     /** @param {string} token */
     const replace = (token) => {
       if (token.endsWith("(")) {
-        brackets.push(token.length > 1);
+        brackets.push(token.length > 1 && (hasOtherCommas || !isTranslated(token)));
       } else if (token === ")") {
         brackets.pop();
       } else if (token === ";") {
@@ -156,7 +164,7 @@ export class Notation {
       }
       return token;
     };
-    return pieces.map((piece, index) => (index % 2 ? piece : piece.replace(/\w?\(|[);]|(?<![\w$.])\d+,\d+/g, replace))).join("");
+    return pieces.map((piece, index) => (index % 2 ? piece : piece.replace(FORMULA_TOKEN, replace))).join("");
   }
 }
 
