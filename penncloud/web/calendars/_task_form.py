@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from typing import Any, Final
 
@@ -88,6 +89,12 @@ class TypedTask(msgspec.Struct, frozen=True):
                 raise BadTask(tr("the time of the reminder has passed"))
         elif self.reminder_date and opened.due_date and not self.due_date:
             fields["reminder"] = self._reminder(now)  # It may have been relative to the due date.
+        elif self.reminder_date and bool(self.due_time) != bool(opened.due_time):
+            # Otherwise it would also move by the hours between midnight and the due time.
+            old, new = read_day(opened.due_date), read_day(self.due_date)
+            if old and new:
+                with suppress(OverflowError):
+                    fields["reminder"] = self._reminder(now) + (new - old)
         return TaskFields(**fields)
 
     def _due(self, zone: tzinfo) -> Time | None:

@@ -65,6 +65,15 @@ class FieldTests(TaskCase):
         await self.edit(due_date="", repeat="")
         self.assertIn("TRIGGER;VALUE=DATE-TIME:20231126T080000Z", await self.data())
 
+    async def test_a_reminder_keeps_its_time_when_the_task_gets_or_loses_one(self):
+        for lines in (["DUE;VALUE=DATE:20231120"], WEEKLY):
+            await self.task(*lines)
+            await self.edit(reminder_date="2023-11-20")
+            for day, time in (("2023-11-20", "17:00"), ("2023-11-22", "")):
+                await self.edit(due_date=day, due_time=time)
+                form = await self.opened()
+                self.assertEqual((form["reminder_date"], form["reminder_time"]), (day, "09:00"))
+
     async def test_extreme_values_of_an_app_break_no_page(self):
         for time in ("00010101T000000Z", "99991231T235959Z"):
             lines = "PRIORITY:high", "URL:javascript:alert(1)", "RELATED-TO:" + "x" * 5000
