@@ -1,7 +1,7 @@
 // The pages about backups: printing the recovery key, the fields of a target, and the state of a run.
 
 import "../core/copy.js";
-import { localizeTimes } from "../core/times.js";
+import { updateLiveParts } from "../core/live-parts.js";
 
 const REFRESH_MS = 3000;
 
@@ -24,24 +24,8 @@ if (target) {
   showFieldsOfTarget();
 }
 
-/** Replace the parts that a run changes, and not the page, whose form may have been edited. */
-async function followRun() {
-  const state = document.getElementById("backup-state");
-  if (!state?.hasAttribute("data-running")) return;
+// The page is not loaded again, because its form may have been edited.
+while (document.querySelector("#backup-state[data-running]")) {
   await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
-  const response = await fetch("/admin/backups").catch(() => null);
-  if (response?.ok) {
-    const page = new DOMParser().parseFromString(await response.text(), "text/html");
-    const next = page.getElementById("backup-state");
-    if (!next) return;
-    localizeTimes(page);
-    state.toggleAttribute("data-running", next.hasAttribute("data-running"));
-    for (const id of ["backup-state", "backup-list"]) {
-      const [shown, fresh] = [document.getElementById(id), page.getElementById(id)];
-      if (fresh && shown.innerHTML !== fresh.innerHTML) shown.replaceChildren(...fresh.childNodes);
-    }
-  }
-  followRun();
+  await updateLiveParts("/admin/backups").catch(() => {});
 }
-
-followRun();

@@ -1,31 +1,41 @@
-// Replaces the elements of a page that have `data-live` and an id with their present state on the server.
+// Replaces parts of a page with their present state on the server, and keeps the user's place in them.
 
 import { request } from "./http.js";
+import { parsePage } from "./navigation.js";
 
 const TIMEOUT_MS = 10000;
-const CONTROLS = "a[href], button";
 
 /** @param {Element} control */
-const keyOf = (control) => control.ariaLabel ?? control.getAttribute("href") ?? control.textContent;
+const keyOf = (control) => control.id || (control.ariaLabel ?? control.getAttribute("href") ?? control.textContent);
+/** @param {Element} part @param {string} selector */
+const withInner = (part, selector) => /** @type {HTMLElement[]} */ ([part, ...part.querySelectorAll(selector)]);
 
 /**
- * Throws if the page cannot be loaded.
+ * Replace an element with the one that has its id in a newer page. The focus stays, and so do the scroll positions of elements with an id.
+ *
+ * @param {Element} old @param {Document} page
+ */
+export function replacePart(old, page) {
+  const [fresh, focused] = [page.getElementById(old.id), document.activeElement];
+  if (!fresh || fresh.isEqualNode(old)) {
+    return;
+  }
+  const scrolled = withInner(old, "[id]").filter((each) => each.scrollTop || each.scrollLeft).map(({ id, scrollTop, scrollLeft }) => ({ id, scrollTop, scrollLeft }));
+  old.replaceWith(fresh);
+  scrolled.forEach(({ id, ...position }) => Object.assign(document.getElementById(id) ?? {}, position));
+  if (focused && !focused.isConnected) {
+    withInner(fresh, focused.localName).find((each) => keyOf(each) === keyOf(focused))?.focus({ preventScroll: true });
+  }
+}
+
+/**
+ * Load a page, and replace the elements that have `data-live`. Throws if it cannot be loaded.
+ *
  * @param {string} url
  * @param {(part: Element) => boolean} isInUse Such a part stays as it is.
  */
 export async function updateLiveParts(url, isInUse = () => false) {
   const response = await request(url, { signal: AbortSignal.timeout(TIMEOUT_MS), redirect: "error" });
-  const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  for (const old of document.querySelectorAll("[data-live]")) {
-    const fresh = page.getElementById(old.id);
-    if (fresh && old.outerHTML !== fresh.outerHTML && !isInUse(old)) {
-      const active = document.activeElement;
-      const focused = active && old.contains(active) ? keyOf(active) : null;
-      old.replaceWith(fresh);
-      const control = [...fresh.querySelectorAll(CONTROLS)].find((each) => keyOf(each) === focused);
-      if (control instanceof HTMLElement) {
-        control.focus({ preventScroll: true });
-      }
-    }
-  }
+  const page = parsePage(await response.text());
+  [...document.querySelectorAll("[data-live]")].filter((part) => !isInUse(part)).forEach((part) => replacePart(part, page));
 }

@@ -2,6 +2,7 @@
 
 import { subscribe } from "../core/events.js";
 import { request } from "../core/http.js";
+import { replacePart } from "../core/live-parts.js";
 import { loadPage } from "../core/navigation.js";
 import { showNotice } from "../core/notice.js";
 import { find } from "./entries.js";
@@ -10,15 +11,6 @@ const PAUSE_MS = 1000;
 let latest = 0;
 let isLoading = false;
 
-/** @param {Element} results */
-function show(results) {
-  const focused = document.activeElement?.id ?? "";
-  const left = document.getElementById("answer-table")?.scrollLeft;
-  find("#form-results").replaceWith(results);
-  document.getElementById("answer-table")?.scrollTo({ left });
-  document.getElementById(focused)?.focus({ preventScroll: true });
-}
-
 /** Load the results, at most once a second however many people answer. @param {{changes: number}} event */
 async function refresh({ changes }) {
   latest = changes;
@@ -26,7 +18,7 @@ async function refresh({ changes }) {
     return;
   }
   isLoading = true;
-  await loadPage(location.href).then((/** @type {Document} */ page) => show(find("#form-results", page)), () => {});
+  await loadPage(location.href).then((/** @type {Document} */ page) => replacePart(find("#form-results"), page), () => {});
   setTimeout(() => {
     isLoading = false;
     if (latest !== changes) {

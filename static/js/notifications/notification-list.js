@@ -1,8 +1,8 @@
 // Keeps the list of notifications up to date, on its own page and on the home page.
 
-import { request } from "../core/http.js";
+import { replacePart } from "../core/live-parts.js";
+import { loadPage } from "../core/navigation.js";
 import { markRead } from "./notifications.js";
-import { localizeTimes } from "../core/times.js";
 
 const list = () => document.getElementById("notifications");
 const controls = () => [...list().querySelectorAll("a, button")];
@@ -13,13 +13,11 @@ async function reload(keys) {
   if (keys.filter((key) => key.split("/")[0] !== without).sort().join(" ") === listed) {
     return;
   }
-  const html = await (await request(list().dataset.url, { headers: { accept: "text/html" } })).text();
-  const focused = document.activeElement;
-  const position = controls().indexOf(focused);
-  list().replaceWith(new DOMParser().parseFromString(html, "text/html").getElementById("notifications"));
-  localizeTimes(list());
-  if (position >= 0) {
-    (document.getElementById(focused.id) ?? controls()[position] ?? controls().at(-1))?.focus();
+  const page = await loadPage(list().dataset.url);
+  const position = controls().indexOf(document.activeElement);
+  replacePart(list(), page);
+  if (position >= 0 && !list().contains(document.activeElement)) {
+    (controls()[position] ?? controls().at(-1))?.focus();
   }
 }
 

@@ -1,5 +1,6 @@
 // Loads the elements with `data-task-part` again. The attribute has the address of their page, unless that is the present one.
 
+import { replacePart } from "../core/live-parts.js";
 import { loadPage } from "../core/navigation.js";
 import { allAnswered } from "../core/notice.js";
 
@@ -19,15 +20,10 @@ async function replaceFrom(url, turn) {
   }
   const focused = document.activeElement;
   // An earlier answer lacks changes that the page already shows.
-  for (const part of parts().filter((each) => turn === latest && sourceOf(each) === url)) {
-    const fresh = page?.getElementById(part.id);
-    if (fresh && !fresh.isEqualNode(part)) {
-      const { scrollTop } = part;
-      part.replaceWith(fresh);
-      fresh.scrollTop = scrollTop;
-    }
+  if (page && turn === latest) {
+    parts().filter((each) => sourceOf(each) === url).forEach((each) => replacePart(each, page));
   }
-  if (focused && !focused.isConnected) {
+  if (focused && !focused.isConnected && document.activeElement === document.body) {
     refocus(focused);
   }
 }

@@ -26,6 +26,20 @@ test("a right click opens the menu of its row, and keys choose from it", async (
   assert.ok(!menu.matches(":popover-open"));
 });
 
+test("a replaced part keeps the focus and its scroll positions", async (t) => {
+  const part = (text) => `<div id="part"><p id="wide">${text}</p><button id="a">Delete</button><button id="b">Delete</button><a href="/x">${text}</a></div>`;
+  const tab = await pageWith(t, part("Old"));
+  const [{ replacePart }, { parsePage }] = [await tab.import("js/core/live-parts.js"), await tab.import("js/core/navigation.js")];
+  (await tab.find("#wide")).scrollLeft = 70;
+  for (const control of ["#b", "#part a"]) {
+    (await tab.find(control)).focus();
+    replacePart(await tab.find("#part"), parsePage(part(control)));
+    await tab.shows("#wide", [control]);
+    await tab.hasFocus(control);
+  }
+  assert.equal((await tab.find("#wide")).scrollLeft, 70);
+});
+
 test("nothing behind the open drawer is clicked, or has the focus", async (t) => {
   const tab = await pageWith(t, '<input type="checkbox" id="behind">');
   const [drawer, behind] = [await tab.find("#drawer"), await tab.find("#behind")];
