@@ -214,15 +214,26 @@ class Session:
         """
         self._check_not_aborted()
         try:
-            if self._connection is None or self._connection.closed:
-                self.close()
-                self._connection = open_connection(self._url)
-                self._connection.add_notice_handler(self._notice)
-                self._check_not_aborted()
-            return function(self._connection)
+            connection = self._connection
+            if connection is None or connection.closed:
+                connection = self._open()
+            return function(connection)
         except psycopg.Error as error:
             self.close()
             raise _translated(error) from error
+
+    def _open(self) -> Connection:
+        self.close()
+        # `abort` needs the connection before its first statements, which can wait for a lock.
+        connection = self._connection = _connect(self._url)
+        self._check_not_aborted()
+        if not _prepare(connection):
+            # On a slow disk, the tables would never be created if each deadline aborted that.
+            self.close()
+            connection = self._connection = open_connection(self._url)
+            self._check_not_aborted()
+        connection.add_notice_handler(self._notice)
+        return connection
 
     def _check_not_aborted(self) -> None:
         if self._is_aborted:
@@ -368,18 +379,30 @@ class Session:
 
 def open_connection(url: str) -> Connection:
     """Connect to the primary. Create the tables if they are missing."""
-    connection: Connection = psycopg.connect(url, autocommit=True, **_CONNECTION_OPTIONS)
+    connection = _connect(url)
     try:
-        _configure(connection)
-        try:
-            connection.execute(_CLEANUP)
-            connection.execute(_FIND_CHANGES)
-        except errors.UndefinedTable:
+        if not _prepare(connection):
             _create_schema(connection)
     except BaseException:
         connection.close()
         raise
     return connection
+
+
+def _connect(url: str) -> Connection:
+    connection: Connection = psycopg.connect(url, autocommit=True, **_CONNECTION_OPTIONS)
+    return connection
+
+
+def _prepare(connection: Connection) -> bool:
+    """Set up a new connection, and return whether the tables exist."""
+    _configure(connection)
+    try:
+        connection.execute(_CLEANUP)
+        connection.execute(_FIND_CHANGES)
+    except errors.UndefinedTable:
+        return False
+    return True
 
 
 def _configure(connection: Connection) -> None:

@@ -370,8 +370,21 @@ class PostgresTable(ReadMethods, MutationMethods):
                     raise Unavailable(f"{reason} (for {timeout_s:g} s)")
                 await deferLater(self._reactor, pause_s)
         finally:
-            # After a timeout the attempt may still use the session.
-            _when_done(running, lambda: self._release(session))
+            if running is None or running.called:
+                self._release(session)
+            else:
+                self._release_after(running, session, deadline)
+
+    def _release_after(self, running: Deferred[Any], session: Session, deadline: float) -> None:
+        """Wait for an attempt whose request has timed out or was cancelled. Its deadline still applies."""
+        timer = self._reactor.callLater(max(deadline - self._reactor.seconds(), 0.0), session.abort)
+
+        def ended(_: object) -> None:
+            if timer.active():
+                timer.cancel()
+            self._release(session)
+
+        running.addBoth(ended)
 
     def _release(self, session: Session) -> None:
         session.finish()
@@ -396,10 +409,3 @@ def _with_timeout(running: Deferred[_T], timeout_s: float, clock: Any) -> Deferr
 
     running.addBoth(forward)
     return relay.addTimeout(timeout_s, clock)
-
-
-def _when_done(running: Deferred[Any] | None, function: Callable[[], None]) -> None:
-    if running is None or running.called:
-        function()
-    else:
-        running.addBoth(lambda _: function())

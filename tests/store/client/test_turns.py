@@ -1,11 +1,13 @@
 """A crowd waits for the connections to a database or an S3 server."""
 
-from twisted.internet.defer import Deferred, gatherResults
-from twisted.internet.task import Clock
+from twisted.internet import reactor
+from twisted.internet.defer import CancelledError, Deferred, gatherResults
+from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.store.client import s3
 from penncloud.store.client.postgres_session import Retry, Session
+from penncloud.store.client.postgres_table import CONNECTIONS
 from penncloud.store.client.table_directory import REPORT_INTERVAL_S
 from penncloud.store.client.turns import MAX_WAITING, MAX_WAITING_IF_SILENT, SILENT_S, Turns
 from penncloud.store.table import Unavailable
@@ -112,6 +114,34 @@ class DatabaseTests(WithDatabase, TestCase):
             await raised(Unavailable, table.row_stamps([b"row"], deadline_s=0.1))
         self.assertEqual((await table.get(b"row", b"c")).value, b"v")
         self.assertNotEqual(await table.row_stamps([b"row"]), [0])
+
+    async def test_cancelled_requests_free_their_connections_at_their_deadline(self):
+        table = self.make_table()
+        await table.put(b"row", b"c", b"v")
+        with self.administrator.transaction():
+            self.administrator.execute("lock table cells")
+            for _ in range(CONNECTIONS):
+                read = Deferred.fromCoroutine(table.get(b"row", b"c", deadline_s=0.1))
+                read.cancel()
+                self.failureResultOf(read, CancelledError)
+            self.assertTrue(await table.advance_version(1, 5))
+
+    async def test_stop_ends_a_request_whose_new_connection_waits_for_a_lock(self):
+        await self.make_table().put(b"row", b"c", b"v")
+        table = self.connect()
+        waiting = (
+            "select 1 from pg_locks join pg_database on database = oid"
+            " where datname = current_database() and not granted"
+        )
+        with self.administrator.transaction():
+            self.administrator.execute("lock table sessions")
+            read = Deferred.fromCoroutine(table.get(b"row", b"c", deadline_s=100))
+            while not self.administrator.execute(waiting).fetchall():
+                await deferLater(reactor, 0.01)
+            await table.stop()
+            # The server has not ended the statement by its own timeout.
+            self.assertTrue(self.administrator.execute(waiting).fetchall())
+        await raised(Unavailable, read)
 
     async def test_reads_keep_their_connection_after_a_failed_condition(self):
         table, pids = self.make_table(), set()
