@@ -12,6 +12,7 @@ from twisted.internet import reactor
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.cloud import Cloud
 from penncloud.services.identity.appearance import STANDARD, contrast, parse_colour, shades_of
 from penncloud.services.identity.cloud_settings import KEPT_S
 from tests.web.api.case import ApiCase
@@ -82,6 +83,35 @@ class AppearanceTests(ApiCase):
             image = Image.open(BytesIO((await visitor.get(icon["src"])).body)).convert("RGB")
             self.assertEqual(f"{image.width}x{image.height}", icon["sizes"])
             self.assertEqual(image.getpixel((image.width // 4, image.height // 2)), (255, 0, 0))
+
+    async def new_settings(self):
+        await self.cloud.settings.change_appearance("admin", _NAME, "")
+        return Cloud(self.cloud.table, self.cloud.environment, self.cluster).settings
+
+    async def test_a_new_server_has_the_name_while_its_first_read_is_slow(self):
+        settings, held = await self.new_settings(), Deferred()
+        hook = self.frontend.table.before(["get_many"], lambda _: held)
+        Deferred.fromCoroutine(settings.refresh())
+        self.addCleanup(held.callback, None)
+        hook.stop()
+        await settings.refresh()
+        self.assertEqual(settings.appearance.name, _NAME)
+
+    async def test_a_new_server_reads_again_at_once_after_a_failure(self):
+        settings = await self.new_settings()
+        for is_down in (True, False):
+            self.frontend.table.unavailable = is_down
+            await settings.refresh()
+        self.assertEqual(settings.appearance.name, _NAME)
+
+    async def test_a_new_server_has_the_name_if_its_first_request_is_a_form(self):
+        await self.save()
+        other = start_frontend(reactor, table=self.frontend.table, now=lambda: self.now)
+        self.addCleanup(other.stop)
+        self.console.base = other.url
+        page = await self.console.post("/admin/deletions/nobody", accept="text/html")
+        await self.console.close()
+        self.assertIn(f"{escape(_NAME)}</title>", page.text)
 
     async def test_apps_and_the_offline_page_do_not_get_the_name_of_the_product(self):
         await self.save()

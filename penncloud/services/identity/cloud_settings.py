@@ -34,6 +34,8 @@ SETTINGS_ROW: Final = RowKind(
 # Every upload and delivery needs the default quota, so each process keeps the settings for so long.
 KEPT_S: Final = 10
 _DEADLINE_S: Final = 1.0
+# A process that has just started has no settings to fall back on, and still has to connect to the store.
+_FIRST_DEADLINE_S: Final = 4.0
 
 
 SignUp = Literal["open", "invitation", "closed"]
@@ -136,6 +138,11 @@ class CloudSettings:
         return (await self.stored()).sign_up or self.configured_sign_up
 
     @property
+    def are_known(self) -> bool:
+        """Whether this process has ever read the settings."""
+        return self._kept is not None
+
+    @property
     def seems_open(self) -> bool:
         """Whether to offer signing up, according to the last `refresh`."""
         return ((self._kept and self._kept.sign_up) or self.configured_sign_up) == "open"
@@ -182,9 +189,11 @@ class CloudSettings:
         if not needs_row and abs(self._now() - self._read_at) < KEPT_S:
             valid_until(0)
             return
-        self._read_at = self._now()
+        if self.are_known:  # Other requests use the kept ones meanwhile, and after a failure.
+            self._read_at = self._now()
+        is_first = self._is_available and not self.are_known
         try:
-            await self._read(_DEADLINE_S)
+            await self._read(_FIRST_DEADLINE_S if is_first else _DEADLINE_S)
         except Unavailable:
             self._is_available = False
 

@@ -139,8 +139,10 @@ class WebContext:
 
     async def address_reader(self, request: WebRequest) -> None:
         """Use the user's locale for the rest of a request, and the present appearance for a page."""
-        if request.method == b"GET" and request.wants_page:
-            await self.cloud.settings.refresh()
+        settings, method = self.cloud.settings, request.method
+        is_due = method == b"GET" or (method == b"POST" and not settings.are_known)
+        if is_due and request.wants_page:
+            await settings.refresh()
         locale = locale_of(request)
         if locale.language not in self._templates:
             await self.environment.run_in_thread(catalogue_of, locale.language)
