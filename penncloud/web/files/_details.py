@@ -9,7 +9,7 @@ from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.home import Home
-from penncloud.services.files.tree.entries import Entry, Folder, NoSuchEntry
+from penncloud.services.files.tree.entries import Changed, Entry, Folder, NoSuchEntry
 from penncloud.services.files.writing.space import Space
 from penncloud.web.core.application import see_other
 from penncloud.web.core.request import WebRequest
@@ -23,8 +23,12 @@ class Details(FilePages):
 
     async def page(self, request: WebRequest) -> bytes:
         """Return the page of the entry `name` in `folder`."""
+        return await self._show(request, *await _find(request, self._home(request)))
+
+    async def _show(
+        self, request: WebRequest, folder: Folder, entry: Entry, problem: str = ""
+    ) -> bytes:
         home = self._home(request)
-        folder, entry = await _find(request, home)
         versions = await home.versions(entry)
         owner = (await home.lookup(folder.names[:1])).owner or entry.owner
         team = await home.teams.containing(folder.id)
@@ -36,6 +40,8 @@ class Details(FilePages):
         return self._context.page(
             request,
             "files/details.html",
+            problem,
+            409,
             path="/files",
             folder=folder,
             folder_url=url_of(folder.names),
@@ -69,8 +75,12 @@ class Details(FilePages):
         """Restore an earlier version, and return to the page."""
         arguments = read_arguments(request)
         number = request.form().integer("number", 0, 1, 2**63 - 1)
-        home = self._home(request)
-        await home.restore_version(arguments.single(), number)
+        try:
+            await self._home(request).restore_version(arguments.single(), number)
+        except Changed:
+            if not request.wants_page:
+                raise
+            return await self._show_changed(request, arguments.folder, arguments.name)
         query = {"folder": arguments.folder, "name": arguments.name, "restored": "1"}
         return see_other(request, f"/file/details?{urlencode(query)}")
 
@@ -79,9 +89,21 @@ class Details(FilePages):
         arguments = read_arguments(request)
         form = request.form()
         number = None if form.text("number") == "all" else form.integer("number", 0, 1, 2**63 - 1)
-        await self._home(request).delete_versions(arguments.single(), number)
+        try:
+            await self._home(request).delete_versions(arguments.single(), number)
+        except Changed:
+            if not request.wants_page:
+                raise
+            return await self._show_changed(request, arguments.folder, arguments.name)
         query = {"folder": arguments.folder, "name": arguments.name, "deleted": "1"}
         return see_other(request, f"/file/details?{urlencode(query)}")
+
+    async def _show_changed(self, request: WebRequest, folder_id: str, name: str) -> bytes:
+        """Refuse the form of an outdated page, and show the present versions."""
+        home = self._home(request)
+        folder = await home.folder(folder_id)
+        problem = tr("Somebody has changed this file meanwhile. Check its versions, and try again.")
+        return await self._show(request, folder, await home.lookup([*folder.names, name]), problem)
 
     async def storage(self, request: WebRequest) -> bytes:
         """Return the page that shows what takes the user's space."""

@@ -18,6 +18,14 @@ export async function showDetails(url) {
   dialog.showModal();
 }
 
+/** Show newer details of the entry `name`, unless the dialog shows another entry by now. */
+function update(details, name) {
+  if (dialog.open && place.querySelector('[name="name"]')?.value === name) {
+    place.replaceChildren(details);
+    adoptNotice(details.querySelector(".done"));
+  }
+}
+
 dialog.addEventListener("close", () => {
   if (notice.hasChildNodes()) {
     hideNotice();
@@ -36,14 +44,17 @@ dialog.addEventListener("submit", async (event) => {
   submitter.disabled = true;
   try {
     const details = await noteChange(keys, afterActions(() => load(form.action, { method: form.method.toUpperCase(), body })));
-    // The dialog can show another entry by now.
-    if (dialog.open && place.querySelector('[name="name"]')?.value === body.get("name")) {
-      place.replaceChildren(details);
-      adoptNotice(details.querySelector(".done"));
-    }
+    update(details, body.get("name"));
   } catch (error) {
+    const query = new URLSearchParams({ folder: body.get("folder"), name: body.get("name") });
+    const present = error.status === 409 && await load(`/file/details?${query}`).catch(() => null);
     submitter.disabled = false;
-    showNotice(tr("That did not work. {reason}", { reason: error.message }));
+    if (present) {
+      update(present, body.get("name"));
+      showNotice(tr("Somebody has changed this file meanwhile. Check its versions, and try again."));
+    } else {
+      showNotice(tr("That did not work. {reason}", { reason: error.message }));
+    }
   }
 });
 

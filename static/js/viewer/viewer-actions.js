@@ -18,9 +18,12 @@ async function restore(viewer, form, url, { canUndo }) {
   const from = viewer.chosen();
   const body = new URLSearchParams(new FormData(form));
   const keys = [url, ...keysOf(body.get("folder"), [{ name: body.get("name") }])];
-  const answer = await noteChange(keys, afterActions(() => loadPage(form.getAttribute("action"), { method: "POST", body })));
+  const sent = noteChange(keys, afterActions(() => loadPage(form.getAttribute("action"), { method: "POST", body })));
+  const answer = await sent.catch((error) => (error.status === 409 ? null : Promise.reject(error)));
   await viewer.showChanged(url, from);
-  if (viewer.chosen() === url) {
+  if (!answer) {
+    showNotice(tr("Somebody has changed this file meanwhile. Check its versions, and try again."));
+  } else if (viewer.chosen() === url) {
     const undo = () => restore(viewer, answer.querySelector(".done form"), url, { canUndo: false }).catch(showError);
     showNotice(tr("Version restored."), canUndo ? undo : null);
   }

@@ -176,3 +176,21 @@ test("a folder of photos is a gallery until the user chooses the list, and can b
   await tab.click("Share this folder");
   await tab.find("dialog[open]", "Share “Trip”");
 });
+
+test("a restore after the change of another user shows the present versions, and can be repeated", async (t) => {
+  const [owner, tab] = await sharePlans(t);
+  const write = (text) => owner.call("PUT", "/dav/Plans/a.txt", text);
+  await write("first");
+  await write("second");
+  await tab.reload();
+  await tab.click(await tab.find('tr[data-name="a.txt"] [data-do="more"]'));
+  await tab.click("Details and versions");
+  await tab.find(".versions");
+  await write("third");
+  await tab.click("Restore");
+  await tab.says("Check its versions");
+  assert.equal(await owner.request("/files/Plans/a.txt"), "third");
+  await tab.click(tab.all(".versions form button")[0]);
+  await tab.says("Version restored.");
+  assert.equal(await owner.request("/files/Plans/a.txt"), "second");
+});

@@ -75,6 +75,25 @@ class OwnChangesTests(TeamCase):
             fields = dict(re.findall(r'name="(\w+)" value="([^"]*)"', form))
             self.assertEqual((await browser.post("/file/restore-version", fields)).status, 303)
 
+    async def test_an_outdated_form_of_versions_gets_the_present_list(self):
+        browser = await self.pages("ann")
+
+        def submit(action, page, accept="text/html"):
+            form = re.findall(rf'action="{action}".*?</form>', page.text, re.S)[-1]
+            fields = dict(re.findall(r'name="(\w+)" value="([^"]*)"', form))
+            return browser.post(action, fields, accept=accept)
+
+        await self.dav("ann", 204, "PUT", "lab/data/run.csv", b"3")
+        for action in ("/file/restore-version", "/file/delete-version"):
+            page = await browser.get(f"/file/details?folder={self.data}&name=run.csv")
+            await self.dav("bob", 204, "PUT", "lab/data/run.csv", b"4")
+            self.assertIn('"changed"', (await submit(action, page, "application/json")).text)
+            refusal = await submit(action, page)
+            self.assertEqual(refusal.status, 409)
+            self.assertIn("Check its versions", refusal.text)
+            self.assertEqual((await self.dav("ann", 200, "GET", "lab/data/run.csv")).body, b"4")
+            self.assertEqual((await submit(action, refusal)).status, 303)
+
     async def test_an_action_follows_the_removal_of_a_star_of_version_0_3(self):
         await self.home.create_file(ROOT, "old.txt", b"x", properties={FAVOURITE: "<f>1</f>"})
         seen = await self.shown(ROOT, "old.txt")
