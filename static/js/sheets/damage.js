@@ -75,11 +75,6 @@ export function damagedParts({ sheets, charset, characters }, operations) {
   const changesCharset = characters && operations.some(({ cells }) => cells?.some(isForeign));
   const { removed, shrunk } = cutParts(sheets, operations);
   const names = namesOf([...parts, ...removed]);
-  const gone = [...sheets].find(({ id }) => operations.some(({ op, sheet }) => op === "remove_sheet" && sheet === id));
-  if (gone && names.length) {
-    // The page asks once for each of these texts, and so for each sheet.
-    return [tr("{parts}, which need the sheet “{name}”", { parts: names.join(", "), name: gone.name })];
-  }
   const atRisk = namesOf(shrunk).filter((name) => !names.includes(name));
   if (atRisk.length) {
     names.push(tr("{parts}, if you undo this deletion", { parts: atRisk.join(", ") }));
@@ -91,6 +86,19 @@ export function damagedParts({ sheets, charset, characters }, operations) {
 export function partsLeftByCut({ sheets }, sheet) {
   const names = namesOf([...sheets].flatMap(({ id, parts = [] }) => [...parts].filter(({ kind }) => READING_ANY_SHEET.includes(kind) || (id === sheet && ON_CELLS.includes(kind)))));
   return sheet !== undefined && names.length ? [tr("{parts}, if they refer to the moved cells", { parts: names.join(", ") })] : [];
+}
+
+/** @typedef {{parts: string[], keys: string[], deletedSheet?: string}} Question */
+
+/**
+ * Return what to ask before an edit, or null. `accepted` has the `keys` of the questions to which the user has agreed.
+ * @param {any} workbook @param {any[]} operations @param {Set<string>} accepted @param {number} [cutFrom] @returns {Question | null}
+ */
+export function questionBefore(workbook, operations, accepted, cutFrom) {
+  const deleted = [...workbook.sheets].find(({ id }) => operations.some(({ op, sheet }) => op === "remove_sheet" && sheet === id));
+  const keyOf = (/** @type {string} */ name) => (deleted ? `${deleted.id}/${name}` : name);
+  const parts = [...damagedParts(workbook, operations), ...partsLeftByCut(workbook, cutFrom)].filter((name) => !accepted.has(keyOf(name)));
+  return parts.length ? { parts, keys: parts.map(keyOf), deletedSheet: deleted?.name } : null;
 }
 
 /** Return the names of the parts that the grid does not show. @param {any} workbook */

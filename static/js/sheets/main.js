@@ -8,14 +8,14 @@ import { connectFileActions } from "../documents/file-actions.js";
 import { sentence, showState } from "../documents/notices.js";
 import { showPeople } from "../documents/people.js";
 import { askForName, documentUrl, isGuest, root, storageKey } from "../documents/place.js";
-import { damagedParts, partNames, partsLeftByCut } from "./damage.js";
+import { partNames, questionBefore } from "./damage.js";
 import { SheetSession } from "./session.js";
 
 const session = new SheetSession(documentUrl, storageKey);
 const returned = new Drafts(`returned:${storageKey}:`);
 const returnedNotice = root.querySelector('[data-tells="returned"]');
 const damageDialog = root.querySelector('[data-dialog="ask"]');
-/** The names of the parts whose damage the user has accepted. */
+/** The damage that the user has accepted, see `questionBefore`. */
 const accepted = new Set();
 
 function focusGrid() {
@@ -64,8 +64,8 @@ async function keepCopy({ currentTarget: button }) {
   button.disabled = false;
 }
 
-/** @param {string[]} parts @param {any[]} operations */
-async function askBeforeDamage(parts, operations) {
+/** @param {import("./damage.js").Question} question @param {any[]} operations */
+async function askBeforeDamage({ parts, keys, deletedSheet }, operations) {
   const asking = new AbortController();
   let isOutdated = false;
   for (const type of ["operations", "workbook"]) {
@@ -73,6 +73,10 @@ async function askBeforeDamage(parts, operations) {
   }
   // The key that has ended the edit would press a button, and the grid would take the focus back.
   await new Promise((resolve) => setTimeout(resolve, 50));
+  damageDialog.querySelector("h2").textContent = deletedSheet ? tr("Delete the sheet “{name}”?", { name: deletedSheet }) : tr("This change can damage the file");
+  for (const each of damageDialog.querySelectorAll("[data-before]")) {
+    each.hidden = each.dataset.before !== (deletedSheet ? "deletion" : "change");
+  }
   damageDialog.querySelector("[data-damaged]").textContent = parts.join(", ");
   damageDialog.querySelector(".problem").hidden = true;
   damageDialog.returnValue = "";
@@ -81,7 +85,7 @@ async function askBeforeDamage(parts, operations) {
   asking.abort();
   focusGrid();
   if (damageDialog.returnValue) {
-    parts.forEach((name) => accepted.add(name));
+    keys.forEach((key) => accepted.add(key));
     if (isOutdated) {
       showNotice(tr("Somebody has changed the spreadsheet meanwhile. Make your change again."));
     } else {
@@ -92,11 +96,11 @@ async function askBeforeDamage(parts, operations) {
 
 /** @param {any[]} operations @param {number} [cutFrom] */
 function store(operations, cutFrom) {
-  const parts = [...damagedParts(session.workbook, operations), ...partsLeftByCut(session.workbook, cutFrom)].filter((name) => !accepted.has(name));
+  const question = questionBefore(session.workbook, operations, accepted, cutFrom);
   if (!session.canEdit) {
     showNotice(tr("You can only read this file."));
-  } else if (parts.length) {
-    askBeforeDamage(parts, operations);
+  } else if (question) {
+    askBeforeDamage(question, operations);
   } else {
     session.edit(operations);
     return true;
@@ -124,7 +128,8 @@ async function open() {
   // The server reads the file while the browser loads the grid.
   const arrived = new Promise((resolve) => session.addEventListener("workbook", () => resolve(session.workbook), { once: true }));
   const [{ openGrid }, { goTo }, calculated] = await Promise.all([import("./grid/grid.js"), import("./grid/selections.js"), arrived]);
-  const { view, recorder } = await openGrid(root, session, { store, giveBack });
+  const asksBefore = (/** @type {any[]} */ operations) => Boolean(questionBefore(session.workbook, operations, accepted));
+  const { view, recorder } = await openGrid(root, session, { store, giveBack, asksBefore });
   if (session.workbook !== calculated) {
     view.drawAll();
   }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { damagedParts } from "../../../static/js/sheets/damage.js";
+import { damagedParts, questionBefore } from "../../../static/js/sheets/damage.js";
 import { MAX_ROWS } from "../../../static/js/sheets/references.js";
 import { apply } from "../../../static/js/sheets/workbook.js";
 
@@ -19,7 +19,12 @@ test("a part is named if several deletions remove it together", () => {
 });
 
 test("the question before the removal of a sheet is about that sheet", () => {
-  assert.deepEqual(damagedParts(bookWith("chart", [1, 0, 2, 0]), [{ op: "remove_sheet", sheet: 1 }]), ["Charts, which need the sheet “A”"]);
+  const [first] = bookWith("chart", [1, 0, 2, 0]).sheets;
+  const workbook = { sheets: [first, { ...first, id: 2, name: "B" }, { id: 3, name: "C" }] };
+  const ask = (sheet, accepted) => questionBefore(workbook, [{ op: "remove_sheet", sheet }], new Set(accepted));
+  const { parts, keys, deletedSheet } = ask(1, ["Charts"]);
+  assert.deepEqual([parts, deletedSheet], [["Charts"], "A"]);
+  assert.deepEqual([ask(1, keys), ask(2, keys).deletedSheet, ask(3)], [null, "B", null]);
 });
 
 test("a comment is found in the row to which a sort has moved it", () => {

@@ -34,6 +34,17 @@ function connectUndo(injector, session) {
   }
 }
 
+/**
+ * Leave out Univer's question before the deletion of a sheet if the page has its own.
+ * @param {View} view @param {Recorder} recorder @param {(operations: any[]) => boolean} asksBefore
+ */
+function askOnce(view, recorder, asksBefore) {
+  override(view.commands, "executeCommand", (execute, id, values, ...rest) => {
+    const operations = id === "sheet.command.remove-sheet-confirm" && [{ op: "remove_sheet", sheet: view.sheet(values?.subUnitId)?.id }];
+    return operations && asksBefore(operations) ? Promise.resolve(recorder.edit(operations)) : execute(id, values, ...rest);
+  });
+}
+
 /** A file measures its columns in digits of its font, which the browser may replace with a wider one. @param {{font?: string, size?: number}} style */
 function widthScale({ font, size }) {
   const context = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
@@ -107,10 +118,11 @@ function followSelection(view, session, root) {
 
 /**
  * Show the workbook of a session. `store` is as for `Recorder`. `giveBack` gets what the user was typing if it has no place any more.
+ * `asksBefore` tells whether `store` would ask the user.
  * @param {HTMLElement} root @param {any} session
- * @param {{store: (operations: any[], cutFrom?: number) => boolean, giveBack: (reason: string, text: string) => void}} page
+ * @param {{store: (operations: any[], cutFrom?: number) => boolean, giveBack: (reason: string, text: string) => void, asksBefore: (operations: any[]) => boolean}} page
  */
-export async function openGrid(root, session, { store, giveBack }) {
+export async function openGrid(root, session, { store, giveBack, asksBefore }) {
   const container = /** @type {HTMLElement} */ (root.querySelector("[data-grid]"));
   const univer = startUniver(container, session.workbook.kind === "csv", () => showNotice(tr("This cannot be saved in the file.")));
   connectUndo(univer.__getInjector(), session);
@@ -147,6 +159,7 @@ export async function openGrid(root, session, { store, giveBack }) {
   connectEditor(view, recorder, showNotice);
   connectClipboard(view, recorder);
   addKeys(view);
+  askOnce(view, recorder, asksBefore);
   adjustSorting(view);
   if (view.isCsv) {
     sumTexts(view);
