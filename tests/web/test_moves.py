@@ -93,6 +93,10 @@ class _MoveCase(FrontendTests):
 class ConsoleTests(_MoveCase):
     user, root = "admin", "/admin/moves"
 
+    async def test_the_steps_for_takeout_name_both_kinds_of_export(self):
+        page = await self.browser.get(f"{self.root}/new?from=takeout")
+        self.assertRegex(page.text, "(?s)Data Export.*https://takeout.google.com/")
+
     async def test_each_system_has_only_its_fields(self):
         fields = ["key", "client_id tenant secret", "place master secret", *["place"] * 3]
         self.assertEqual(await self.fields(), [f"{each} people file" for each in fields])

@@ -57,6 +57,10 @@ class Group(msgspec.Struct, frozen=True, omit_defaults=True):
         return identity_of(self.name, self.tag)
 
     @property
+    def takes_mail_without_members(self) -> bool:
+        return self.is_list or self.has_mailbox or bool(self.outside)
+
+    @property
     def editing_managers(self) -> frozenset[str]:
         return frozenset(self.managers).difference(self.readers)
 

@@ -219,13 +219,22 @@ class Deletions:
         """Return what an administrator should know before deleting this owner, or ""."""
         groups = await self._common.groups.find_all(await self._common.groups.of(name))
         texts = []
-        if emptied := [group.name for group in groups if group.members == (name,)]:
+        emptied = [group for group in groups if group.members == (name,)]
+        if receiving := [x.name for x in emptied if x.takes_mail_without_members]:
+            texts.append(
+                tr(
+                    "{name} is the only member of {groups}. The new owner does not become a member.",
+                    name=name,
+                    groups=", ".join(receiving),
+                )
+            )
+        if refusing := [x.name for x in emptied if not x.takes_mail_without_members]:
             texts.append(
                 tr(
                     "{name} is the only member of {groups}. Mail to a group without members is refused, "
                     "and the new owner does not become a member.",
                     name=name,
-                    groups=", ".join(emptied),
+                    groups=", ".join(refusing),
                 )
             )
         own = await find_group(self._table, name)

@@ -80,6 +80,14 @@ class LeavingPagesTests(FrontendTests):
         self.assertIn("only member of lab.", (await self.admin.get("/admin/deletions/ann")).text)
         self.assertNotIn("only member", (await self.admin.get("/admin/deletions/bob")).text)
 
+    async def test_no_warning_of_refused_mail_for_a_list_or_a_mailbox(self):
+        for name, switch in (("news", "is_list"), ("office", "has_mailbox")):
+            await self.cloud.groups.create(name, members=["ann"])
+            await self.cloud.groups.update(name, **{switch: True})
+        warning = await self.cloud.deletions.warning("ann")
+        self.assertIn("only member of news, office.", warning)
+        self.assertNotIn("refused", warning)
+
     async def test_names_in_zip_files_are_safe_on_windows(self):
         await self.upload("ann", "..\\..\\v.txt", b"v")
         for path, folder in (("/account/export", "files/home"), ("/file/zip?folder=root", "Files")):

@@ -115,9 +115,7 @@ class Aliases:
         if await find_account(self._table, name) is not None:
             return
         group = await find_group(self._table, name)
-        if group is None or not (
-            group.members or group.outside or group.has_mailbox or group.is_list
-        ):
+        if group is None or not (group.members or group.takes_mail_without_members):
             raise BadAlias(
                 tr("there is no user {name}, and no group {name} with members", name=name)
             )
