@@ -3,6 +3,7 @@
 import re
 
 from penncloud.platform.config import Cluster
+from penncloud.services.base.migrations import DataVersion
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.forms.questions import Design, Option, Question
 from tests.services.sheets import workbooks
@@ -60,6 +61,26 @@ class FormsTests(ApiCase):
         self.assertRegex(table.text, r"Note\r\n.*,Eva,,,Late,\r\n$")
         await self.visitor.post(f"{self.link}/withdraw", {"receipt": receipt})
         self.assertEqual(((await self.visitor.get(own)).status, await self.names()), (404, []))
+
+    async def test_the_answer_of_a_deleted_member_is_marked_and_not_that_of_a_successor(self):
+        await self.make()
+        await self.visitor.log_in("grace")
+        await self.visitor.post(self.path, {"q-s": "b", "q-n": "Vegan"})
+        await self.cloud.migrations.advance(DataVersion(*[self.cloud.migrations.latest] * 3))
+        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.deletions.complete("grace")
+        for end in ("answers", "answers.csv"):
+            self.assertIn(
+                "grace (former member)", (await self.owner.get(f"{self.path}/{end}")).text
+            )
+        await self.cloud.deletions.release("grace", actor="admin")
+        await self.cloud.accounts.create("grace", "correct horse")
+        await self.visitor.log_in("grace")
+        self.assertNotIn("Vegan", (await self.visitor.get(self.path)).text)
+        await self.visitor.post(self.path, {"q-s": "a"})
+        table = (await self.owner.get(f"{self.path}/answers.csv")).text
+        self.assertIn("grace (former member),,Late,Vegan", table)
+        self.assertIn(",grace,grace,,Early", table)
 
     async def test_the_link_names_the_cloud_instead_of_one_frontend(self):
         await self.make()

@@ -9,7 +9,7 @@ from zipfile import ZipFile
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.base.migrations import VERSION_OF_0_6, UpgradePending
+from penncloud.services.base.migrations import VERSION_OF_0_6, DataVersion, UpgradePending
 from penncloud.services.base.notifications import Current, Kind, Notification, Source
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.formats.addresses import Address
@@ -314,6 +314,19 @@ class EndTests(GuestCase):
         await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
         self.assertEqual(self.rows_with("gina") | self.rows_with(self.name), {"audit"})
         self.assertNotEqual(await add_guest(self.cloud), self.name)
+
+    async def test_the_list_marks_a_deleted_inviter_also_if_the_name_is_used_again(self):
+        await self.guests.invite("ada", "gil@elsewhere.test")
+        boss = self.frontend.browser()
+        await boss.log_in("boss")
+        await self.cloud.migrations.advance(DataVersion(*[self.cloud.migrations.latest] * 3))
+        await self.cloud.deletions.start("ada", actor="boss")
+        await self.cloud.deletions.complete("ada")
+        self.assertIn("ada (former member)", (await boss.get("/admin/guests")).text)
+        await self.cloud.deletions.release("ada", actor="boss")
+        await self.cloud.accounts.create("ada", "correct horse")
+        page = await boss.get("/admin/guests", accept_language="de")
+        self.assertIn("ada (ehemaliges Mitglied)", page.text)
 
     async def test_a_guest_becomes_a_user_without_the_mark(self):
         await self.cloud.people.update(self.name, full_name="Gina Gast")

@@ -6,6 +6,9 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.identity.accounts import ACCOUNT
 from penncloud.services.identity.rows import DELETION_ROW, TAGS, USER_ROWS
 from penncloud.services.leaving.legacy import TAG_NAMES
+from tests.services.calendars.test_reminders import alarm
+from tests.web.calendars.test_task_details import GroupCase
+from tests.web.calendars.test_tasks import LIST
 from tests.web.team_case import TeamCase
 
 FORMER = "bob (former member)"
@@ -96,6 +99,27 @@ class SuccessorTests(SuccessorCase):
         await self.replace()
         [notification] = (await self.cloud.notifications.news("sam")).notifications
         self.assertEqual(notification.actor, FORMER)
+
+
+class TaskTests(GroupCase):
+    async def test_the_task_of_a_deleted_member_is_marked_and_not_that_of_a_successor(self):
+        await self.put(*alarm(";VALUE=DATE-TIME:20231120T140000Z"))
+        await self.assign("grace")
+        await self.cloud.groups.remove("lab", "grace")
+        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.deletions.complete("grace")
+        for path in (LIST, "/calendar/lab~default/tasks/one"):
+            self.assertIn(">grace (former member)<", (await self.browser.get(path)).text)
+        item = await (await self.cloud.calendars.open("ada", "lab~default")).get("one")
+        self.assertIn(b"VALARM", item.data)
+        await self.cloud.deletions.release("grace", actor="admin")
+        await self.cloud.accounts.create("grace", "correct horse")
+        await self.cloud.groups.add("lab", "grace")
+        successor = await self.browser_of("grace")
+        self.assertEqual(await self.listed("view=assigned", browser=successor), [])
+        await self.assign("grace")
+        self.assertIn("Poster", await self.listed("view=assigned", browser=successor))
+        self.assertEqual(await self.news(), ["Poster"])
 
 
 class EarlierReleaseTests(SuccessorCase):

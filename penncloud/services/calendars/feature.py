@@ -25,7 +25,12 @@ from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS, P
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
 from penncloud.services.calendars.ical.alarms import REMIND
-from penncloud.services.calendars.leaving import exported_files, hand_over, remove_personal
+from penncloud.services.calendars.leaving import (
+    end_assignments,
+    exported_files,
+    hand_over,
+    remove_personal,
+)
 from penncloud.services.calendars.link_administration import CalendarLinks
 from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.planner import CalendarPlanner
@@ -168,6 +173,8 @@ class CalendarsFeature(Feature):
             await self.scheduling.dispatch.run(view.owner)
             await remove_personal(view, owner)
             await self.reminders.of_readers.forget(view, owner)
+        if not is_guest(owner):
+            await end_assignments(self._common, self.calendars, owner)
         # Undelivered messages would be deleted with their owner.
         await self.scheduling.dispatch.run(owner)
         await super().delete(owner)

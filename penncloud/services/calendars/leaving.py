@@ -6,6 +6,7 @@ import hashlib
 import re
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import suppress
+from datetime import UTC
 from typing import Final
 
 from penncloud.platform.i18n import speaking, tr, translate
@@ -21,6 +22,7 @@ from penncloud.services.calendars.calendars import (
 from penncloud.services.calendars.ical.alarms import has_alarms_of, seen_by, without_alarms_of
 from penncloud.services.calendars.ical.calendar_files import join_objects
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.todo_details import with_former_assignee
 from penncloud.services.calendars.importing import add_missing
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name, inherited_key
 from penncloud.services.calendars.subscriptions import subscription_of
@@ -38,6 +40,7 @@ from penncloud.services.collections.collections import (
     BadCollection,
     Delete,
     NoSuchCollection,
+    ObjectTooLarge,
     Put,
     batches,
 )
@@ -144,6 +147,31 @@ async def _remove_from(view: CalendarView[Manage], name: str, user: str) -> None
             for item in await view.get_many([name]):
                 put = view.as_put(name, item.content, item.notes, others)
                 await view.write([put], ignores_quota=True)
+
+
+async def end_assignments(common: Common, calendars: Calendars, user: str) -> None:
+    """Mark the tasks of a deleted user, which the next one with this name would get.
+
+    It reads the tasks of all groups, because the user can have left a group earlier.
+    """
+    domain = common.cluster.domain
+    for group in await common.groups.all():
+        for view in await _with_own_objects(calendars, group.name):
+            with suppress(NoSuchCollection):
+                async for item in view.of_kind("VTODO", UTC):
+                    # A task without room for the mark must not stop the deletion.
+                    with suppress(ObjectTooLarge):
+                        if with_former_assignee(item.content, user, domain):
+                            await _end_assignment(view, item.name, user, domain)
+
+
+@retry_on_conflict
+async def _end_assignment(view: CalendarView[Manage], name: str, user: str, domain: str) -> None:
+    for stored in await view.stored().objects([name]):
+        seen = CalendarObject(seen_by(stored.data, view.whose))
+        if task := with_former_assignee(seen, user, domain):
+            put = view.as_put(name, task, stored.notes, stored.data)
+            await view.write([put], ignores_quota=True)
 
 
 async def _add(target: CalendarView[Manage], puts: list[Put]) -> None:

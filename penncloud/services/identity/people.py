@@ -51,6 +51,7 @@ from penncloud.services.identity.profiles import (
     PERSONS,
     PERSONS_BY_WORD,
     PROFILE,
+    DeletedPerson,
     Person,
     Persons,
     Photo,
@@ -114,11 +115,14 @@ class People:
         profile = await USER_ROWS.open(self._table, name).get(PROFILE)
         return person_of(name, profile)
 
-    async def get_many(self, names: Iterable[str], *, must_be_exact: bool = False) -> Persons:
+    async def get_many(
+        self, names: Iterable[str], *, must_be_exact: bool = False, marks_deleted: bool = False
+    ) -> Persons:
         """Return people for a page, with one read. The names can be any texts, and can repeat.
 
         While the directory is unavailable, they have only usernames, unless they `must_be_exact`.
         The name of a guest who has become a user gives that user.
+        With `marks_deleted`, a name that nobody has gives a `DeletedPerson`.
         """
         users = [name for name in dict.fromkeys(names) if is_person_name(name)]
         if not users:
@@ -131,6 +135,9 @@ class People:
             people = dict(zip(users, found, strict=True))
             if gone := [name for name in users if not people[name] and is_guest(name)]:
                 people.update(await self._successors(directory, gone))
+            # Before the migration, the directory lacks the accounts of version 0.3.
+            if marks_deleted and not all(found) and await self._migrations.is_done(INDEX_PEOPLE):
+                return Persons({name: x or DeletedPerson(name) for name, x in people.items()})
         except Unavailable:
             if must_be_exact:
                 raise
@@ -145,7 +152,7 @@ class People:
     async def identify(self, identities: Iterable[Identity]) -> Persons:
         """Like `get_many`, by identities. Somebody whose name has a new owner is a `former_member`."""
         names = {each: name_of(each) for each in identities}
-        present = await self.get_many(names.values())
+        present = await self.get_many(names.values(), marks_deleted=True)
         found = Persons()
         for identity, name in names.items():
             person = present[name]

@@ -89,6 +89,14 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
         return find_zone(self.time_zone or self.browser_zone) or UTC
 
 
+class DeletedPerson(Person, frozen=True):
+    """Somebody whose account is deleted. Only the label is marked, so programs still get the username."""
+
+    @property
+    def label(self) -> str:
+        return translate(name_message(former_member(self.name)))
+
+
 def former_member(name: str) -> str:
     return name + FORMER_MEMBER
 

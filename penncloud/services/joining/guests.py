@@ -24,7 +24,12 @@ from penncloud.services.formats.addresses import comparable
 from penncloud.services.formats.times import day_ending_at, end_of_day, utc_time
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.credentials import end_guest_logins
-from penncloud.services.identity.profiles import ProfileChange, check_full_name
+from penncloud.services.identity.profiles import (
+    DeletedPerson,
+    ProfileChange,
+    check_full_name,
+    former_member,
+)
 from penncloud.services.identity.rows import GUEST, GUEST_INDEX_ROW, GUEST_NAMES, USER_ROWS, Guest
 from penncloud.services.identity.user_names import user_name
 from penncloud.services.joining.imports import Imports
@@ -181,12 +186,13 @@ class GuestAdministration:
     async def _describe(self, guest: Guest) -> GuestInfo:
         common = self._common
         login = await common.accounts.last_login(guest.name)
+        inviter = (await common.people.identify([guest.inviter]))[guest.inviter]
         info = GuestInfo(
             guest.name,
             guest.address,
             (await common.people.get(guest.name)).full_name,
             "active" if login else "invited",
-            (await common.people.identify([guest.inviter]))[guest.inviter].name,
+            former_member(inviter.name) if isinstance(inviter, DeletedPerson) else inviter.name,
             utc_time(guest.created),
             utc_time(login) if login else None,
             None if guest.expires is None else day_ending_at(guest.expires, UTC),

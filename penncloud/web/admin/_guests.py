@@ -9,6 +9,7 @@ from penncloud.platform.i18n import message_of, tr
 from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.identity.cloud_settings import GUEST_MODES
 from penncloud.services.identity.guests.guests import CannotInvite
+from penncloud.services.identity.profiles import name_message
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.guests import GuestAdministration
 from penncloud.web.admin._layout import AdminPages
@@ -41,6 +42,7 @@ class GuestAdminPages(AdminPages):
             problem,
             guests=guests[:PER_PAGE],
             next=guests[PER_PAGE - 1].position if len(guests) > PER_PAGE else "",
+            name_message=name_message,
             search=search,
             address=address,
             mode=(await self._cloud.settings.stored()).guests,

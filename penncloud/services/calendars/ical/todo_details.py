@@ -18,12 +18,15 @@ from penncloud.services.calendars.ical.times import (
 )
 from penncloud.services.calendars.ical.todos import current, is_at_place
 from penncloud.services.formats.addresses import comparable
+from penncloud.services.identity.profiles import former_member
 
 # The values that apps with three levels write (RFC 5545, 3.8.1.9).
 HIGH: Final = 1
 MEDIUM: Final = 5
 LOW: Final = 9
 MAX_ASSIGNEES: Final = 20
+# A parameter of an attendee whose account is deleted. The address can get a new owner.
+_FORMER: Final = "X-PENNCLOUD-FORMER"
 _LEVELS: Final = dict.fromkeys("1234", HIGH) | {"5": MEDIUM} | dict.fromkeys("6789", LOW)
 
 
@@ -50,6 +53,23 @@ def set_assignee(task: Component, attendee: Property | None, domain: str) -> Non
     """Replace the attendees of a domain. Those from elsewhere stay."""
     kept = [x for x in task.properties if x.name != "ATTENDEE" or not _name_in(x, domain)]
     task.properties = [*kept, attendee] if attendee else kept
+
+
+def with_former_assignee(content: CalendarObject, user: str, domain: str) -> CalendarObject | None:
+    """Return a task whose `assignees_of` have a user as a `former_member`, or None if it is not theirs."""
+
+    def is_theirs(line: Property) -> bool:
+        return line.name == "ATTENDEE" and _name_in(line, domain) == user
+
+    if not any(is_theirs(line) for task in content.components for line in task.properties):
+        return None
+    calendar = content.calendar.copy()
+    for task in calendar.named("VTODO"):
+        task.properties = [
+            x.with_parameters(x_penncloud_former="TRUE") if is_theirs(x) else x
+            for x in task.properties
+        ]
+    return CalendarObject(calendar.encode())
 
 
 def reminder_times(content: CalendarObject, zone: tzinfo) -> list[float]:
@@ -101,4 +121,6 @@ def _timed(
 def _name_in(attendee: Property, domain: str) -> str:
     address = comparable(written_address(attendee))
     name = address.partition("@")[0]
-    return name if address == comparable(f"{name}@{domain}") else ""
+    if address != comparable(f"{name}@{domain}"):
+        return ""
+    return former_member(name) if attendee.parameter(_FORMER) else name
