@@ -149,7 +149,7 @@ class FormsTests(ApiCase):
         file = await self.owner.get(url)
         self.assertEqual(
             (file.text, file.header("content-disposition")),
-            ("<script>", "attachment; filename*=UTF-8''%C3%A4.html"),
+            ("<script>", "attachment; filename=\"_.html\"; filename*=UTF-8''%C3%A4.html"),
         )
         self.assertEqual((await self.visitor.get(url)).status, 303)
 

@@ -47,7 +47,7 @@ from penncloud.web.core.errors import (
 )
 from penncloud.web.core.languages import locale_of, translate_message
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
-from penncloud.web.core.security import SAFE_METHODS
+from penncloud.web.core.security import SAFE_METHODS, disposition
 from penncloud.web.core.time_zones import reader_zone, time_zone
 from penncloud.web.core.werkzeug_internals import omit_url_builders
 
@@ -458,7 +458,7 @@ async def send_download(
         except TooManyExports as error:
             raise WebError(429, message_of(error)) from error
         request.setHeader("content-type", content_type)
-        request.setHeader("content-disposition", f'attachment; filename="{name}"')
+        request.setHeader("content-disposition", disposition("attachment", name))
         await request.send(first)
         await request.send_all(pieces)
 

@@ -6,6 +6,7 @@ import hmac
 import re
 from collections.abc import Iterable
 from typing import Final
+from urllib.parse import quote
 
 from penncloud.platform.addresses import normal_host
 
@@ -36,6 +37,17 @@ _ACTIVE_TYPE: Final = re.compile(r"(?i)script|html|svg|/css|/wasm|[/+]xml")
 _HOST: Final = re.compile(rb"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::([0-9]{1,5}))?")
 _CONTROL: Final = re.compile(rb"[\x00-\x08\x0a-\x1f\x7f]")
 _CONTROL_TEXT: Final = re.compile(r"[\x00-\x1f\x7f]")
+# Some clients misread percent signs and backslashes (RFC 6266, appendix D).
+_NOT_PLAIN: Final = re.compile(r'[^ -~]|["\\%/]')
+# Allowed besides letters and digits (RFC 8187, attr-char).
+_ATTR_CHARS: Final = "!#$&+-.^_`|~"
+
+
+def disposition(kind: str, name: str) -> str:
+    """Return a Content-Disposition header (RFC 6266), with an ASCII name for old clients."""
+    plain = _NOT_PLAIN.sub("_", name)
+    extended = quote(name, safe=_ATTR_CHARS)
+    return f"{kind}; filename=\"{plain}\"; filename*=UTF-8''{extended}"
 
 
 def download_type(content_type: str) -> str:

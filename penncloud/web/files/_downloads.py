@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from functools import partial
 from typing import Final
-from urllib.parse import quote
 
 from attrs import frozen
 
@@ -18,7 +17,7 @@ from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.conditions import check_conditions, is_cached
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.security import download_type
+from penncloud.web.core.security import disposition, download_type
 from penncloud.web.files._entries import inline_type, viewer_kind
 
 # Displayed files cannot run scripts, submit forms or access this site.
@@ -26,10 +25,6 @@ _SANDBOX: Final = (
     "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
 )
 _ONE_RANGE: Final = re.compile(r"bytes=[ ,]*([0-9]{0,39})-([0-9]{0,39})[ ,]*", re.IGNORECASE)
-# Some clients misread percent signs and backslashes (RFC 6266, appendix D).
-_NOT_PLAIN: Final = re.compile(r'[^ -~]|["\\%]')
-# Allowed besides letters and digits (RFC 8187, attr-char).
-_ATTR_CHARS: Final = "!#$&+-.^_`|~"
 
 
 async def send_content(request: WebRequest, home: Reader, entry: Entry, view: bool) -> None:
@@ -147,10 +142,3 @@ def is_unmodified(if_range: str | None, etag: str, modified: float) -> bool:
         return True
     value = if_range.strip()
     return value in (etag, http_date(modified))
-
-
-def disposition(kind: str, name: str) -> str:
-    """Return a Content-Disposition header (RFC 6266), with an ASCII name for old clients."""
-    plain = _NOT_PLAIN.sub("_", name)
-    extended = quote(name, safe=_ATTR_CHARS)
-    return f"{kind}; filename=\"{plain}\"; filename*=UTF-8''{extended}"

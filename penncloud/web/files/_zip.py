@@ -19,8 +19,9 @@ from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.zip_format import MAX_PATH_BYTES, Member, safe_path, zip_pieces
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import disposition
 from penncloud.web.files._arguments import existing_entry, read_arguments
-from penncloud.web.files._downloads import check_download, disposition
+from penncloud.web.files._downloads import check_download
 from penncloud.web.files._entries import FilePages
 
 MAX_MEMBERS: Final = 200_000

@@ -7,7 +7,6 @@ from datetime import date
 from decimal import Decimal
 from functools import partial
 from typing import Any, Final
-from urllib.parse import quote
 
 from attrs import frozen
 
@@ -25,6 +24,7 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import disposition
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.core.topics import Batch, Event, Feed
 from penncloud.web.forms._pages import form_page, open_form, path_of, zone_for
@@ -162,10 +162,7 @@ class ResultPages:
     ) -> None:
         request.rights.hold(partial(self._open, request, address))
         request.setHeader("content-type", content_type)
-        request.setHeader(
-            "content-disposition",
-            f"attachment; filename*=UTF-8''{quote(name.replace('/', '-'), safe='')}",
-        )
+        request.setHeader("content-disposition", disposition("attachment", name.replace("/", "-")))
 
 
 async def open_answers(forms: Forms, user: str, address: str) -> Access[Read]:

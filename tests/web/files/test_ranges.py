@@ -14,11 +14,10 @@ from twisted.web.http_headers import Headers
 from penncloud.services.formats.http_dates import http_date
 from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.conditions import is_cached
-from penncloud.web.core.security import download_type
+from penncloud.web.core.security import disposition, download_type
 from penncloud.web.files._downloads import (
     NotSatisfiable,
     Range,
-    disposition,
     is_unmodified,
     parse_range,
 )
