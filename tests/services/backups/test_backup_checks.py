@@ -5,7 +5,7 @@ from pathlib import Path
 
 from penncloud.platform.config import Cluster
 from penncloud.services.backups.plan.plan import Plan
-from penncloud.services.backups.plan.state import EXPIRES_OBJECTS, findings
+from penncloud.services.backups.plan.state import EXPIRES_OBJECTS, KEEPS_VERSIONS, findings
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.files import Directory
 from penncloud.services.backups.storage.planned import PlannedRun
@@ -100,11 +100,17 @@ class RotatingCheckTests(test_backups.BackupTestCase):
         self.assertEqual((sum(problems), problems[-1]), (1, False))
 
     def test_advice_is_shown_while_it_applies_and_is_no_problem(self):
-        for self.files.texts in (["Add a rule."], []):
+        for self.files.texts in ([KEEPS_VERSIONS], []):
             self.read_after(WEEK_S)
             self.assertEqual(self.run_now(self.plans.status()).advice, self.files.texts)
             levels = {each.level for each in findings(self.plan, self.state, self.now)}
             self.assertEqual(levels, {"ok"})
+
+    def test_disk_that_is_not_mounted_is_a_warning(self):
+        self.files.texts = ["/backup: its disk is not mounted"]
+        self.read_after(WEEK_S)
+        levels = {each.id: each.level for each in findings(self.plan, self.state, self.now)}
+        self.assertEqual(levels["backups:target"], "warn")
 
     def test_bucket_that_deletes_current_objects_is_a_warning(self):
         self.files.texts = [EXPIRES_OBJECTS]

@@ -177,8 +177,9 @@ def findings(plan: Plan | None, state: State, now: float) -> list[Finding]:
     if EXPIRES_OBJECTS in state.advice:
         add("warn", "expiry", tr("the bucket will delete them"), EXPIRES_OBJECTS)
     elif state.advice:
-        # No warning: without the right to read the bucket's rules, it could never end.
-        add("ok", "target", tr("advice: {advice}", advice=advice_message(state.advice)), "")
+        # Without the right to read the bucket's rules, a warning about versions could never end.
+        level: Level = "ok" if KEEPS_VERSIONS in state.advice else "warn"
+        add(level, "target", tr("advice: {advice}", advice=advice_message(state.advice)), "")
     if plan is not None and plan.paused:
         add("warn", "paused", tr("automatic backups are paused"), "`penncloud backup-plan resume`")
     return found
