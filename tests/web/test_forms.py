@@ -169,6 +169,8 @@ class FormsTests(ApiCase):
         self.assertIn(",1200,1.200,12.5\r\n", table.text)
         page = await self.visitor.get(sent.header("location") + "&change=1")
         self.assertRegex(page.text, '<input type="text"[^>]* value="1,200"')
+        summary = await self.owner.get(f"{self.path}/results", accept_language="de-DE")
+        self.assertIn(">12,5<", summary.text)
 
     async def test_a_workbook_has_dates_as_dates_unless_they_are_too_early(self):
         await self.make(**{f"{x}-{y}": "date" for y in "abc" for x in ("title", "kind")})
