@@ -458,7 +458,9 @@ async def send_download(
         except TooManyExports as error:
             raise WebError(429, message_of(error)) from error
         request.setHeader("content-type", content_type)
-        request.setHeader("content-disposition", disposition("attachment", name))
+        # These names are in ASCII, and scripts can rely on the header ending with them.
+        plain, _, _ = disposition("attachment", name).rpartition(";")
+        request.setHeader("content-disposition", plain)
         await request.send(first)
         await request.send_all(pieces)
 

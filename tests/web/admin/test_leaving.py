@@ -35,7 +35,9 @@ class LeavingPagesTests(FrontendTests):
     async def test_download_my_data(self):
         self.assertIn('href="/account/export"', (await self.ann.get("/account")).text)
         answer = await self.ann.get("/account/export")
-        self.assertIn("penncloud-ann.zip", answer.header("content-disposition"))
+        self.assertEqual(
+            answer.header("content-disposition"), 'attachment; filename="penncloud-ann.zip"'
+        )
         account = zipfile.ZipFile(io.BytesIO(answer.body)).read("identity/account.json")
         self.assertEqual(json.loads(account)["name"], "ann")
         self.assertNotEqual((await self.frontend.browser().get("/account/export")).status, 200)
