@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime, tzinfo
+from datetime import UTC, datetime, tzinfo
 from math import inf
 from typing import Final
 
@@ -32,7 +32,11 @@ from penncloud.services.calendars.ical.times import (
     time_property,
     time_text,
 )
-from penncloud.services.calendars.ical.todo_details import set_assignee, set_reminder
+from penncloud.services.calendars.ical.todo_details import (
+    keep_reminder_clocks,
+    set_assignee,
+    set_reminder,
+)
 from penncloud.services.calendars.legacy import with_short_months
 from penncloud.services.calendars.scheduling.assignments import tell_assignees
 from penncloud.services.calendars.view import (
@@ -55,7 +59,10 @@ class BadTask(BadObject):
 
 
 class TaskFields(msgspec.Struct, frozen=True):
-    """`rule` is the value of RRULE, or "". `assignee` is a user or "", and `link` a URL."""
+    """`rule` is the value of RRULE, or "". `assignee` is a user or "", and `link` a URL.
+
+    In `zone`, the reminders keep their time of day when `due` changes.
+    """
 
     title: str | UnsetType = UNSET
     notes: str | UnsetType = UNSET
@@ -66,6 +73,7 @@ class TaskFields(msgspec.Struct, frozen=True):
     parent: Item | UnsetType = UNSET
     assignee: str | UnsetType = UNSET
     reminder: datetime | UnsetType | None = UNSET
+    zone: tzinfo = UTC
 
 
 @frozen
@@ -193,6 +201,7 @@ class Tasks:
             draft = rebuilt(old, [each.copy() for each in old.components])
         else:
             draft = rebuilt(old, todos.rescheduled(old, due))
+            keep_reminder_clocks(old, draft, fields.zone)
         _write_details(draft, fields)
         if fields.assignee is not UNSET:
             await self._assign(view, draft, fields.assignee)

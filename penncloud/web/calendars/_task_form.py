@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from typing import Any, Final
 
@@ -77,6 +76,7 @@ class TypedTask(msgspec.Struct, frozen=True):
         if (self.due_date, self.due_time) != (opened.due_date, opened.due_time):
             due = self._due(now.tzinfo or UTC)
             fields["due"] = in_zone_of(old_due, due) if due and old_due else due
+            fields["zone"] = now.tzinfo or UTC
         if self.repeat not in (opened.repeat, KEPT):
             fields["rule"] = Repetition(self.repeat).rule(date.min)
         if self.priority != opened.priority:
@@ -89,12 +89,6 @@ class TypedTask(msgspec.Struct, frozen=True):
                 raise BadTask(tr("the time of the reminder has passed"))
         elif self.reminder_date and opened.due_date and not self.due_date:
             fields["reminder"] = self._reminder(now)  # It may have been relative to the due date.
-        elif self.reminder_date and bool(self.due_time) != bool(opened.due_time):
-            # Otherwise it would also move by the hours between midnight and the due time.
-            old, new = read_day(opened.due_date), read_day(self.due_date)
-            if old and new:
-                with suppress(OverflowError):
-                    fields["reminder"] = self._reminder(now) + (new - old)
         return TaskFields(**fields)
 
     def _due(self, zone: tzinfo) -> Time | None:

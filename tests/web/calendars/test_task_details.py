@@ -74,6 +74,34 @@ class FieldTests(TaskCase):
                 form = await self.opened()
                 self.assertEqual((form["reminder_date"], form["reminder_time"]), (day, "09:00"))
 
+    async def triggers_after(self, due, triggers, **fields):
+        await self.task(due, *(line for each in triggers for line in alarm(each)))
+        await self.edit(**fields)
+        return re.findall(r"TRIGGER(\S+)", await self.data())
+
+    async def test_further_alarms_keep_their_times_too(self):
+        fixed = [f";VALUE=DATE-TIME:202311{day}T080000Z" for day in (19, 20)]
+        found = await self.triggers_after(
+            "DUE;VALUE=DATE:20231120", [*fixed, ";RELATED=END:PT12H"], due_time="17:00"
+        )
+        self.assertEqual(found, [*fixed, ";RELATED=END:-PT300M"])
+
+    async def test_alarms_that_mean_the_due_time_follow_it(self):
+        triggers = [f";RELATED=END:{each}" for each in ("PT0S", "-PT15M", "-P1D")]
+        found = await self.triggers_after("DUE;VALUE=DATE:20231120", triggers, due_time="17:00")
+        self.assertEqual(found, triggers)
+
+    async def test_a_reminder_keeps_its_time_when_the_task_moves_into_summer(self):
+        found = await self.triggers_after(
+            "DUE;VALUE=DATE:20231120", [";VALUE=DATE-TIME:20231120T080000Z"], due_date="2024-06-20"
+        )
+        self.assertEqual(found, [";VALUE=DATE-TIME:20240620T070000Z"])
+
+    async def test_a_first_due_date_leaves_the_reminder(self):
+        fixed = [";VALUE=DATE-TIME:20231121T080000Z"]
+        found = await self.triggers_after("DTSTART:20231120T080000Z", fixed, due_date="2023-11-30")
+        self.assertEqual(found, fixed)
+
     async def test_extreme_values_of_an_app_break_no_page(self):
         for time in ("00010101T000000Z", "99991231T235959Z"):
             lines = "PRIORITY:high", "URL:javascript:alert(1)", "RELATED-TO:" + "x" * 5000
@@ -82,6 +110,8 @@ class FieldTests(TaskCase):
                 page = await self.browser.get(path)
                 self.assertEqual((path, page.status), (path, 200))
                 self.assertNotIn("javascript:", page.text)
+            await self.edit(due_date="2023-11-20", due_time="")
+            self.assertIn("DUE;VALUE=DATE:20231120", await self.data())
 
 
 class SubtaskTests(TaskCase):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, tzinfo
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
 
 from penncloud.services.calendars.ical.alarms import MAX_ALARMS, MAX_LEAD_DAYS, alarms_of
@@ -12,11 +13,12 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import (
     duration_text,
+    instant,
     stamp_property,
     wall_clock,
     zone_of,
 )
-from penncloud.services.calendars.ical.todos import current, is_at_place
+from penncloud.services.calendars.ical.todos import current, due_of, is_at_place
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.identity.profiles import former_member
 
@@ -27,6 +29,7 @@ LOW: Final = 9
 MAX_ASSIGNEES: Final = 20
 # A parameter of an attendee whose account is deleted. The address can get a new owner.
 _FORMER: Final = "X-PENNCLOUD-FORMER"
+_SHORT_LEAD: Final = timedelta(hours=2)
 _LEVELS: Final = dict.fromkeys("1234", HIGH) | {"5": MEDIUM} | dict.fromkeys("6789", LOW)
 
 
@@ -91,6 +94,39 @@ def set_reminder(draft: CalendarObject, time: datetime | None) -> None:
             lines = [Property("ACTION", "DISPLAY"), Property("DESCRIPTION", "Reminder")]
             task.children.insert(0, alarm := Component("VALARM", lines))
         alarm.set(_trigger(time, shown if draft.series.repeats else None))
+
+
+def keep_reminder_clocks(old: CalendarObject, draft: CalendarObject, zone: tzinfo) -> None:
+    """Let the alarms of a rescheduled `draft` move by whole days, unless it had and has a due time."""
+    before, after = current(old), current(draft)
+    if before is None or after is None or not (before.is_all_day or after.is_all_day):
+        return
+    if due_of(old) is None or due_of(draft) is None:
+        return
+    pairs = zip(
+        _timed(before.component, before, zone), _timed(after.component, after, zone), strict=False
+    )
+    for (_, old_s), (source, new_s) in pairs:
+        [alarm], line = alarms_of(Component("VTODO", [], [source])), source.all("TRIGGER")[0]
+        with suppress(OverflowError, ValueError):  # in the years 1 and 9999
+            first, last = (
+                datetime.fromtimestamp(instant(x.end, zone), zone) for x in (before, after)
+            )
+            wanted_s = (
+                datetime.fromtimestamp(old_s, zone) + (last.date() - first.date())
+            ).timestamp()
+            if isinstance(alarm.trigger, datetime):
+                source.set(line._replace(value=stamp_property("", wanted_s).value))
+            elif (alarm.is_from_end or before.start == before.end) and (
+                not before.is_all_day or (not after.is_all_day and _is_time_of_day(alarm.trigger))
+            ):
+                distance = alarm.trigger + timedelta(seconds=wanted_s - new_s)
+                source.set(line._replace(value=duration_text(distance)))
+
+
+def _is_time_of_day(distance: timedelta) -> bool:
+    """On a day, "15 hours before" means 9:00. "15 minutes before" and "a day before" mean no time."""
+    return -distance % timedelta(days=1) > _SHORT_LEAD
 
 
 def _trigger(time: datetime, repeating: Occurrence | None) -> Property:

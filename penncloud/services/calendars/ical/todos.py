@@ -128,12 +128,13 @@ def is_at_place(alarm: Component) -> bool:
 
 
 def _set_due(task: Component, shown: Occurrence | None, due: Time | None, *, repeats: bool) -> None:
+    was_due = repeats or task.get("DUE") or task.get("DURATION")
     task.remove("DURATION")
     if due is None:
         task.remove("DUE")
         return
     task.set(time_property("DUE", due))
-    if shown:
+    if shown and was_due:
         _shift_alarms(task, instant(due) - instant(shown.end))
     if shown and task.get("DTSTART"):
         start = later(due, shown.start - shown.end) if repeats else _like(due, shown.start)
