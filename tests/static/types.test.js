@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -26,7 +26,10 @@ const SCRIPTS = {
 test("new scripts need right types, and can import the exempt ones and the libraries", (t) => {
   const root = mkdtempSync(join(tmpdir(), "penncloud-scripts-"));
   t.after(() => rmSync(root, { recursive: true }));
-  cpSync(join(ROOT, "static/js"), join(root, "static/js"), { recursive: true });
+  for (const name of ["http.js", "i18n.js", "notice.js"]) {
+    cpSync(join(ROOT, "static/js/core", name), join(root, "static/js/core", name));
+  }
+  mkdirSync(join(root, "static/js/chat"));
   for (const [name, text] of Object.entries(SCRIPTS)) {
     writeFileSync(join(root, "static/js", name), text);
   }

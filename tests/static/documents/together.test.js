@@ -152,11 +152,13 @@ test("thousands of replacements and a long paste are divided", async (t) => {
   ann.view.dispatch({ changes: Array.from({ length: 3000 }, (_, i) => ({ from: 4 * i, to: 4 * i + 1, insert: "xy" })) });
   await ann.hasState("saved");
   await hasFile(ann, "xy b\n".repeat(3000));
+  // Few lines, because without a layout the editor draws them all.
+  const pasted = `${"a long 😀 ".repeat(99)}a long 😀\n`.repeat(120);
   const sizes = [];
   ann.shared.text.doc.on("update", (update) => sizes.push(update.length));
-  ann.view.dispatch({ changes: [{ from: 0, insert: "a long 😀\n".repeat(12000) }, { from: 2, to: 15000 }] });
+  ann.view.dispatch({ changes: [{ from: 0, insert: pasted }, { from: 2, to: 15000 }] });
   assert.ok(sizes.length && Math.max(...sizes) < 100_000, String(sizes));
-  await hasFile(ann, `${"a long 😀\n".repeat(12000)}xy`);
+  await hasFile(ann, `${pasted}xy`);
 });
 
 test("a discussion from the mention to its deletion", async (t) => {
