@@ -29,9 +29,14 @@ from tests.processes import postgres, s3_server
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 
 _IDLE_TIMEOUT_S: Final = 20.0
+# The servers are forks of the command that starts them, so they inherit this.
+_CHEAP_HASHES: Final = """from penncloud.services.identity import passwords
+passwords.default_hasher = lambda: passwords.PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)"""
 
 
 class VisitedCluster(RunningCluster):
+    before_start = _CHEAP_HASHES
+
     def frontend_url(self, number: int) -> str:
         """Return the URL of a frontend, without the load balancer and without a final slash."""
         return f"http://localhost:{self.document.http[number - 1].port}"

@@ -70,6 +70,8 @@ class CommandFailed(AssertionError):
 class RunningCluster:
     """A cluster in `directory`. `options` are additional options of `penncloud up`."""
 
+    before_start = ""  # Python code that `penncloud up` executes first
+
     def __init__(self, directory: str, options: Sequence[str] = ()) -> None:
         self.layout = Layout.at(directory)
         self._options = list(options)
@@ -104,9 +106,8 @@ class RunningCluster:
             settings += FEW_HEARTBEATS
             if set(WITHOUT_REPLICAS) <= set(self._options):
                 settings.append("--set=coordinator.heartbeat_ms=500")
-        self.command(
-            [*up, *self._ports, *settings, *self._options], stdin, timeout_s=PATIENCE_S + 60
-        )
+        arguments = [*up, *self._ports, *settings, *self._options]
+        self.command(arguments, stdin, timeout_s=PATIENCE_S + 60, before=self.before_start)
 
     def invite(self) -> str:
         """Return a token with which a machine can join."""
