@@ -58,6 +58,8 @@ def _targets():
 
     logging.disable()
     gc.freeze()  # Otherwise an input would pay for a collection that visits all modules.
+    # With the threshold of the tests, it would pay for the garbage of thousands of inputs.
+    gc.set_threshold(700)
     return TARGETS
 
 
