@@ -11,7 +11,7 @@ from penncloud.services.sheets.model import MAX_COLUMNS, MAX_ROWS, Delete, Inser
 
 BROKEN: Final = "#REF!"
 TEXT: Final = r'"(?:[^"]|"")*+"?'
-QUOTED: Final = r"'(?:[^']|'')*+'"
+QUOTED: Final = r"(?<!')'(?:[^']|'')*+'"
 # The columns of a table, in which an apostrophe escapes a bracket.
 BRACKETS: Final = r"\[(?:'.|[^\[\]']|\[(?:'.|[^\[\]'])*+\])*+\]"
 _LETTER: Final = r"[\w.\\?\u00a1-\U0010ffff]"
@@ -54,7 +54,7 @@ def column_name(column: int) -> str:
 @lru_cache(MAX_COLUMNS)
 def column_index(name: str) -> int:
     index = 0
-    for letter in name.upper():
+    for letter in name[:4].upper():  # Four letters are beyond the grid already.
         index = index * 26 + ord(letter) - ord("A") + 1
     return index - 1
 

@@ -9,6 +9,7 @@ from twisted.internet.task import Clock
 from penncloud.services.files.documents.differences import Replacement
 from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.documents.updates import BadUpdate
+from tests.harness.fuzzing.time_limits import LIMIT
 
 SERVER = 77
 TEXT = "añ😀b\n日本 c"
@@ -78,6 +79,7 @@ def document_updates(given):
     """Each part of the input is an update, and also a state vector."""
     text = new_text()
     for part in given.split(_SEPARATOR):
+        LIMIT.give_way()  # Each is a request of its own.
         with suppress(BadUpdate):
             result_of(text.accept(part))
         text.state(part)

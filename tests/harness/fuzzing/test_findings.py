@@ -1,5 +1,6 @@
 """Inputs that the fuzzer has found."""
 
+import re
 from unittest.mock import Mock
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -13,10 +14,13 @@ from penncloud.services.contacts.fields import fields_of
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.formats.csv_tables import read_rows
 from penncloud.services.formats.sources import Unreadable
+from penncloud.services.mail.imports import mbox_splitter
 from penncloud.services.moving.dav.nextcloud_shares import file_shares
 from penncloud.services.previews import office_html
 from penncloud.services.previews.documents import read_text
 from penncloud.services.push.protocol import retry_after_s
+from penncloud.services.sheets import references
+from penncloud.services.sheets.xlsx import formulas
 from tests.harness.fuzzing.previews import office_files
 from tests.services.mail.message.test_parsing import calls_made_by
 
@@ -98,3 +102,28 @@ class FindingTests(SynchronousTestCase):
         self.patch(_dialect, "_DIFF", pattern)
         _dialect.parse("- a\n" * 20)
         self.assertEqual(pattern.search.call_count, 1)
+
+    def test_the_header_after_zero_bytes_in_an_mbox_file_ends_at_the_next_such_line(self):
+        counting = Mock(wraps=mbox_splitter.count_usual_fields)
+        self.patch(mbox_splitter, "count_usual_fields", counting)
+        text = b"From 26\nFrom: a@b\n\0" * 100
+        self.assertEqual(len(list(mbox_splitter.Splitter(iter([text]), 10_000).messages())), 100)
+        self.assertLess(sum(len(each.args[0]) for each in counting.call_args_list), len(text))
+
+    def test_a_formula_is_searched_once_for_the_ends_of_its_intersections(self):
+        def stored():
+            tokens = formulas.tokenize("@(" * 200 + "A:A" + ")" * 200)
+            return formulas.as_stored(tokens, "", is_array=True)
+
+        self.assertEqual(stored(), "_xlfn.SINGLE((" * 200 + "A:A" + "))" * 200)
+        self.assertLess(calls_made_by(stored), 20_000)
+
+    def test_the_name_of_a_sheet_does_not_begin_within_doubled_apostrophes(self):
+        """From each of them, the rest of the formula would be read again."""
+        self.assertIsNone(re.compile(references.QUOTED).match("a''b''c'", 2))
+
+    def test_an_intersection_has_only_one_sign(self):
+        self.assertFalse(formulas.is_well_formed(formulas.tokenize("@@A:A")))
+
+    def test_a_column_with_thousands_of_letters_is_no_huge_number(self):
+        self.assertTrue(references.MAX_COLUMNS <= references.column_index("A" * 5000) < 2**32)

@@ -175,7 +175,7 @@ class Splitter:
         if not has_field:
             return False
         # Ending at the next such line keeps the time linear.
-        header = self._read(at + line.end(), HEAD_BYTES).partition(b"\nFrom ")[0]
+        header = _BEFORE_FROM.split(self._read(at + line.end(), HEAD_BYTES), 1)[0]
         fields = count_usual_fields(header)
         if _THUNDERBIRD.fullmatch(words):
             return fields >= 1
@@ -187,6 +187,8 @@ class Splitter:
     def _counted_end(self, start: int) -> int | None:
         """Return the end of a message if a separator or the end follows what Content-Length counts."""
         head = self._read(start, HEAD_BYTES)
+        if b"\n\n" not in head and b"\n\r" not in head:  # This is much faster than the pattern.
+            return None
         empty_line = EMPTY_LINE.search(head)
         field = empty_line and _CONTENT_LENGTH.search(head, 0, empty_line.start())
         if not empty_line or not field or (length := int(field[1])) > self._max_bytes:

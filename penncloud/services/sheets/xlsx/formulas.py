@@ -7,6 +7,7 @@ people mark with "@" where a formula takes only the cell in its own row or colum
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import Final
@@ -116,7 +117,7 @@ def is_well_formed(tokens: list[Token]) -> bool:
     """Return whether operands, operators and parentheses fit. Excel refuses a file in which they do not."""
     before, has_operand = "operator", False
     has_lambda = any(each.function == "LAMBDA" for each in tokens)
-    for token in tokens:
+    for at, token in enumerate(tokens):
         inner = token.calls[-1] if token.calls else None
         if token.kind in (*_OPERANDS, "open"):
             is_intersection = bool(token.space) and "value" not in (before, token.kind)
@@ -133,7 +134,7 @@ def is_well_formed(tokens: list[Token]) -> bool:
                 or (token.text == "#" and before != "value")
             )
         else:
-            fits = token.text in "+-@"
+            fits = token.text in ("+-" if at and tokens[at - 1].text == "@" else "+-@")
         if not fits or (inner == "{" and token.kind in ("area", "open")):
             return False
         before, has_operand = token.kind, token.kind in (*_OPERANDS, "close") or token.text in "%#"
@@ -213,13 +214,13 @@ def as_stored(tokens: list[Token], table: str, *, is_array: bool) -> str:
                 columns = inner[1:] if inner.startswith("@[") else f"[{inner[1:]}]"
                 inner = "#This Row" if inner == "@" else f"[#This Row],{columns}"
             token.text = f"{name or table}[{inner}]"
+    unclosed: Counter[int] = Counter()  # each "@" by its depth
     for at, token in enumerate(tokens):
         if token.text == "#":
             token.text, tokens[at - 1].text = ")", f"_xlfn.ANCHORARRAY({tokens[at - 1].text}"
         elif token.text == "@":
             token.text = "_xlfn.SINGLE(" * is_array
-            ends = (x for x in tokens[at + 1 :] if x.kind in (*_OPERANDS, "close"))
-            next(
-                x for x in ends if len(x.calls) - (x.kind == "close") == len(token.calls)
-            ).text += ")" * is_array
+            unclosed[len(token.calls)] += is_array
+        elif token.kind in (*_OPERANDS, "close"):
+            token.text += ")" * unclosed.pop(len(token.calls) - (token.kind == "close"), 0)
     return join(tokens)
