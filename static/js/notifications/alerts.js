@@ -75,7 +75,8 @@ function showAlert({ key, title, text, url }) {
 
 function closeCleared(pushed) {
   for (const alert of [...shown.values(), ...pushed]) {
-    if (!(alert.tag in current.urls)) {
+    // The message of "Send a test" is in no state, and the page is loaded again just as it arrives.
+    if (alert.tag !== "test" && !(alert.tag in current.urls)) {
       alert.close();
       shown.delete(alert.tag);
     }

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { signUp } from "../browser.js";
+import { eventually, signUp } from "../browser.js";
 
 async function pageWith(t, html = "") {
   const tab = await (await signUp(t)).open("/notifications");
@@ -97,4 +97,14 @@ test("an upload is repeated a limited number of times, and not after a refusal",
     await assert.rejects(sending, { status, message });
     assert.equal(count, expected);
   }
+});
+
+test("a page closes the push messages that are no longer new, but not the test that it has just sent", async (t) => {
+  const tab = await pageWith(t);
+  const closed = new Set();
+  const pushed = ["test", "chat/read"].map((tag) => ({ tag, close: () => closed.add(tag) }));
+  tab.window.navigator.serviceWorker = { register: async () => {}, getRegistration: async () => ({ getNotifications: async () => pushed }) };
+  (await tab.import("js/notifications/alerts.js")).announce({ urls: {} });
+  await eventually(() => assert.ok(closed.size));
+  assert.deepEqual([...closed], ["chat/read"]);
 });
