@@ -550,7 +550,7 @@ test("a channel is read, muted and left in the sidebar while another one stays o
     await tab.reload();
   };
   await tab.goto("/chat");
-  await post(owner, "news");
+  await say(owner.user, "side-owner", "news");
   await chooseFor(".unread", "Mark as read");
   await chooseFor("a", "Mute");
   await reload();
