@@ -14,6 +14,7 @@ clean_debian() {
     debootstrap --variant=minbase ${include:+"--include=$include"} bookworm "$place/root" >/dev/null
     mount -t proc proc "$place/root/proc"
     mount -t devpts -o newinstance,ptmxmode=666 devpts "$place/root/dev/pts"
+    chmod 1777 "$place/root/dev/shm"
     # Do not start services in the chroot.
     printf '#!/bin/sh\nexit 101\n' >"$place/root/usr/sbin/policy-rc.d"
     chmod 755 "$place/root/usr/sbin/policy-rc.d"

@@ -245,11 +245,11 @@ class ScriptTests(SynchronousTestCase):
 
     @disaster
     def test_upgrade(self) -> None:
-        self.run_script("upgrade.sh", "curl", with_wheel=True)
+        self.run_script("upgrade.sh", "curl", "xz", with_wheel=True)
 
     @disaster
     def test_upgrade_from_0_4(self) -> None:
-        self.run_script("upgrade_from_0.4.sh", "curl", "git", with_wheel=True)
+        self.run_script("upgrade_from_0.4.sh", "curl", "git", "xz", with_wheel=True)
 
     def test_pipx(self) -> None:
         self.run_script("pipx.sh", "pipx")
