@@ -13,10 +13,26 @@ from penncloud.services.files.tree.entries import ROOT
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from tests.web.api.case import ApiCase
 
-# Its own list of refusals lacks 414, which a parameter gets that is far too long.
 _CONFIGURATION = """
+hooks = "hooks"
+
+# A new user has no link yet.
+[[operations]]
+include-path = "/api/v1/users/{name}/oidc-link"
+checks.ensure_resource_availability.enabled = false
+
+# Its own list of refusals lacks 414, which a parameter gets that is far too long.
 [checks.negative_data_rejection]
 expected-statuses = [400, 401, 403, 404, 405, 406, 409, 414, 415, 422, 428, 429, "5xx"]
+"""
+# It puts the empty name of a direct conversation into paths, although the description forbids that.
+_HOOKS = """
+import schemathesis
+
+@schemathesis.hook
+def before_call(context, case, kwargs):
+    if case.path_parameters.get("name") == "":
+        case.path_parameters["name"] = "missing"
 """
 
 
@@ -46,6 +62,7 @@ class ConformanceCase(ApiCase):
         )
         with tempfile.TemporaryDirectory() as directory:
             Path(directory, "schemathesis.toml").write_text(_CONFIGURATION)
+            Path(directory, "hooks.py").write_text(_HOOKS)
             output, errors, code = await getProcessOutputAndValue(
                 sys.executable, arguments, os.environ | {"NO_PROXY": "127.0.0.1"}, directory
             )
