@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from functools import partial
+from urllib.parse import quote
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed, Right
@@ -19,7 +20,6 @@ from penncloud.web.core.application import FORM_BYTES, Application
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.security import disposition
 
 
 class TransferPages(Pages):
@@ -85,5 +85,6 @@ async def send_calendar(request: WebRequest, calendars: Calendars, key: str) -> 
     view = await calendars.open(request.login.name, key)
     hold_view(request, view, partial(calendars.open, request.login.name, key))
     request.setHeader("content-type", "text/calendar; charset=utf-8")
-    request.setHeader("content-disposition", disposition("attachment", file_name(view)))
+    name = quote(file_name(view), safe="")
+    request.setHeader("content-disposition", f"attachment; filename*=UTF-8''{name}")
     await request.send_all(as_file(view))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any, Final
+from urllib.parse import quote
 
 from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import Manage, Read
@@ -17,7 +18,6 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.security import disposition
 
 _TYPES: Final = {"vcf": "text/vcard; charset=utf-8", "csv": "text/csv; charset=utf-8"}
 _VERSIONS: Final = {"vcard3": "3.0", "vcard4": "4.0"}
@@ -79,9 +79,9 @@ class BookPages(Pages):
 
 
 def set_download(request: WebRequest, title: str, extension: str) -> None:
-    name = f"{file_stem(title)}.{extension}"
+    name = quote(f"{file_stem(title)}.{extension}", safe="")
     request.setHeader("content-type", _TYPES[extension])
-    request.setHeader("content-disposition", disposition("attachment", name))
+    request.setHeader("content-disposition", f"attachment; filename*=UTF-8''{name}")
 
 
 async def send_book(request: WebRequest, book: AddressBook[Read], kind: str) -> None:

@@ -47,7 +47,7 @@ from penncloud.web.core.errors import (
 )
 from penncloud.web.core.languages import locale_of, translate_message
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
-from penncloud.web.core.security import SAFE_METHODS, disposition
+from penncloud.web.core.security import SAFE_METHODS
 from penncloud.web.core.time_zones import reader_zone, time_zone
 from penncloud.web.core.werkzeug_internals import omit_url_builders
 
@@ -458,9 +458,7 @@ async def send_download(
         except TooManyExports as error:
             raise WebError(429, message_of(error)) from error
         request.setHeader("content-type", content_type)
-        # These names are in ASCII, and scripts can rely on the header ending with them.
-        plain, _, _ = disposition("attachment", name).rpartition(";")
-        request.setHeader("content-disposition", plain)
+        request.setHeader("content-disposition", f'attachment; filename="{name}"')
         await request.send(first)
         await request.send_all(pieces)
 

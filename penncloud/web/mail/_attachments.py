@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncGenerator
+from urllib.parse import quote
 
 from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.files.tree.entries import ROOT
@@ -12,7 +14,7 @@ from penncloud.services.previews.renderer import CannotRender, Kind
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.security import disposition, download_type
+from penncloud.web.core.security import download_type
 from penncloud.web.files import ViewedContent, icon, name_warning, viewer_page
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage, preview_type
 from penncloud.web.mail._places import place_of
@@ -133,7 +135,9 @@ def set_download_headers(request: WebRequest, name: str, content_type: str) -> N
     request.setHeader(b"content-security-policy", _DOWNLOAD_POLICY.encode())
 
 
-def _set_headers(request: WebRequest, kind: str, name: str, content_type: str) -> None:
-    request.setHeader("content-disposition", disposition(kind, name))
+def _set_headers(request: WebRequest, disposition: str, name: str, content_type: str) -> None:
+    plain = re.sub(r"[^A-Za-z0-9 ._-]", "_", name)
+    names = f"filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"
+    request.setHeader(b"content-disposition", f"{disposition}; {names}".encode())
     request.setHeader(b"content-type", content_type.encode("ascii", "replace"))
     request.setHeader(b"x-content-type-options", b"nosniff")
