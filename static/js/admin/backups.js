@@ -27,5 +27,6 @@ if (target) {
 // The page is not loaded again, because its form may have been edited.
 while (document.querySelector("#backup-state[data-running]")) {
   await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
-  await updateLiveParts("/admin/backups").catch(() => {});
+  const error = await updateLiveParts("/admin/backups").catch((failure) => failure);
+  if ([401, 403].includes(error?.status)) break;
 }
