@@ -75,7 +75,7 @@ function showAlert({ key, title, text, url }) {
 
 function closeCleared(pushed) {
   for (const alert of [...shown.values(), ...pushed]) {
-    // The message of "Send a test" is in no state, and the page is loaded again just as it arrives.
+    // The server does not list the test message among the unread ones, but it must stay open.
     if (alert.tag !== "test" && !(alert.tag in current.urls)) {
       alert.close();
       shown.delete(alert.tag);

@@ -119,7 +119,7 @@ class FindingTests(SynchronousTestCase):
         self.assertLess(calls_made_by(stored), 20_000)
 
     def test_the_name_of_a_sheet_does_not_begin_within_doubled_apostrophes(self):
-        """From each of them, the rest of the formula would be read again."""
+        """Otherwise the pattern would scan the rest of the formula once for each pair."""
         self.assertIsNone(re.compile(references.QUOTED).match("a''b''c'", 2))
 
     def test_an_intersection_has_only_one_sign(self):

@@ -59,7 +59,7 @@ def set_assignee(task: Component, attendee: Property | None, domain: str) -> Non
 
 
 def with_former_assignee(content: CalendarObject, user: str, domain: str) -> CalendarObject | None:
-    """Return a task whose `assignees_of` have a user as a `former_member`, or None if it is not theirs."""
+    """Return the task with the user marked as a former member, or None if they are not assigned."""
 
     def is_theirs(line: Property) -> bool:
         return line.name == "ATTENDEE" and _name_in(line, domain) == user
@@ -97,7 +97,7 @@ def set_reminder(draft: CalendarObject, time: datetime | None) -> None:
 
 
 def keep_reminder_clocks(old: CalendarObject, draft: CalendarObject, zone: tzinfo) -> None:
-    """Let the alarms of a rescheduled `draft` move by whole days, unless it had and has a due time."""
+    """Keep each alarm's time of day in `draft`, if the old or the new due date has no time."""
     before, after = current(old), current(draft)
     if before is None or after is None or not (before.is_all_day or after.is_all_day):
         return

@@ -281,7 +281,7 @@ class _Calculation:
         return corrected(tokens, shorten, is_array=bool(task.formula.array))
 
     def _leave_out_filtered_rows(self, tokens: list[Token], task: _Task) -> None:
-        """Let a SUBTOTAL of a filtered sheet skip hidden rows. The engine knows no filters."""
+        """Rewrite SUBTOTAL to skip the hidden rows of a filtered sheet, because IronCalc ignores filters."""
         for at, token in enumerate(tokens if self._filtered else ()):
             if token.kind == "value" and token.calls[-1:] == ("SUBTOTAL",) and not token.argument:
                 sheet = next((name for name, _ in ranges_in(formulas.join(tokens[at:]))), "")
