@@ -13,6 +13,7 @@ Other people
 - `scheduling/`, `preferences`: invitations, answers, rooms and assigned tasks; the calendars that they use
 - `event_notes`, `notes_index`: documents that are shared with the people of an event
 - `reminders`, `reader_reminders`, `notifications`: alarms; those of readers; the kinds of notifications
+- `alarms_of_others`: keeps other users' alarms through a move or an undo
 
 Administrators
 - `administration`, `link_administration`: the calendars of any owner; the links of all

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from datetime import tzinfo
 from functools import partial
 from typing import Final
 
@@ -56,6 +57,7 @@ from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.profiles import find_zone
 from penncloud.services.identity.rows import is_guest
 
 FEATURE: Final = "calendars"
@@ -118,6 +120,12 @@ class Calendars:
         shown = own[0].collection.properties.get(SHOWN_ROOMS, "").split()
         rooms = [x for x in await self.collections.all(ROOMS) if x.name in shown] if shown else []
         return [*own, *shared, *await gather(self._room(user, each) for each in rooms)]
+
+    async def reminder_zone(self, user: str) -> tzinfo:
+        """Return the zone in which a user's alarms for dates and floating times are due."""
+        settings = await self._common.notifications.settings(user)
+        person = await self._common.people.get(user)
+        return find_zone(person.time_zone or settings.browser_zone) or person.zone
 
     async def owned_by(self, owner: str) -> list[CalendarView[Manage]]:
         """Return the calendars of a user or group with all rights, as their owner sees them."""
@@ -313,7 +321,15 @@ class Calendars:
     ) -> CalendarView[BusyTimes]:
         table, scheduler = self._common.table, self._scheduler()
         return CalendarView(
-            self.collections, table, scheduler, user, collection, right, is_of_group, personal or {}
+            self.collections,
+            table,
+            scheduler,
+            self.reminder_zone,
+            user,
+            collection,
+            right,
+            is_of_group,
+            personal or {},
         )
 
     def _personal_row(self, user: str) -> Row:

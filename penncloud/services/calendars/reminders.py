@@ -60,7 +60,6 @@ from penncloud.services.common import Common
 from penncloud.services.cooperation import NoticeSender
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.formats.times import day_message
-from penncloud.services.identity.profiles import find_zone
 
 # After an outage, a reminder is still sent this long after its time, unless its event is over.
 MAX_DELAY_HOURS: Final = 24
@@ -221,7 +220,8 @@ class Reminders:
         if account is None or account.disabled:
             return None
         addresses = {comparable(f"{user}@{domain}") for domain in common.cluster.domains}
-        search = _Search(common.environment.now(), await self._zone(user), addresses)
+        zone = await self._calendars.reminder_zone(user)
+        search = _Search(common.environment.now(), zone, addresses)
         views = [each.require(Read) for each in await self._calendars.of(user) if each.can_read]
         for view in views:
             if view.collection.count and SOURCE not in view.collection.properties:
@@ -277,11 +277,6 @@ class Reminders:
             await self._common.notifications.add(
                 user, Notification(key, REMINDER.name, title, text, url, user, period=period)
             )
-
-    async def _zone(self, user: str) -> tzinfo:
-        settings = await self._common.notifications.settings(user)
-        person = await self._common.people.get(user)
-        return find_zone(person.time_zone or settings.browser_zone) or person.zone
 
 
 def _when(occurrence: Occurrence, zone: tzinfo) -> str:

@@ -10,7 +10,7 @@ sees only when events take place. It masks what it returns; the stored objects n
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, tzinfo
 from functools import cached_property
@@ -32,7 +32,9 @@ from penncloud.services.calendars.ical.alarms import (
     REMIND,
     alarm_entries,
     coming,
+    displaced_alarms,
     has_alarms_of,
+    may_have_others,
     seen_by,
     to_store,
 )
@@ -40,6 +42,7 @@ from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.objects import KINDS, CalendarObject, UnsupportedComponent
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
+from penncloud.services.calendars.ical.todo_details import keep_clock_of_other
 from penncloud.services.calendars.ical.todos import is_done
 from penncloud.services.calendars.notes_index import (
     AUDIENCE_KEY,
@@ -208,6 +211,7 @@ class CalendarView(Generic[_Checked_co]):
     _collections: Collections
     _table: Table
     _scheduler: Scheduler | None
+    _reminder_zone: Callable[[str], Awaitable[tzinfo]]
     user: str
     collection: Collection
     right: Right
@@ -620,11 +624,22 @@ class CalendarView(Generic[_Checked_co]):
             await scheduler.prepare(change)
         if change.new:
             earlier = moved or stored
-            change.stored = self.as_put(
-                name, change.new, change.notes, earlier.data if earlier else b""
-            )
+            replaced = await self._keeping_clocks(earlier.data, change.new) if earlier else b""
+            change.stored = self.as_put(name, change.new, change.notes, replaced)
         await self.write([change.stored or Delete(name)], change.operations)
         return change
+
+    async def _keeping_clocks(self, replaced: bytes, new: CalendarObject) -> bytes:
+        """Return `replaced` for `as_put`. If a task gets or loses a time, others' alarms keep theirs."""
+        if new.kind != "VTODO" or not may_have_others(replaced, self.whose):
+            return replaced
+        # It is read again, because its components can share their alarms.
+        merged = CalendarObject(to_store(new, self.whose, replaced).data)
+        for user, alarms in displaced_alarms(CalendarObject(replaced), merged, self.whose).items():
+            zone = await self._reminder_zone(self.owner if user == OWNER else user)
+            for each in alarms:
+                keep_clock_of_other(each, zone)
+        return merged.calendar.encode()
 
     async def _candidates(
         self,

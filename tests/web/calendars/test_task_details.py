@@ -4,15 +4,19 @@ import html
 import json
 import re
 from base64 import b64decode
+from datetime import datetime
 from functools import partial
+from zoneinfo import ZoneInfo
 
 from penncloud.services.calendars import alarms_of_others
 from penncloud.services.calendars.calendars import CLEANUP
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import EventFields
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.todo_details import reminder_times
 from penncloud.services.calendars.time_index import MAX_DUE_TASKS
 from penncloud.store.table import Unavailable
-from tests.services.calendars.case import event
+from tests.services.calendars.case import component, event, ics
 from tests.services.calendars.test_reminders import alarm
 from tests.web.calendars.test_pages import JSON
 from tests.web.calendars.test_tasks import LIST, TASK, WEEKLY, TaskCase
@@ -326,6 +330,75 @@ class RemindersOfOthersTests(GroupCase):
             await clean_up("lab")
             await self.undo(answer)
             self.assertEqual(await self.alarms(), count)
+
+
+class ClocksOfOthersTests(TaskCase):
+    """Grace has a reminder on a task of Ada."""
+
+    async def setUp(self):
+        await super().setUp()
+        view = await self.cloud.calendars.open("ada")
+        await self.cloud.feature(CalendarsFeature).sharing.share(view, ["grace"], "write")
+
+    async def remind(self, lines=WEEKLY, time="09:00", zone="Europe/Berlin"):
+        await self.task(*lines)
+        self.of_grace = await self.browser_of("grace", zone)
+        await self.cloud.people.note_browser("grace", "en-GB,en", zone)
+        await self.as_grace(reminder_date="2023-11-20", reminder_time=time)
+
+    async def as_grace(self, **fields):
+        path = "/calendar/ada~default/tasks/one"
+        answer = await self.of_grace.post(path, {"opened": "{}"} | fields, accept=JSON)
+        self.assertEqual(answer.status, 200)
+
+    async def reminders(self, user="grace", key="ada~default", zone="Europe/Berlin"):
+        item = await (await self.cloud.calendars.open(user, key)).get("one")
+        times = reminder_times(item.content, ZoneInfo(zone))
+        return [f"{datetime.fromtimestamp(each, ZoneInfo(zone)):%d %H:%M}" for each in times]
+
+    async def test_it_stays_in_any_zone_when_a_series_gets_or_loses_a_time(self):
+        for zone in ("Europe/Berlin", "America/New_York", "Asia/Tokyo"):
+            await self.remind(zone=zone)
+            for day, time in ((20, "17:00"), (22, "")):
+                await self.edit(due_date=f"2023-11-{day}", due_time=time)
+                self.assertEqual(await self.reminders(zone=zone), [f"{day} 09:00"], zone)
+        self.assertNotIn("VALARM", await self.data())
+
+    async def test_one_late_in_the_evening_stays_too(self):
+        await self.remind(time="22:30")
+        await self.edit(due_time="23:00")
+        self.assertEqual(await self.reminders(), ["20 22:30"])
+
+    async def test_it_stays_after_an_undo(self):
+        await self.remind()
+        await self.listed()
+        await self.browser.post(LIST, {"title": "Garden", "nonce": "a"})
+        _, garden = await self.cloud.calendars.of("ada")
+        for key in ("default", garden.key):
+            await self.undo(await self.edit(due_time="17:00", calendar=key))
+            self.assertEqual(await self.reminders(), ["20 09:00"], key)
+
+    async def test_it_stays_when_an_app_gives_one_occurrence_a_time(self):
+        await self.remind()
+        override = "RECURRENCE-ID;VALUE=DATE:20231119", "DUE:20231120T160000Z"
+        parts = (component(*each, uid="one", kind="VTODO") for each in (WEEKLY, override))
+        await (await self.cloud.calendars.open("ada")).put("one", CalendarObject(ics(*parts)))
+        self.assertEqual(await self.reminders(), ["20 09:00"])
+        await self.listed()
+        await self.tick("20231120T160000Z")
+        self.assertEqual(await self.reminders(), ["27 09:00"])
+
+    async def test_those_of_the_owner_stay_unless_they_mean_the_due_time(self):
+        await self.cloud.people.note_browser("ada", "en-GB,en", "Europe/Berlin")
+        await self.remind([*WEEKLY, *alarm(";RELATED=END:PT8H"), *alarm(";RELATED=END:-PT15M")])
+        await self.as_grace(due_date="2023-11-20", due_time="17:00")
+        self.assertEqual(await self.reminders("ada", "default"), ["20 08:00", "20 16:45"])
+        self.assertEqual(await self.reminders(), ["20 09:00"])
+
+    async def test_a_fixed_time_does_not_follow_the_task(self):
+        await self.remind(["DUE;VALUE=DATE:20231120"])
+        await self.edit(due_date="2023-11-22", due_time="17:00")
+        self.assertEqual(await self.reminders(), ["20 09:00"])
 
 
 class DayTests(TaskCase):

@@ -1,7 +1,7 @@
 """The alarms of objects (RFC 5545, 3.6.6): whose they are, when they are due, and their index.
 
 Each user of a calendar has their own. Those of the owner are stored as the app has written them,
-and the others with the name of their user. Nobody sees or changes the alarms of somebody else.
+and the others with the name of their user. Nobody sees or sets the alarms of somebody else.
 """
 
 from __future__ import annotations
@@ -50,6 +50,7 @@ SERIES: Final = "s/"
 OWNER: Final = "*"
 _USER: Final = "X-PENNCLOUD-USER"
 _ALARM: Final = re.compile(rb"VALARM", re.IGNORECASE)
+_TASK_TIMES: Final = ("DTSTART", "DUE", "DURATION")
 _MAX_KEYS: Final = 20
 _LATEST_S: Final = 2**40 - 1
 
@@ -70,6 +71,15 @@ class Alarm(NamedTuple):
         days = timedelta(days=int(self.trigger / timedelta(days=1)))
         local: Time = base if zone_of(base) else wall_clock(base)
         return instant(later(local, days), zone) + (self.trigger - days).total_seconds()
+
+
+class MovedAlarm(NamedTuple):
+    """An alarm with its VALARM, and the times of its task before and after a change."""
+
+    alarm: Alarm
+    source: Component
+    before: Occurrence
+    after: Occurrence
 
 
 def alarms_of(component: Component, whose: str = OWNER) -> list[Alarm]:
@@ -110,6 +120,11 @@ def has_alarms_of(data: bytes, user: str) -> bool:
     return f"\n{_USER}:{user}\r".encode() in data
 
 
+def may_have_others(data: bytes, whose: str) -> bool:
+    """Return False if a stored object surely has no alarms of other users. This does not parse it."""
+    return _USER.encode() in data or (whose != OWNER and bool(_ALARM.search(unfold(data))))
+
+
 def without_alarms_of(data: bytes, user: str) -> bytes:
     content = CalendarObject(data)
     for component in content.components:
@@ -124,9 +139,11 @@ def users_with_alarms(data: bytes) -> set[str]:
 def only_alarms(data: bytes, names: Mapping[str, str]) -> bytes:
     """Return what `to_store` needs of a stored object: the alarms of some users, who get new `names`."""
     content = CalendarObject(data)
+    # `displaced_alarms` needs the times of a task.
+    kept = ("UID", "RECURRENCE-ID", *(_TASK_TIMES if content.kind == "VTODO" else ()))
     for each in content.components:
         alarms = [x for x in each.named("VALARM") if _whose(x) in names]
-        each.properties = [x for x in each.properties if x.name in ("UID", "RECURRENCE-ID")]
+        each.properties = [x for x in each.properties if x.name in kept]
         each.children = [_named(x, names[_whose(x)]) for x in alarms]
     return content.calendar.encode()
 
@@ -134,7 +151,7 @@ def only_alarms(data: bytes, names: Mapping[str, str]) -> bytes:
 def to_store(content: CalendarObject, whose: str, replaced: bytes = b"") -> CalendarObject:
     """Return what a user has written, with the alarms that others have in the stored object `replaced`."""
     alarms = [alarm for each in content.components for alarm in each.named("VALARM")]
-    has_others = _USER.encode() in replaced or (whose != OWNER and _ALARM.search(unfold(replaced)))
+    has_others = may_have_others(replaced, whose)
     if not has_others and all(whose == OWNER and not each.get(_USER) for each in alarms):
         return content
     old = CalendarObject(replaced) if has_others else None
@@ -149,6 +166,23 @@ def to_store(content: CalendarObject, whose: str, replaced: bytes = b"") -> Cale
         kept = others.get(_position(changed, each), others.get(None, []))
         _set_alarms(each, [*(_named(x, whose) for x in each.named("VALARM")), *kept])
     return CalendarObject(changed.calendar.encode(), changed.calendar)
+
+
+def displaced_alarms(
+    old: CalendarObject, new: CalendarObject, whose: str
+) -> dict[str, list[MovedAlarm]]:
+    """Return by user the relative alarms of others in the components that have got or lost a time of day."""
+    earlier, found = _dated(old), dict[str, list[MovedAlarm]]()
+    for position, after in _dated(new).items():
+        before = earlier.get(position, earlier.get(None))
+        if before is None or before.is_all_day == after.is_all_day:
+            continue
+        for source in after.component.named("VALARM"):
+            user = _whose(source)
+            for alarm in alarms_of(Component(new.kind, [], [source]), user):
+                if user != whose and isinstance(alarm.trigger, timedelta):
+                    found.setdefault(user, []).append(MovedAlarm(alarm, source, before, after))
+    return found
 
 
 def alarm_entries(content: CalendarObject) -> dict[str, bytes]:
@@ -202,6 +236,11 @@ def _named(alarm: Component, whose: str) -> Component:
 
 def _set_alarms(component: Component, alarms: list[Component]) -> None:
     component.children = [each for each in component.children if each.name != "VALARM"] + alarms
+
+
+def _dated(content: CalendarObject) -> dict[float | None, Occurrence]:
+    written = content.series.first, *content.series.overrides.values()
+    return {_position(content, each.component): each for each in written if each}
 
 
 def _position(content: CalendarObject, component: Component) -> float | None:

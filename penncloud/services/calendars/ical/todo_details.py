@@ -6,7 +6,12 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
 
-from penncloud.services.calendars.ical.alarms import MAX_ALARMS, MAX_LEAD_DAYS, alarms_of
+from penncloud.services.calendars.ical.alarms import (
+    MAX_ALARMS,
+    MAX_LEAD_DAYS,
+    MovedAlarm,
+    alarms_of,
+)
 from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.calendars.ical.fields import written_address
 from penncloud.services.calendars.ical.objects import CalendarObject
@@ -106,27 +111,39 @@ def keep_reminder_clocks(old: CalendarObject, draft: CalendarObject, zone: tzinf
     pairs = zip(
         _timed(before.component, before, zone), _timed(after.component, after, zone), strict=False
     )
-    for (_, old_s), (source, new_s) in pairs:
-        [alarm], line = alarms_of(Component("VTODO", [], [source])), source.all("TRIGGER")[0]
-        with suppress(OverflowError, ValueError):  # in the years 1 and 9999
-            first, last = (
-                datetime.fromtimestamp(instant(x.end, zone), zone) for x in (before, after)
-            )
-            wanted_s = (
-                datetime.fromtimestamp(old_s, zone) + (last.date() - first.date())
-            ).timestamp()
-            if isinstance(alarm.trigger, datetime):
-                source.set(line._replace(value=stamp_property("", wanted_s).value))
-            elif (alarm.is_from_end or before.start == before.end) and (
-                not before.is_all_day or (not after.is_all_day and _is_time_of_day(alarm.trigger))
-            ):
-                distance = alarm.trigger + timedelta(seconds=wanted_s - new_s)
-                source.set(line._replace(value=duration_text(distance)))
+    for (earlier, _), (source, _) in pairs:
+        [alarm] = alarms_of(Component("VTODO", [], [earlier]))
+        _keep_clock(MovedAlarm(alarm, source, before, after), zone, zone)
+
+
+def keep_clock_of_other(moved: MovedAlarm, zone: tzinfo) -> None:
+    """Keep the time of day of another user's alarm. In their `zone`, the due time can be on another day."""
+    written = zone_of(moved.before.end) or zone_of(moved.after.end) or UTC
+    _keep_clock(moved, zone, zone if written is UTC else written)
+
+
+def _keep_clock(moved: MovedAlarm, zone: tzinfo, due_zone: tzinfo) -> None:
+    alarm, source, before, after = moved
+    line = source.all("TRIGGER")[0]
+    with suppress(OverflowError, ValueError):  # in the years 1 and 9999
+        first, last = (
+            datetime.fromtimestamp(instant(x.end, due_zone), due_zone) for x in (before, after)
+        )
+        old = datetime.fromtimestamp(alarm.due_s(before, zone), zone)
+        wanted_s = (old + (last.date() - first.date())).timestamp()
+        if isinstance(alarm.trigger, datetime):
+            source.set(line._replace(value=stamp_property("", wanted_s).value))
+        elif (alarm.is_from_end or before.start == before.end) and (
+            not before.is_all_day or (not after.is_all_day and _is_time_of_day(alarm.trigger))
+        ):
+            distance = alarm.trigger + timedelta(seconds=wanted_s - alarm.due_s(after, zone))
+            source.set(line._replace(value=duration_text(distance)))
 
 
 def _is_time_of_day(distance: timedelta) -> bool:
     """On a day, "15 hours before" means 9:00. "15 minutes before" and "a day before" mean no time."""
-    return -distance % timedelta(days=1) > _SHORT_LEAD
+    day = timedelta(days=1)
+    return timedelta() < distance < day or -distance % day > _SHORT_LEAD
 
 
 def _trigger(time: datetime, repeating: Occurrence | None) -> Property:
