@@ -428,6 +428,61 @@ class DataTests(ListCase):
         self.assertEqual((await self.copies(), await self.held()), ({}, ["restored"]))
 
 
+class RestoreTests(ListCase):
+    """In the backup, ANN and the member bob have left. In the cloud, both were added again."""
+
+    BOB = "bob@penncloud"
+
+    async def roster(self):
+        return self.lists.subscriptions.roster(await self.lists.subscriptions.open("team"))
+
+    async def back_up(self):
+        self.world.offset_s += DAY_S
+        await self.lists.group_changed("team")
+        for address in (ANN, self.BOB):
+            await (await self.roster()).unsubscribe(address)
+        self.saved = self.lists
+        self.setUp()
+        await self.lists.group_changed("team")
+
+    async def restore(self):
+        restoration = Restoration("team", "", lambda *_: None)
+        await self.lists.restore(self.saved, restoration)
+        return restoration.restored, await self.state(ANN), await self.state(self.BOB)
+
+    async def test_those_whom_others_have_added_again_get_no_posts(self):
+        await self.back_up()
+        self.world.offset_s += 2 * DAY_S
+        await self.list.remove(ANN)
+        await self.list.add(ANN.encode())
+        for count in (2, 0):
+            self.assertEqual(await self.restore(), (count, "left", "left"))
+        self.assertEqual((await self.list.overview()).subscribers, 2)
+        await self.write("alice")
+        self.assertEqual((set(await self.copies()), await self.counts("bob")), ({KIM}, [0]))
+
+    async def test_only_their_own_later_consent_keeps_them(self):
+        await self.back_up()
+        for expected in ((2, "left", "left"), (0, "active", "active")):
+            for address in (ANN, self.BOB):
+                await (await self.roster()).subscribe(address)
+            self.assertEqual(await self.restore(), expected)
+            self.world.offset_s += 2 * DAY_S
+
+    async def test_they_are_remembered_after_changes_of_membership(self):
+        await self.back_up()
+        groups = self.world.cloud.groups
+        await self.list.remove(ANN)
+        await groups.remove("team", "bob")
+        await groups.update("team", outside=[ANN])
+        await self.lists.group_changed("team")
+        await self.list.add(self.BOB.encode())
+        await self.restore()
+        await groups.update("team", outside=[])
+        await self.lists.group_changed("team")
+        self.assertEqual((await self.state(ANN), await self.state(self.BOB)), ("left", "left"))
+
+
 class DistributionTests(ListCase):
     async def test_each_gets_a_post_once_wherever_the_server_dies(self):
         table = self.world.table

@@ -125,7 +125,7 @@ class ListsFeature(Feature):
                 account = await self._common.accounts.get(user)
                 if account is None or int(account.created) > subscriber.since:
                     continue  # The user has left, and the name may be somebody else's.
-            if roster.is_current(subscriber) and await roster.add([subscriber]):
+            if await roster.restore(subscriber):
                 restoration.add(subscriber.address)
             else:
                 restoration.present += 1

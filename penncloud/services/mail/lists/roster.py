@@ -91,9 +91,27 @@ class Roster:
         new = {self.key(x.address): replace(x, since=x.since or now) for x in subscribers}
         return await self._change_all(list(new), lambda key, old: old or new[key])
 
+    async def restore(self, saved: Subscriber) -> bool:
+        """Take an address from a backup, and return whether that changed it. Raises TooManySubscribers.
+
+        One that had left leaves again, unless its owner has subscribed since. Other known ones stay.
+        """
+
+        def change(_: str, old: Subscriber | None) -> Subscriber | None:
+            if old is None:
+                return saved if self.is_current(saved) else None
+            if saved.state != "left" or old.state == "left" or old.confirmed >= saved.since:
+                return old
+            # With the source "group", it would be forgotten when a membership ends.
+            source = old.source if saved.source == "group" else saved.source
+            return replace(old, state="left", since=saved.since, source=source, bounces=())
+
+        return bool(await self._change([self.key(saved.address)], change))
+
     async def subscribe(self, address: str) -> None:
         """Subscribe an address whose owner has confirmed that. Raises TooManySubscribers."""
-        new = Subscriber(address, since=int(self._now()), source="confirmed")
+        now = int(self._now())
+        new = Subscriber(address, since=now, source="confirmed", confirmed=now)
         if self.is_member(address):
             new = replace(new, source="group")
         await self._change([self.key(address)], lambda _, x: replace(new, name=x.name if x else ""))

@@ -54,6 +54,7 @@ class Subscriber(msgspec.Struct, frozen=True, omit_defaults=True):
     since: int = 0  # the Unix time of the state
     source: Literal["added", "confirmed", "group"] = "added"  # "group" ends with the membership
     bounces: tuple[int, ...] = ()  # the days on which the bounced posts were sent
+    confirmed: int = 0  # the Unix time at which its owner has subscribed it, also as a member
 
 
 class Post(msgspec.Struct, frozen=True, omit_defaults=True):
