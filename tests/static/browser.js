@@ -266,6 +266,11 @@ class Tab {
     });
   }
 
+  /** Return whether the page waits for a timeout of `delayMs`. */
+  isWaiting(delayMs) {
+    return [...this.#timers.values()].some((timer) => timer.delayMs === delayMs);
+  }
+
   /** Let timeouts of `delayMs` end only by `skip`. */
   freeze(delayMs) {
     this.frozenMs = delayMs;

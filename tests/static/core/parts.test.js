@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { eventually, signUp } from "../browser.js";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { administrator, eventually, signUp } from "../browser.js";
 
 async function pageWith(t, html = "") {
   const tab = await (await signUp(t)).open("/notifications");
@@ -107,4 +108,26 @@ test("a page closes the push messages that are no longer new, but not the test t
   (await tab.import("js/notifications/alerts.js")).announce({ urls: {} });
   await eventually(() => assert.ok(closed.size));
   assert.deepEqual([...closed], ["chat/read"]);
+});
+
+test("the page of backups polls after a failure, but not after the session or the right has ended", async (t) => {
+  const admin = await administrator(t);
+  const tab = await admin.open("/admin/backups");
+  // The frontend makes no backups.
+  const running = (await admin.request(tab.path)).replace('id="backup-state"', "$& data-running");
+  const page = { url: tab.window.location.href, text: async () => running };
+  // Later requests get no answer, so the reload after a 401 does not end the script.
+  const answers = [];
+  tab.route(/\/admin\/backups$/, () => answers.shift() ?? new Promise(() => {}));
+  tab.freeze(3000);
+  for (const refusal of [401, 403]) {
+    answers.push(page);
+    await tab.reload();
+    for (const status of [200, 503, refusal]) {
+      answers.push({ ...page, status, ok: status === 200 });
+      await tab.skip(3000);
+      await nextTurn();
+      assert.deepEqual([status, answers.length, tab.isWaiting(3000)], [status, 0, status !== refusal]);
+    }
+  }
 });
