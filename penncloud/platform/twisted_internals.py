@@ -17,7 +17,7 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 # Up to this size, data usually fits into the buffer of a socket.
-_SMALL_BYTES: Final = 16 * 1024
+_SMALL_BYTES: Final = 64 * 1024
 _CALL_FAILURES: Final = Logger().failureHandler("while handling timed call")
 
 
