@@ -76,14 +76,14 @@ def main() -> None:
     )
     parser.add_argument("--only-delivery", action="store_true", help="do not read the mail")
     parser.add_argument(
-        "--trained", action="store_true", help="train the spam filters, with --only-delivery"
+        "--trained", action="store_true", help="train the spam filters, and only deliver"
     )
     parser.add_argument(
         "--mailboxes",
         type=int,
         choices=(1, 2, 4, 8, 16),
         default=1,
-        help="recipients, with --only-delivery or --corpus (default: 1)",
+        help="recipients; several imply --only-delivery (default: 1)",
     )
     parser.add_argument("--corpus", type=Corpus, metavar="DIR", help="see bench/corpus.py")
     arguments = parser.parse_args()
@@ -95,7 +95,7 @@ def main() -> None:
         if arguments.corpus:
             _compare_real_mail(path, arguments.corpus, arguments.messages, arguments.mailboxes)
             return
-        if arguments.only_delivery:
+        if arguments.only_delivery or arguments.trained or arguments.mailboxes > 1:
             _compare_delivery(
                 path, arguments.messages, arguments.mailboxes, trains=arguments.trained
             )
