@@ -29,6 +29,15 @@ class BackupPageTests(ApiCase):
         commands = re.findall("<code>(penncloud .*?)</code>", html.unescape(sheet.text))
         self.assertEqual(["/mnt/Ann's backup" in shlex.split(x) for x in commands], [True, True])
 
+    async def test_note_about_an_unmounted_disk_is_translated_and_marks_its_command(self):
+        browser = await self.log_in()
+        await browser.post("/admin/backups", {"target": "/mnt/<b>"})
+        stored, _ = await self.cloud.backup_plans.read()
+        note = "/mnt/<b>: its disk is not mounted, so run `mount /mnt`"
+        await self.cloud.backup_plans.record_advice(stored, (note,))
+        page = await browser.send("GET", "/admin/backups", b"", {"Accept-Language": "de"})
+        self.assertRegex(page.text, "/mnt/&lt;b&gt;: die Festplatte .* <code>mount /mnt</code>")
+
     async def test_key_is_shown_once_and_can_be_tested(self):
         browser = await self.log_in()
         self.assertIn("Never", (await browser.get("/admin/backups")).text)
