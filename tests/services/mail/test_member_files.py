@@ -75,6 +75,17 @@ class MemberFileTests(SynchronousTestCase):
         self.assertEqual(found.problems, ["Line 1: “b.example.org” is not a mail address"])
         self.assertEqual(len(found.subscribers), 2)
 
+    def test_comma_in_place_of_the_dot_does_not_subscribe_half_an_address(self):
+        found = read_members(b"Name;E-Mail\nTim;tim@example,org")
+        self.assertEqual(found.problems, ["Line 2: “tim@example,org” is not a mail address"])
+        self.assertEqual(found.subscribers, {})
+        found = read_members(b"ann@penncloud,bob.lee@penncloud,cy@example.org,alto")
+        self.assertEqual((len(found.subscribers), found.problems), (3, []))
+
+    def test_row_without_an_address(self):
+        found = read_members(b"Name;E-Mail\nOtto;\nAnn;a@example.org")
+        self.assertEqual(found.problems, ["Line 2: no mail address was found"])
+
     @settings(max_examples=100, derandomize=True, deadline=None, database=None)
     @given(strategies.lists(strategies.sampled_from(["email", "a@b.c", *'"<>,;\t\r\n (é@'])))
     def test_any_text_gives_only_plain_addresses(self, pieces):

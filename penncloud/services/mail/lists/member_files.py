@@ -57,6 +57,8 @@ _SUSPENDED: Final = frozenset({"suspended", "bouncing", "bybounces", "bymoderato
 _UNQUOTED_NAME: Final = re.compile(r'(?!"|#\D)(?P<name>[^@]{1,200}) <(?P<address>[^\s<>]+)>')
 # An entry like "ann.example.org" in a list is probably an address without its "@".
 _MISTYPED: Final = re.compile(r"(?:^|[,;]) *+([\w+-]++(?:\.[\w-]{2,}+)++) *+(?=[,;]|$)(?<![0-9])")
+# "ann@example,org" would be read as the address "ann@example" and a word.
+_COMMA_FOR_DOT: Final = re.compile(r"[^\s@,;]++@[\w-]++,[a-z.]++")
 # Google's export in another language has about so many columns, whose values we could not obey.
 _MANY_COLUMNS: Final = 6
 
@@ -77,11 +79,12 @@ class MemberFile:
         if question := next((each for each in typed.questions if not each.word), None):
             self.refuse(line, question.text)
             return
-        if not entries:
-            self.refuse(line, _not_an_address(text))
-        else:
-            for word in _MISTYPED.findall(text):
-                self.refuse(line, _not_an_address(word))
+        if not entries or _COMMA_FOR_DOT.fullmatch(text.strip()):
+            reason = _not_an_address(text) if text.strip() else tr("no mail address was found")
+            self.refuse(line, reason)
+            return
+        for word in _MISTYPED.findall(text):
+            self.refuse(line, _not_an_address(word))
         for each in entries:
             try:
                 address = checked_address(each.address)
