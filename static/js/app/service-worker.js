@@ -8,6 +8,8 @@
 const OFFLINE_CACHE = `offline-${SETTINGS.version}`;
 const SHARED_CACHE = "shared"; // read by shared-items.js
 const IS_ON_THIS_DEVICE = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
+/** @type {Set<string>} */
+const unanswered = new Set();
 
 addEventListener("install", (event) => {
   skipWaiting();
@@ -21,7 +23,8 @@ async function addRoutes(event) {
     await event.addRoutes([
       { condition: { urlPattern: { pathname: "/static/*", search: "offline" } }, source: "fetch-event" },
       { condition: { urlPattern: { pathname: "/share" }, requestMethod: "POST" }, source: "fetch-event" },
-      { condition: { requestMode: "navigate", requestMethod: "GET" }, source: "race-network-and-fetch-handler" },
+      // A race with the network would be faster, but a reload does not cancel its request. See `fetchPage`.
+      { condition: { requestMode: "navigate", requestMethod: "GET" }, source: "fetch-event" },
       { condition: { urlPattern: { pathname: "/*" } }, source: "network" },
     ]);
   } catch {
@@ -50,10 +53,29 @@ addEventListener("fetch", (event) => {
   } else if (request.mode === "navigate" && request.method === "GET") {
     // Other addresses can be downloads, which must not depend on a worker that the browser may stop.
     if (SETTINGS.startPages.includes(pathname) || (!navigator.onLine && !IS_ON_THIS_DEVICE)) {
-      event.respondWith(fetch(request).catch(() => new Response(SETTINGS.offlinePage, { headers: SETTINGS.pageHeaders })));
+      event.respondWith(fetchPage(request));
     }
   }
 });
+
+/**
+ * Return a page, or the offline page. A request to a dead machine stays open for minutes, also after a reload. Meanwhile,
+ * Chromium's cache delays each request for the same address by 20 seconds, so these bypass it.
+ * @param {Request} request
+ * @returns {Promise<Response>}
+ */
+async function fetchPage(request) {
+  const [address] = request.url.split("#");
+  try {
+    if (unanswered.has(address)) {
+      return await fetch(request, { cache: "no-store" });
+    }
+    unanswered.add(address);
+    return await fetch(request).finally(() => unanswered.delete(address));
+  } catch {
+    return new Response(SETTINGS.offlinePage, { headers: SETTINGS.pageHeaders });
+  }
+}
 
 // Sharing. The items wait in the browser until the user, who may have to log in first, chooses a place for them.
 
