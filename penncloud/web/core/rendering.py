@@ -93,6 +93,7 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         trim_blocks=True,
         lstrip_blocks=True,
         auto_reload=False,
+        cache_size=-1,  # Keeps all of our files. A limit would cost each import in a page a search.
         extensions=[ConstantTexts, _ConstantIcons, _ConstantIncludes],
     )
     templates.filters.update(
