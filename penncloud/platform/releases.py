@@ -25,6 +25,7 @@ DATES: Final = {
     "0.3.0": "2026-12-25",
     "0.4.0": "2026-12-27",
     "0.5.0": "2026-12-29",
+    "0.6.0": "2027-01-01",
 }
 # `penncloud upgrade` writes this file into a virtual environment when that is complete.
 BUILD_FILE: Final = "penncloud-build"
