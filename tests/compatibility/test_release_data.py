@@ -204,3 +204,7 @@ class Release05Tests(Release04Tests):
             wait_until(lambda: client.select(folder)[1] == [b"1"], f"{folder} is empty", PATIENCE_S)
             self.assertIn(b"It is time.", client.fetch("1", "(BODY.PEEK[])")[1][0][1])
         super().check_data(is_restored)
+
+
+class Release06Tests(Release05Tests):
+    release = (0, 6)

@@ -49,7 +49,7 @@ class DomainTests(test_backups.BackupTestCase):
         self.put(f"message/{name}".encode(), b"raw", text.encode())
 
     def test_domain_is_found_in_the_backup_of_each_release(self):
-        for release in ("0.1", "0.2", "0.3", "0.4", "0.5"):
+        for release in ("0.1", "0.2", "0.3", "0.4", "0.5", "0.6"):
             saved = Repository(backup_of(self, release))
             found = choose_domains(saved, saved.latest(), len, self.fail)
             self.assertEqual(found, ["example.org"], release)
