@@ -13,10 +13,11 @@ import shutil
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from playwright.sync_api import Browser, BrowserContext, Locator, Page, sync_playwright
+
+from tests.journeys.accessibility import find_faults
 
 _T = TypeVar("_T")
 
@@ -42,25 +43,6 @@ _REPORT_VIOLATIONS: Final = """
 addEventListener("securitypolicyviolation", (event) =>
   console.error("CSP: " + event.violatedDirective + " " + event.blockedURI + " " + event.sample));
 """
-
-# Report only serious and critical findings. Also report text in the colour of its background, which axe
-# only marks for review because it may be hidden on purpose. Our pages never hide text that way.
-_AXE: Final = """async () => {
-  const lesser = axe._audit.rules.filter((rule) => ["minor", "moderate"].includes(rule.impact));
-  const result = await axe.run(document, {
-    resultTypes: ["violations", "incomplete"],
-    rules: Object.fromEntries(lesser.map((rule) => [rule.id, {enabled: false}])),
-    preload: false,
-  });
-  const isInvisible = (node) => node.any.some((check) => check.data?.messageKey === "equalRatio");
-  const invisible = result.incomplete
-    .map((one) => ({...one, nodes: one.nodes.filter(isInvisible)}))
-    .filter((one) => one.nodes.length);
-  return [...result.violations, ...invisible]
-    .filter((one) => one.impact === "serious" || one.impact === "critical")
-    .map((one) => one.id + ": " + one.help + ": "
-                  + one.nodes.slice(0, 4).map((node) => node.html.slice(0, 160)).join(" | "));
-}"""
 
 _SIDEWAYS: Final = """() => {
   const width = document.documentElement.clientWidth;
@@ -120,10 +102,7 @@ class Visitor:
 
     def check_accessibility(self) -> None:
         """Raise AssertionError if axe-core reports serious problems on the present page."""
-        if not self.page.evaluate("window.axe !== undefined"):
-            self.page.evaluate(_axe_source())
-        findings = self.page.evaluate(_AXE)
-        if findings:
+        if findings := find_faults(self.page):
             raise AssertionError(f"{self.page.url}:\n" + "\n".join(findings))
 
     def slow_down(self, latency_ms: int = 300) -> None:
@@ -145,11 +124,6 @@ class Visitor:
 
     def close(self) -> None:
         self.context.close()
-
-
-def _axe_source() -> str:
-    path = Path(__file__).parents[2] / "node_modules/axe-core/axe.min.js"
-    return path.read_text("utf-8") + "\n;undefined"
 
 
 class Chromium:
