@@ -6,7 +6,7 @@ import { damagedParts, partsLeftByCut } from "../../static/js/sheets/damage.js";
 import { applyWithInverse } from "../../static/js/sheets/differences.js";
 import { copiedAttributes, pasteReader, readCell, withStyleElements } from "../../static/js/sheets/grid/clipboard.js";
 import { ENGLISH_NAMES } from "../../static/js/sheets/grid/function-names.js";
-import { typingOperations } from "../../static/js/sheets/grid/input.js";
+import { connectEditor, typingOperations } from "../../static/js/sheets/grid/input.js";
 import { core, formulas, library, sheets, toGridRange, unitId } from "../../static/js/sheets/grid/library.js";
 import { Notation, splitCells } from "../../static/js/sheets/grid/notation.js";
 import { Recorder } from "../../static/js/sheets/grid/recorder.js";
@@ -266,6 +266,26 @@ test("a typed formula is stored in English notation", (t) => {
   const grid = open(t, []);
   const cases = { "=a1*1,19": "A1*1.19", '=if(A1>0,5;"a;1,5";2': 'IF(A1>0.5,"a;1,5",2)', "=MAX(1,5)": "MAX(1,5)", "=SUM({1,2;3,4})": "SUM({1,2;3,4})", "＝sum（1，2）": "SUM(1,2)" };
   Object.entries(cases).forEach(([text, f]) => assert.deepEqual(grid.type(5, 5, text)[0].cells, [[5, 5, { f }]]));
+});
+
+test("colouring a formula does not drop a key that was typed meanwhile", (t) => {
+  const { view } = open(t, []);
+  const { EditingRenderController, IEditorBridgeService } = library("sheets-ui");
+  const { ReplaceTextRunsCommand } = library("docs-ui");
+  // These services need a canvas.
+  const injector = view.get(core.Injector);
+  injector.add([IEditorBridgeService, { useValue: {} }]);
+  injector.add([EditingRenderController, { useValue: { _submitEdit() {} } }]);
+  injector.add([library("ui").IShortcutService, { useValue: { registerShortcut() {} } }]);
+  const units = view.get(core.IUniverInstanceService);
+  units.__addUnit(new core.DocumentDataModel({ id: "editor", body: { dataStream: "=A1+B\r\n" } }));
+  const written = [];
+  view.commands.registerCommand({ ...ReplaceTextRunsCommand, handler: (_, { body }) => Boolean(written.push(body.dataStream)) });
+  connectEditor(view);
+  for (const dataStream of ["=A1+", "=A1+B"]) {
+    view.commands.syncExecuteCommand(ReplaceTextRunsCommand.id, { unitId: "editor", body: { dataStream } });
+  }
+  assert.deepEqual(written, ["=A1+B"]);
 });
 
 test("numbers and dates are typed as in the region, and are edited as they are typed", () => {
