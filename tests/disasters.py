@@ -8,7 +8,7 @@ from twisted.trial.runner import TestLoader, TestSuite
 
 
 def disaster(test):
-    """Move a test or class from `scripts/test` to `scripts/test --disasters`. CI runs both."""
+    """Put a test or class into the phase `disasters` or `simulation`. `second_tier` decides its tier."""
     test.is_disaster = True
     return test
 

@@ -4,6 +4,9 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 jobs:
   test:
@@ -23,7 +26,12 @@ jobs:
         with:
           fetch-depth: 0 # the tests of upgrades take earlier releases from the history
       - run: git config --global --add safe.directory '*'
-      - run: .ci/run ${{ matrix.phases }}
+      - name: First tier
+        if: github.event_name == 'push' || github.event_name == 'pull_request'
+        run: .ci/run ${{ matrix.phases }}
+      - name: Both tiers
+        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        run: scripts/test --all --phases ${{ matrix.phases }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -8,8 +8,12 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes import postgres, s3_server
 from tests.processes.cluster import program_environment
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 
+@second_tier
 class DayTests(SynchronousTestCase):
     def check(self, setup, *options, sync="sync client polls"):
         sizes = ["--users=4", "--messages=60", "--files=250"]

@@ -6,8 +6,12 @@ import sys
 from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes.cluster import ROOT, program_environment
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 
+@second_tier
 class EverydayTests(SynchronousTestCase):
     if not (ROOT / ".git").exists():
         skip = "needs a git repository"

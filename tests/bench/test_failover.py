@@ -11,6 +11,9 @@ from bench.failover.work import Attempt, damage, has_open_alert, longest_pause_s
 from tests.disasters import disaster
 from tests.long import IS_LONG
 from tests.processes.cluster import FEW_HEARTBEATS, program_environment
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 ATTEMPTS = [
     Attempt("a", 0, 4, is_confirmed=True),
@@ -35,6 +38,7 @@ class JudgementTests(SynchronousTestCase):
         self.assertEqual([has_open_alert(texts[:n], "m") for n in (1, 2, 3)], [False, True, False])
 
 
+@second_tier
 @disaster
 class RealClientsTests(SynchronousTestCase):
     def check(self, *options):

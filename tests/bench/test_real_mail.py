@@ -10,8 +10,12 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase
 from bench.corpus import Corpus
 from bench.day import history
 from bench.revisions import WORKING_TREE
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 
+@second_tier
 class RealMailTests(SynchronousTestCase):
     """The benchmarks that take a corpus, with a small generated one."""
 

@@ -3,8 +3,10 @@ from __future__ import annotations
 from twisted.trial.unittest import SynchronousTestCase
 
 from bench.write_path import Cost, measure
+from tests.tiers import second_tier
 
 
+@second_tier
 class WritePathTests(SynchronousTestCase):
     def test_counts(self) -> None:
         """One client's write takes three disk operations, concurrent writes share them.

@@ -4,11 +4,13 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from tests.cells import cold
 from tests.cells.growth import after_archiving, after_changes
+from tests.tiers import second_tier
 
 # The number of segments in a search index goes up and down.
 ALLOWED = 1.25
 
 
+@second_tier
 class GrowthTests(SynchronousTestCase):
     def check(self, small, large):
         grown = {

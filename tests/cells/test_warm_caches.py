@@ -17,6 +17,7 @@ from tests.rights.rows.dav import LOCK
 from tests.rights.servers import Servers
 from tests.rights.table import ADMIN, APP, EDITOR, FORMER, OWNER, READER, STRANGER, Proof
 from tests.rights.ways import Http, begin
+from tests.tiers import sample
 
 _POLL = (
     "PROPFIND /remote.php/dav/files/$me/ <propfind><prop><getetag/><quota-available-bytes/>"
@@ -135,13 +136,12 @@ class WarmCacheTests(SynchronousTestCase):
             self.fail("\n".join([f"{name[:80]} (-: new frontend, +: warm one)", *lines]))
 
     def check_operations(self, feature):
-        count = 0
-        for name, thing, snapshot, change in _operations(feature):
+        operations = list(_operations(feature))
+        self.assertGreater(len(operations), 5)
+        for name, thing, snapshot, change in sample(operations, every=3):
             users = thing.holder, READER
             shown = thing if thing in _THINGS[feature] else _THINGS[feature][0]
             self.check(Servers(snapshot), _views(users, feature, shown), change, name)
-            count += 1
-        self.assertGreater(count, 5)
 
     def test_changes_of_files(self):
         self.check_operations(files)

@@ -13,6 +13,8 @@ from tests.compatibility.cloud import Cloud
 from tests.processes.cluster import ROOT
 from tests.web.frontend import start_frontend
 
+PHASE = "servers"
+
 REQUESTS = (
     *("GET;r;c", "PUTV;a%3Bb;%00;1;v", "CPUT;r;c;1;1;a;b", "CPUV;r;c;7;1;v", "DELE;r;c"),
     "MUTA;r;7|IFV;c;0|IFE;c;1;v|PUT;c;1;v|DEL;d|APP;e/;1;v|ADD;n;5;9|APN;f/;n;1;v",

@@ -15,6 +15,8 @@ from tests.certificates import TestAuthority
 from tests.compatibility.test_old_keys import WarningCase
 from tests.harness.memory_connector import ending_with
 
+PHASE = "servers"
+
 
 class OptionTests(WarningCase):
     def parse(self, line):

@@ -21,6 +21,8 @@ from tests.compatibility.team_data import example_mail
 from tests.processes.user import RequestFailed
 from tests.waiting import PATIENCE_S, wait_until
 
+PHASE = "servers"
+
 
 def without_renewed(data):
     """Remove what a restore changes, so that apps read folders again: UIDVALIDITY and ETags of folders."""

@@ -29,6 +29,8 @@ from tests.harness.memory_directory import MemoryDirectory
 from tests.platform.fake_process import FakeLauncher
 from tests.processes.ports import free_ports
 
+PHASE = "servers"
+
 
 class _UnavailableDirectory(MemoryDirectory):
     async def view(self) -> object:  # type: ignore[override]

@@ -24,6 +24,8 @@ from tests.services.backups.test_backup_confirmation import (
 )
 from tests.services.backups.test_backup_plan import storage_on
 
+PHASE = "servers"
+
 
 class SeveralMachinesTests(TestCase):
     skip = postgres.MISSING or None

@@ -13,6 +13,8 @@ from penncloud.deploy.agents.backup_process import MAX_RUN_S, BackupProcess
 from penncloud.services.backups.plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
 from tests.harness.environment import environment
 
+PHASE = "servers"
+
 
 class Reactor(Clock):
     def __init__(self):

@@ -12,8 +12,12 @@ from twisted.trial.unittest import SynchronousTestCase
 import penncloud
 from penncloud.deploy.agents.processes import CHANNEL_FD, FORK_SERVER_MODULE
 from penncloud.platform.children.fork_server import READY
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 
+@second_tier
 class ForkServerTests(SynchronousTestCase):
     """`tests.processes.test_up` tests the fork server in a cluster."""
 

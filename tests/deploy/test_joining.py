@@ -14,6 +14,8 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.store.client.directory import NodeInfo
 from tests.deploy.test_topology import all_free
 
+PHASE = "servers"
+
 PORTS = {"lb.port": 443, "smtp.port": 25, "lb.imap_port": 143, "lb.clear_port": 80}
 NODES = [
     NodeInfo(role, f"{role}-1", "192.0.2.1", 1, 7, "live", machine="machine-1")

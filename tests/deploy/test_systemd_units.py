@@ -19,6 +19,7 @@ from penncloud.deploy.systemd_units import (
     unit_name,
 )
 from penncloud.platform.errors import ConfigurationError
+from tests.tiers import second_tier
 
 ETC = Path(__file__).resolve().parents[2] / "etc" / "systemd"
 BIN = PurePosixPath("/opt/penncloud/bin")
@@ -71,6 +72,7 @@ class UnitTests(SynchronousTestCase):
         self.assertIn("storage", str(caught.exception))
 
 
+@second_tier
 class AnalyzeTests(SynchronousTestCase):
     """Checks of the units with systemd-analyze."""
 

@@ -21,7 +21,10 @@ from tests.documentation.generated import DOCS, PAGES
 from tests.packaging.builds import wheel
 from tests.processes.cluster import FEW_HEARTBEATS
 from tests.processes.systemd_machine import ROOT, SystemdMachine, missing_requirement
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
+
+PHASE = "servers"
 
 EXAMPLE_VALUES = re.compile(
     r"\b(APP-PASSWORD|GB|HOST:PORT|ID|NAME|ROLE|SECTION\.KEY=VALUE|USER|VERSION"
@@ -217,6 +220,7 @@ class CompletenessTests(SynchronousTestCase):
             self.assertTrue(callable(namedAny(name)), name)
 
 
+@second_tier
 class ScriptTests(SynchronousTestCase):
     def run_script(self, name: str, *programs: str, with_wheel: bool = False) -> None:
         """Run a script, which needs `programs`. It fails at the first command that fails."""

@@ -12,10 +12,12 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from tests.documentation.generated import DOCS, ROOT
 from tests.languages.unmarked import unmarked
+from tests.tiers import second_tier
 
 _FILE = re.compile(r"^`([\w/.]+)`:\n\n```(\w+)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 
 
+@second_tier
 class ExampleFeatureTests(SynchronousTestCase):
     def add_files(self, checkout, files):
         for name, language, code in files:

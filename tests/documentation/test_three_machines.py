@@ -28,7 +28,10 @@ from tests.processes.cluster import FEW_HEARTBEATS
 from tests.processes.machines import PASSWORD, Machines
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.services.cluster.pebble import MISSING, Pebble
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
+
+PHASE = "servers"
 
 DOMAIN, HOST, OUTSIDE = "example.test", "cloud.example.test", "10.77.0.1"
 ADMIN, FRIEND = f"admin@{DOMAIN}", "friend@other.test"
@@ -45,6 +48,7 @@ systemctl set-environment REQUESTS_CA_BUNDLE=/etc/pebble.pem
 """
 
 
+@second_tier
 @disaster
 class ThreeMachinesTests(SynchronousTestCase):
     def setUp(self):

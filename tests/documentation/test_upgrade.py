@@ -16,6 +16,8 @@ from penncloud.deploy.data_directory.configuration import to_toml
 from penncloud.deploy.systemd_units import SERVICES, unit_name
 from tests.documentation.commands import commands
 
+PHASE = "servers"
+
 _DOCUMENT = Path(__file__).parents[2] / "docs" / "running/upgrade.md"
 
 

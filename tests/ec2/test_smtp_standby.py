@@ -18,7 +18,10 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.tls.authority import CertificateAuthority
 from tests.processes.role_process import RoleProcess
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
+
+PHASE = "servers"
 
 if TYPE_CHECKING or find_spec("boto3"):
     from scripts.ec2 import description, machine_files
@@ -28,6 +31,7 @@ reactor: Any = _reactor
 MX_PORT = 2525
 
 
+@second_tier
 class SmtpStandbyTests(TestCase):
     skip = None if find_spec("boto3") else "boto3 is missing (pip install '.[test]')"
 

@@ -13,6 +13,8 @@ from tests.imap.untidy_messages import CONVERSATIONS, ENVELOPES, STRUCTURES
 from tests.imap.world import HELLO, SessionTestCase
 from tests.services.mail.dovecot import MISSING
 
+PHASE = "servers"
+
 
 class Differs(NamedTuple):
     """A command to which we answer differently. Our answer, as `repr` writes it, contains `ours`."""

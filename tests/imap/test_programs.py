@@ -12,6 +12,9 @@ from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
 from tests.imap.world import PASSWORD, ImapWorld
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 _MBSYNC = """
 IMAPAccount cloud
@@ -133,12 +136,14 @@ class ProgramTests(TestCase):
         local = [path for path in inbox.glob("*/*") if path.parent.name in ("cur", "new")]
         self.assertEqual(len(local), 60)
 
+    @second_tier
     async def test_offlineimap(self) -> None:
         file = self.write("offlineimaprc", _OFFLINEIMAP)
         await self.run_program("offlineimap", "-o", "-c", file)
         inbox = self.directory / "mail" / "INBOX"
         self.assertEqual(len(list(inbox.glob("*/*"))), 60)
 
+    @second_tier
     async def test_mutt(self) -> None:
         """Mutt moves one message to another folder, and flags the next one."""
         file = self.write("muttrc", _MUTT)

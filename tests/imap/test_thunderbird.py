@@ -16,6 +16,9 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase, TestCase
 from tests.imap.thunderbird import syntax_errors
 from tests.imap.world import ImapWorld
 from tests.processes.cluster import program_environment
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 _OPEN_INBOX = [
     ("namespace", '* NAMESPACE (("" "/")) NIL NIL'),
@@ -96,6 +99,7 @@ def _texts(sources):
     return [each.get_payload(decode=True).decode().strip() for each in messages]
 
 
+@second_tier
 class RealThunderbirdTests(SynchronousTestCase):
     def test_reading_filing_and_writing(self):
         """Thunderbird lists folders, reads, files, saves a draft, sends, and finds its copy in Sent.

@@ -9,6 +9,7 @@ from tests.journeys.scriptless import (
     ScriptlessUser,
     signed_up,
 )
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 
@@ -66,6 +67,7 @@ class AccountJourney(Journey):
         page.get_by_role("button", name="Log in", exact=True).click()
         expect(page.get_by_role("heading", name="Hello, ada")).to_be_visible()
 
+    @second_tier
     def test_every_frontend_knows_a_session(self) -> None:
         """Login and logout apply to all frontends."""
         first = signed_up(self.cluster.frontend_url(1), "bela")

@@ -16,9 +16,11 @@ from tests.journeys.scriptless import (
     frontends_of_new_visitors,
     in_session_of,
 )
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 
+@second_tier
 class ServersJourney(Journey):
     """Stopping and starting the servers of the store."""
 
@@ -168,6 +170,7 @@ class AdminJourney(Journey):
         page.get_by_role("button", name="Enable http-2").click()
         expect(row.get_by_text("Disabled", exact=True)).to_be_hidden()
 
+    @second_tier
     def test_the_frontend_of_the_page_is_restarted(self) -> None:
         """The browser continues on another frontend."""
         admin = self.administrator()
@@ -183,6 +186,7 @@ class AdminJourney(Journey):
         live = self.cluster.state
         wait_until(lambda: live("http-2") == "live", "http-2 does not come back", PATIENCE_S)
 
+    @second_tier
     def test_long_target_does_not_squeeze_the_action_on_a_phone(self) -> None:
         label = "Nightly report about the used space of all accounts"
         self.cluster.penncloud("token", "create", "admin", "--scope=mail", f"--label={label}")
@@ -196,6 +200,7 @@ class AdminJourney(Journey):
         )
         self.assertEqual(lines, 1)
 
+    @second_tier
     def test_graphs_show_what_the_servers_have_counted(self) -> None:
         admin = self.administrator()
         page = admin.page
@@ -213,6 +218,7 @@ class AdminJourney(Journey):
         expect(page.get_by_role("rowheader", name="All 3 hours")).to_be_visible()
         self.check_page(admin)
 
+    @second_tier
     def test_tablets(self) -> None:
         """The page lists all tablets, in the order of their hash ranges."""
         admin: Visitor = self.administrator()
@@ -223,6 +229,7 @@ class AdminJourney(Journey):
         expect(rows.last).to_contain_text("ffffffff")
         self.check_page(admin)
 
+    @second_tier
     def test_queued_mail_is_deleted(self) -> None:
         """A mail server returns the deleted message to its sender."""
         admin = self.administrator()

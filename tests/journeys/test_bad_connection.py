@@ -16,6 +16,7 @@ from tests.journeys.mail_case import MailCase
 from tests.journeys.scriptless import (
     in_session_of,
 )
+from tests.tiers import second_tier
 
 # Drops a file that the browser cannot read, for example because it was deleted meanwhile.
 _DROP_UNREADABLE = """() => {
@@ -29,6 +30,7 @@ _DROP_UNREADABLE = """() => {
 }"""
 
 
+@second_tier
 class BadConnectionJourney(MailCase):
     @contextmanager
     def without_scripts(self, page: Page, url: str) -> Iterator[None]:

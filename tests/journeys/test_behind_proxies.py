@@ -19,6 +19,7 @@ from tests.journeys.scriptless import signed_up
 from tests.processes.cluster import RunningCluster
 from tests.processes.front_proxies import caddy, nginx, require, unverified_tls
 from tests.processes.ports import free_ports
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 from tests.web.nextcloud.device import Device
 
@@ -38,6 +39,7 @@ def with_caddy_mistakes(site):
     return site.replace("reverse_proxy", "request_header -Upgrade\nreverse_proxy")
 
 
+@second_tier
 class ProxyJourney(DocumentJourney, ChatCase):
     def test_nginx_and_caddy(self):
         require("nginx", "caddy", "nextcloudcmd")

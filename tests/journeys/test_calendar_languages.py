@@ -9,8 +9,10 @@ from tests.journeys.scriptless import (
     in_session_of,
 )
 from tests.journeys.test_calendar_planning import WEEK, CalendarCase
+from tests.tiers import second_tier
 
 
+@second_tier
 class LanguageJourney(CalendarCase):
     def test_grid_and_keys_follow_the_locale_of_the_page(self):
         visitor = self.new_user("lena.locale")

@@ -12,6 +12,7 @@ from tests.journeys.scriptless import (
     ScriptlessUser,
     in_session_of,
 )
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 WEEK = "/calendar?view=week&date=2037-03-04"
@@ -52,6 +53,7 @@ class CalendarCase(Journey):
         return held
 
 
+@second_tier
 class MovingJourney(CalendarCase):
     def test_keys_act_on_what_is_chosen_and_the_place_is_kept(self):
         visitor = self.new_user("mona.moves")
@@ -176,6 +178,7 @@ class MovingJourney(CalendarCase):
         expect(page.locator("#notices")).to_contain_text("Event deleted")
 
 
+@second_tier
 class PlanningJourney(CalendarCase):
     def test_times_of_other_zones_and_long_titles_from_right_to_left(self):
         """The time has the format of the others, and the title keeps its beginning."""

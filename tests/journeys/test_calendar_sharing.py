@@ -10,6 +10,7 @@ from tests.journeys.journey import Journey
 from tests.journeys.scriptless import (
     signed_up,
 )
+from tests.tiers import second_tier
 
 
 class CalendarSharingJourney(Journey):
@@ -35,6 +36,7 @@ class CalendarSharingJourney(Journey):
         expect(page.get_by_text("The link no longer works.")).to_be_visible()
         self.assertEqual(page.request.get(link).status, 404)
 
+    @second_tier
     def test_a_manager_takes_over_the_link_of_a_removed_one(self) -> None:
         moya, mirk = signed_up(self.cluster.url, "moya"), self.new_user("mirk")
         self.cluster.penncloud("group", "create", "moraine")

@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import PHONE
 from tests.journeys.chat_case import ChatCase, choose, field, message, post, stored, texts
+from tests.tiers import second_tier
 
 _OFFLINE = "ERR_INTERNET_DISCONNECTED", "ERR_FAILED", "Failed to fetch"
 # Scrolls to one end, and returns how far a visible message moves when the next page is added there.
@@ -64,6 +65,7 @@ class ChatJourney(ChatCase):
         expect(sam.locator(".timeline")).to_have_count(0)
         expect(sam.locator(f".channel-link[data-id={channel}] [data-count]")).to_have_text("0")
 
+    @second_tier
     def test_typing_goes_to_the_field(self):
         """After a click on a message, the letters of a sentence must not pin, edit and delete it."""
         idris = self.open_channel(self.with_channel("idris"))
@@ -81,6 +83,7 @@ class ChatJourney(ChatCase):
         idris.reload()
         expect(texts(idris)).to_have_text(["please wait"])
 
+    @second_tier
     def test_a_link_leads_to_a_reply_on_a_phone(self):
         visitor = self.with_channel("emil")
         root = self.say("emil", "emil", "Lunch?")["id"]
@@ -96,6 +99,7 @@ class ChatJourney(ChatCase):
         page.goto(self.cluster.url.rstrip("/") + link)
         expect(page.locator(".side-panel .is-linked", has_text="reply 31.")).to_be_in_viewport()
 
+    @second_tier
     def test_history_loads_without_jumps_in_a_bounded_list(self):
         visitor = self.with_channel("gerd")
         self.add_accounts("hugo")

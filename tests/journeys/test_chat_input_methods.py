@@ -3,8 +3,10 @@
 from playwright.sync_api import expect
 
 from tests.journeys.chat_case import ChatCase
+from tests.tiers import second_tier
 
 
+@second_tier
 class InputMethodTests(ChatCase):
     def compose(self, page, text):
         """Press Enter during a composition, and after its end as Safari reports it."""

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import intercept
 from tests.journeys.chat_case import ChatCase, field, message, texts
+from tests.tiers import second_tier
 
 _WITHOUT_READ_REQUESTS = """{
   const send = fetch;
@@ -39,6 +40,7 @@ class Held:
             route.continue_()
 
 
+@second_tier
 class ChatNavigationJourney(ChatCase):
     def test_a_channel_opens_where_it_was_left(self):
         visitor = self.new_user("norbert-moves")

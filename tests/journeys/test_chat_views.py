@@ -7,8 +7,10 @@ from playwright.sync_api import expect
 from tests.journeys.chat_case import ChatCase, choose, field, message, post, press_on_last, stored
 from tests.journeys.scriptless import in_session_of
 from tests.journeys.test_calendar_planning import WEEK, CalendarCase
+from tests.tiers import second_tier
 
 
+@second_tier
 class ViewsJourney(ChatCase):
     def test_a_reply_marks_its_channel_and_is_read_in_threads(self):
         tara = self.with_channel("tara")

@@ -5,10 +5,12 @@ from playwright.sync_api import expect
 from tests.deploy.dns.servers import Bind, tsig_key
 from tests.journeys.journey import Journey
 from tests.processes.machines import PASSWORD, Machines
+from tests.tiers import second_tier
 
 DOMAIN, WORDS = "example.test", "words for machines"
 
 
+@second_tier
 class DnsJourney(Journey):
     def submit(self, form, button, password=WORDS):
         form = self.page.locator(f"#dns-{form}")

@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 from tests.journeys.document_case import DocumentJourney, run_in_editor, text_box, wait_for_state
 from tests.journeys.scriptless import signed_up
 from tests.journeys.shared import SHARED
+from tests.tiers import second_tier
 
 TEXT = "# Plan 😀\n\nWe meet on Monday in the lab.\n\nBring the **samples** and a pen.\n"
 
@@ -35,6 +36,7 @@ def send(page, text):
     expect(field(page)).to_have_count(0)
 
 
+@second_tier
 class CommentJourney(DocumentJourney):
     def test_a_mention_a_reply_and_the_history_are_accessible(self):
         ann = self.open_together(TEXT + "\nA step" * 30, "quinta")[0]

@@ -14,6 +14,7 @@ from tests.disasters import disaster
 from tests.journeys.browser import wait_for
 from tests.journeys.document_case import DocumentJourney, run_in_editor, source, wait_for_state
 from tests.journeys.journey import PASSWORD
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 from tests.web.nextcloud.device import PROGRAM, Device
 
@@ -60,6 +61,7 @@ class DavWriter:
             self.confirmed.append(self.uncertain.pop())
 
 
+@second_tier
 @disaster
 class FailureJourney(DocumentJourney):
     store = "replicas"

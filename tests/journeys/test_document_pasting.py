@@ -10,6 +10,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import paste
 from tests.journeys.editor_case import EditorJourney
+from tests.tiers import second_tier
 
 _DROP: Final = """(files) => {
   const dataTransfer = new DataTransfer();
@@ -27,6 +28,7 @@ def _png() -> bytes:
     return file.getvalue()
 
 
+@second_tier
 class PastingJourney(EditorJourney):
     def drop(self, *names: str) -> None:
         files = [(x, "image/png" if x.endswith(".png") else "", list(_png())) for x in names]

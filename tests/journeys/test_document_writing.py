@@ -9,11 +9,13 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import PHONE
 from tests.journeys.editor_case import EditorJourney
+from tests.tiers import second_tier
 
 SAMPLE: Final = (Path(__file__).parents[1] / "static/documents/sample.txt").read_text("utf-8")
 HEAD: Final = "| a | b |\n| - | - |\n"
 
 
+@second_tier
 class WritingJourney(EditorJourney):
     def test_source_is_shown_formatted_and_stays_as_it_is(self) -> None:
         self.open_editor("wrilook", SAMPLE)

@@ -11,8 +11,10 @@ from twisted.trial.reporter import TestResult
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.journeys import journey
+from tests.tiers import second_tier
 
 
+@second_tier
 class EvidenceTests(SynchronousTestCase):
     store = journey.Journey.store
 

@@ -15,6 +15,7 @@ from tests.journeys.journey import Journey
 from tests.journeys.relay import LosingRelay
 from tests.journeys.shared import VisitedCluster
 from tests.long import IS_LONG
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 # Errors that a browser logs when a server does not respond.
@@ -104,6 +105,7 @@ class ProxyJourney(Journey):
         self.assertEqual(found.hexdigest(), digest)
 
 
+@second_tier
 class RedirectJourney(Journey):
     def setUp(self) -> None:
         super().setUp()

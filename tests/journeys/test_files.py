@@ -12,6 +12,7 @@ from playwright.sync_api import Page, expect
 
 from tests.journeys.browser import Visitor
 from tests.journeys.files_case import FilesCase, row
+from tests.tiers import second_tier
 
 
 class FilesJourney(FilesCase):
@@ -73,6 +74,7 @@ class FilesJourney(FilesCase):
         expect(row(page, "Archive")).to_have_count(0)
         expect(page.get_by_text("This folder is empty.")).to_be_visible()
 
+    @second_tier
     def test_uploads_panel_covers_no_rows(self) -> None:
         """After an upload every row's buttons can be reached without closing the panel."""
         visitor = self.open_folder("kurt", {})
@@ -84,6 +86,7 @@ class FilesJourney(FilesCase):
             expect(row(page, name)).to_have_count(0)
         expect(page.get_by_text("14 files uploaded")).to_be_visible()
 
+    @second_tier
     def test_deleted_files_can_be_restored(self) -> None:
         """Files are restored with "Undo", with Ctrl+Z, and on the page "Trash"."""
         visitor = self.open_folder("otto", {f"{name}.txt": b"x" for name in "abc"})
@@ -114,6 +117,7 @@ class FilesJourney(FilesCase):
         expect(row(page, "b.txt")).to_be_visible()
         expect(row(page, "c.txt")).to_have_count(0)
 
+    @second_tier
     def test_versions_of_a_file(self) -> None:
         """A replaced file can be restored, that can be undone, and a version can be deleted."""
         visitor = self.user_with("paula", {"notes.txt": b"first"})
@@ -142,6 +146,7 @@ class FilesJourney(FilesCase):
         expect(page.get_by_text("7 B used")).to_be_visible()
         self.check_page(visitor)
 
+    @second_tier
     def test_search_while_typing_and_with_the_keyboard(self) -> None:
         """Results from all folders appear below the search field and on a separate page."""
         visitor = self.open_folder(
@@ -169,6 +174,7 @@ class FilesJourney(FilesCase):
         expect(page.get_by_role("link", name="Beach in Nice.txt")).to_be_visible()
         self.check_page(visitor)
 
+    @second_tier
     def test_sort_copy_and_download_as_zip(self) -> None:
         """The order stays when another folder is opened."""
         visitor = self.open_folder(

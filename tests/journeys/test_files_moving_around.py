@@ -9,6 +9,7 @@ from playwright.sync_api import Locator, Page, Route, expect
 
 from tests.journeys.browser import intercept
 from tests.journeys.files_case import FilesCase
+from tests.tiers import second_tier
 
 _DROP = """(target) => {
   const dataTransfer = new DataTransfer();
@@ -34,6 +35,7 @@ def files(*paths: str) -> dict[str, bytes]:
     return {path: path.rpartition("/")[2].encode() for path in paths}
 
 
+@second_tier
 class MovingAroundJourney(FilesCase):
     def test_folders_keep_their_place_and_keys_act_on_the_chosen_one(self) -> None:
         many = [f"Work/{number}/" for number in range(25)]

@@ -8,6 +8,7 @@ from tests.journeys.files_case import FilesCase
 from tests.journeys.scriptless import (
     in_session_of,
 )
+from tests.tiers import second_tier
 
 
 class SharingJourney(FilesCase):
@@ -78,6 +79,7 @@ class SharingJourney(FilesCase):
             guest.page.locator("[data-viewer]").get_by_role("link", name="Download").click()
         self.assertEqual(download.value.path().read_bytes(), b"10:00")
 
+    @second_tier
     def test_limit_a_share_and_move_its_folder_to_a_team(self):
         perpetua = self.new_user("perpetua")
         self.cluster.penncloud("group", "create", "jury")

@@ -9,6 +9,7 @@ from tests.journeys.journey import Journey
 from tests.journeys.scriptless import (
     in_session_of,
 )
+from tests.tiers import second_tier
 from tests.web.test_first_steps import MBOX
 
 # Shows the longest count everywhere, and returns those that cover a symbol or leave the window.
@@ -25,6 +26,7 @@ _MISPLACED_COUNTS = """() => {
 }"""
 
 
+@second_tier
 class FirstMinutesJourney(Journey):
     def test_a_new_user_follows_the_checklist_and_hides_it(self) -> None:
         visitor = self.new_user("novice", at_home=True)

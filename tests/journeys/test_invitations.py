@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
 from tests.services.calendars.invitations import mail_with, vcalendar, vevent
+from tests.tiers import second_tier
 
 PASTE = """(input, text) => {
   const clipboardData = new DataTransfer();
@@ -14,6 +15,7 @@ PASTE = """(input, text) => {
 }"""
 
 
+@second_tier
 class InvitationJourney(Journey):
     def test_answer_in_the_message_and_show_a_room(self):
         admin = self.administrator()

@@ -11,6 +11,7 @@ from playwright.sync_api import expect
 from tests.journeys.browser import wait_for
 from tests.journeys.journey import Journey
 from tests.journeys.relay import LosingRelay
+from tests.tiers import second_tier
 
 # Files from 16 MiB on can be continued.
 _SIZE = 18_000_000
@@ -69,6 +70,7 @@ class LargeUploadJourney(Journey):
         self.page.get_by_role("button", name="Resume large.bin").click()
         self.check_file()
 
+    @second_tier
     def test_page_is_closed(self) -> None:
         """The upload continues when the same file is chosen again."""
         self.start()
@@ -78,6 +80,7 @@ class LargeUploadJourney(Journey):
         self.check_file()
         self.assertIn("HEAD", self.requests)
 
+    @second_tier
     def test_cancel(self) -> None:
         self.start()
         with self.page.expect_response(

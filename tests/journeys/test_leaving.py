@@ -3,8 +3,10 @@
 from playwright.sync_api import expect
 
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 
 
+@second_tier
 class LeavingJourney(MailCase):
     def start(self, name):
         visitor = self.new_user(name)

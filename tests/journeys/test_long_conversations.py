@@ -9,8 +9,10 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 
 
+@second_tier
 class LongConversationJourney(MailCase):
     def test_messages_get_their_frame_when_they_are_opened(self) -> None:
         thea = self.new_user("thea")

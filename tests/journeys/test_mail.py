@@ -12,6 +12,7 @@ from playwright.sync_api import FilePayload, Locator, Page, Request, Route, expe
 
 from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 # The smallest PNG image.
@@ -65,6 +66,7 @@ class MailJourney(MailCase):
         expect(self.line(karl.page, "FWD: Re: Tea <at> five?")).to_have_count(0)
         expect(self.line(karl.page, "Re: Tea <at> five?")).to_have_count(1)
 
+    @second_tier
     def test_received_mail_appears_without_a_reload(self) -> None:
         """Scripts in HTML mail do not run."""
         mona = self.new_user("mona")
@@ -94,6 +96,7 @@ class MailJourney(MailCase):
             self.send_by_swaks(swaks, "mona@penncloud", "By swaks")
             expect(self.line(mona.page, "By swaks")).to_be_visible()
 
+    @second_tier
     def test_reading_a_conversation(self) -> None:
         """The user sees full-height HTML, loads images, opens earlier mail and saves an attachment."""
         rosina = self.new_user("rosina")
@@ -142,6 +145,7 @@ class MailJourney(MailCase):
         page.get_by_role("link", name="Open folder").click()
         expect(page.get_by_role("link", name="invoice.txt").first).to_be_visible()
 
+    @second_tier
     def test_attachments_are_added_one_after_the_other(self) -> None:
         """The second selection adds to the first one, and removed files are not sent."""
         olga = self.new_user("olga")
@@ -194,6 +198,7 @@ class MailJourney(MailCase):
         page.goto(self.origin(waldtraut) + "/mail/drafts")
         expect(page.get_by_text("No messages")).to_be_visible()
 
+    @second_tier
     def test_organizing_with_the_keyboard(self) -> None:
         """Archive, undo, star and move, with the focus in the list."""
         rita = self.new_user("rita")

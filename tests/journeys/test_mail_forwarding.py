@@ -5,8 +5,10 @@ from playwright.sync_api import expect
 from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
 from tests.journeys.scriptless import signed_up
+from tests.tiers import second_tier
 
 
+@second_tier
 class ForwardingJourney(MailCase):
     def test_a_filter_keeps_some_messages_and_the_others_are_forwarded(self):
         fern, finn = self.new_user("fern.forwards"), signed_up(self.cluster.url, "finn.receives")

@@ -9,9 +9,11 @@ from playwright.sync_api import Page, expect
 
 from tests.journeys.browser import PHONE
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 from tests.web.mail.test_actions import ONE_CLICK, with_picture
 
 
+@second_tier
 class MailLaterJourney(MailCase):
     def open_folder(self, page: Page, name: str) -> None:
         page.locator(".mail-folders").get_by_role("link", name=name).click()

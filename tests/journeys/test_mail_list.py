@@ -8,8 +8,10 @@ from playwright.sync_api import Page, expect
 
 from tests.journeys.browser import PHONE, wait_for
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 
 
+@second_tier
 class MailListJourney(MailCase):
     def test_messages_open_next_to_the_list(self) -> None:
         """The reading pane can be turned off."""

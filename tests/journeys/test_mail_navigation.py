@@ -10,8 +10,10 @@ from playwright.sync_api import Page, expect
 from tests.journeys.browser import PHONE, Visitor, wait_for
 from tests.journeys.mail_case import MailCase
 from tests.journeys.test_chat_navigation import Held
+from tests.tiers import second_tier
 
 
+@second_tier
 class MailNavigationJourney(MailCase):
     def start(self, name: str, subjects: list[str]) -> Visitor:
         """Open an inbox with these rows from top to bottom, on a slow network."""

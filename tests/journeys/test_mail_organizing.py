@@ -3,8 +3,10 @@
 from playwright.sync_api import expect
 
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 
 
+@second_tier
 class OrganizingJourney(MailCase):
     def test_a_message_is_labelled_and_those_like_it_are_filed(self):
         olga = self.new_user("olga.organizes")

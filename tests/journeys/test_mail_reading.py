@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.mail_case import MailCase
 from tests.services.mail.forms import PDF, encoded, message, multi, part
+from tests.tiers import second_tier
 
 HEBREW = "שלום לכולם, מה נשמע?"
 ARABIC = "مرحبا بكم!"
@@ -23,6 +24,7 @@ _RUNS_LEFT = """(element) => {
 }"""
 
 
+@second_tier
 class ReadingJourney(MailCase):
     def test_right_to_left_text_in_a_message_and_in_an_attached_one(self) -> None:
         """The punctuation at the end of the text is on its left."""

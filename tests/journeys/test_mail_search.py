@@ -7,8 +7,10 @@ import re
 from playwright.sync_api import expect
 
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 
 
+@second_tier
 class MailSearchJourney(MailCase):
     def test_results_appear_while_typing(self) -> None:
         mia = self.new_user("mia")

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 
 # Whether the text of a paragraph is nearer to its right edge.
 _IS_AT_THE_RIGHT = """(block) => {
@@ -65,6 +66,7 @@ class TypingJourney(MailCase):
         expect(self.line(page, "Closed")).to_be_visible()
         expect(page.locator(".message-list .subject")).to_have_count(1)
 
+    @second_tier
     def test_reply_in_hebrew_from_another_time_zone(self):
         tamar = self.new_user("tamar")
         page = tamar.page

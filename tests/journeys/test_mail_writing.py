@@ -10,6 +10,7 @@ from tests.journeys.browser import PHONE, Visitor, paste, wait_for
 from tests.journeys.journey import Journey
 from tests.journeys.scriptless import in_session_of
 from tests.journeys.test_chat_navigation import Held
+from tests.tiers import second_tier
 
 _PASTE_IMAGE = """async (editor) => {
   const canvas = document.createElement("canvas");
@@ -26,6 +27,7 @@ _PASTE_WORD_LIST = """(editor) => {
 }"""
 
 
+@second_tier
 class WritingJourney(Journey):
     def test_formatting_with_the_keyboard(self) -> None:
         """The draft and the message keep the formatting, and a reply quotes it."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from playwright.sync_api import Locator, Page, expect
 
 from tests.journeys.chat_case import ChatCase
+from tests.tiers import second_tier
 
 
 def text_of(page: Page) -> Locator:
@@ -16,6 +17,7 @@ def write(page: Page, text: str) -> None:
     text_of(page).press_sequentially(text)
 
 
+@second_tier
 class NewDocumentsJourney(ChatCase):
     def test_members_write_in_the_document_of_a_channel_until_they_leave(self) -> None:
         dora, dirk = self.new_user("docdora"), self.new_user("docdirk")

@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.document_case import wait_for_state
 from tests.journeys.journey import Journey
+from tests.tiers import second_tier
 
 
 def use_plain_editor(page):
@@ -13,6 +14,7 @@ def use_plain_editor(page):
     page.goto(page.url + "&plain=1")
 
 
+@second_tier
 class NotesJourney(Journey):
     def test_note_is_written_in_two_windows(self) -> None:
         visitor = self.new_user("notker")

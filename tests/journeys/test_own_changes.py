@@ -10,6 +10,7 @@ from playwright.sync_api import expect
 from tests.journeys.browser import intercept, wait_for
 from tests.journeys.journey import PASSWORD
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 from tests.web.api.case import basic
 
 SERIES = (
@@ -36,6 +37,7 @@ def held(page, pattern):
         route.continue_()
 
 
+@second_tier
 class OwnChangesJourney(MailCase):
     def start(self, name):
         self.visitor = self.new_user(name)

@@ -4,10 +4,12 @@ from playwright.sync_api import expect
 
 from tests.journeys.files_case import FilesCase
 from tests.services.previews.test_previews import pdf_file
+from tests.tiers import second_tier
 
 _LINK = b"/Annots[<</Subtype/Link/Rect[60 600 360 720]/A<</S/URI/URI(https://example.org/)>>>>]"
 
 
+@second_tier
 class PdfLinksJourney(FilesCase):
     def test_a_page_is_drawn_with_its_link_in_place(self):
         pdf = pdf_file(b"1 0 0 rg 60 600 300 120 re f").replace(b"/MediaBox", _LINK + b"/MediaBox")

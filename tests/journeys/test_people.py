@@ -10,10 +10,12 @@ from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
 from tests.journeys.scriptless import in_session_of
+from tests.tiers import second_tier
 
 NAME = "Ysolde Übelacker"
 
 
+@second_tier
 class PeopleJourney(Journey):
     def test_colleague_is_chosen_by_a_word_of_her_name(self):
         ysolde, writer = self.new_user("yu7"), self.new_user("quillon")

@@ -31,6 +31,7 @@ from tests.journeys.scriptless import (
 from tests.journeys.test_joining import ROSTER
 from tests.processes import postgres, s3_server
 from tests.services.previews.test_document_texts import sample
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 _FORM = {"content-type": "application/x-www-form-urlencoded"}
@@ -43,6 +44,7 @@ class ListTests(SynchronousTestCase):
         self.assertEqual(missing, [], "add a method use_NAME to PostgresJourney")
 
 
+@second_tier
 class PostgresJourney(Journey):
     skip = postgres.MISSING or s3_server.MISSING or None
     store = "postgres"

@@ -6,6 +6,7 @@ from penncloud.platform.i18n.catalogues import PSEUDO
 from tests.journeys.journey import Journey
 from tests.journeys.page_faults import faults_of
 from tests.journeys.tour import AREAS, log_in, visit
+from tests.tiers import second_tier
 
 _ADD = """([html, css]) => {
   document.querySelector("main").innerHTML = `<div id="added">${html}</div>`;
@@ -15,6 +16,7 @@ _ADD = """([html, css]) => {
 }"""
 
 
+@second_tier
 class PseudoLanguageTests(Journey):
     store = "demo"
 
@@ -32,6 +34,7 @@ class PseudoLanguageTests(Journey):
             self.fail("".join(f"\n{name}: {fault}" for fault, name in found.items()))
 
 
+@second_tier
 class FaultTests(Journey):
     def test_each_kind_of_fault_is_found(self):
         visitor = self.new_visitor("guest", locale=PSEUDO)

@@ -13,6 +13,7 @@ from tests.journeys.scriptless import (
     wait_until_indexed,
 )
 from tests.services.previews.test_document_texts import sample
+from tests.tiers import second_tier
 
 _ADMIN_ENTRY = """() => {
     const bar = document.querySelector(".apps");
@@ -25,6 +26,7 @@ _FITS = """() => [...document.querySelectorAll(".bar > :not([popover]), .apps a"
 
 
 class SearchJourney(Journey):
+    @second_tier
     def test_find_a_message_with_the_keyboard(self) -> None:
         sabine = self.new_user("sabine.seeks", at_home=True)
         page = sabine.page

@@ -6,6 +6,7 @@ from tests.journeys.browser import wait_for
 from tests.journeys.editor_case import EditorJourney
 from tests.journeys.mail_case import MailCase
 from tests.journeys.relay import Relay
+from tests.tiers import second_tier
 
 CHANGES = (b"POST /mail/send", b"/messages HTTP", b"PUT /file/content", b"POST /calendar/new")
 # Lets the stream count as lost, and notes when the page tells the worker that a server answers.
@@ -37,6 +38,7 @@ class SilencingRelay(Relay):
         return True
 
 
+@second_tier
 class SilenceJourney(MailCase):
     def test_pages_reconnect_and_repeat_their_changes_without_doubling_them(self):
         relay = self.enterContext(SilencingRelay(self.cluster.document.lb[0].port))
@@ -79,6 +81,7 @@ class SilenceJourney(MailCase):
         expect(calendar.get_by_role("button", name="Only once")).to_have_count(1)
 
 
+@second_tier
 class ReconnectionJourney(EditorJourney):
     def test_a_connected_editor_tells_a_lost_stream_that_a_server_answers(self):
         self.open_editor("silretry")

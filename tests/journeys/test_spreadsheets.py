@@ -1,4 +1,4 @@
-"""Three browsers edit a new spreadsheet while servers are killed."""
+"""Spreadsheets are edited alone, and by three browsers while servers are killed."""
 
 from playwright.sync_api import expect
 
@@ -6,6 +6,8 @@ from tests.disasters import disaster
 from tests.journeys.browser import wait_for
 from tests.journeys.document_case import DocumentJourney, wait_for_state
 from tests.journeys.shared import SHARED
+from tests.services.sheets.workbooks import workbook
+from tests.tiers import second_tier
 
 _OPENED = "(await import(document.querySelector('[src$=\"sheets/main.js\"]').src)).opened"
 # The canvas has no elements for its cells.
@@ -43,6 +45,42 @@ def enter(page, text, next_cell):
     press(page, "Enter", next_cell)
 
 
+class SheetJourney(DocumentJourney):
+    def test_typed_values_and_a_formula_are_stored(self):
+        visitor = self.new_user("ann.cells")
+        page = visitor.page
+        self.call(visitor, "PUT", "/dav/Sums.xlsx", workbook())
+        page.goto(self.origin(visitor) + "/files/Sums.xlsx?open=1")
+        wait_for_grid(page)
+        enter(page, "20", "A2")
+        enter(page, "=A1*2", "A3")
+        wait_for(page, lambda: shown(page)[1][0] == 40, "the result")
+        wait_for_state(page, "saved")
+        stored = self.call(visitor, "GET", "/api/v1/cells?path=/Sums.xlsx&range=A1:A2")
+        self.assertEqual(stored.json()["values"], [[20], [40]])
+
+    @second_tier
+    def test_deleting_a_sheet_with_a_chart_asks_once(self):
+        visitor = self.new_user("ann.charts")
+        page = visitor.page
+        drawing = "<d><a><from><row>6</row></from><to><row>9</row></to><chart/></a></d>"
+        chart = "<c:space xmlns:c='urn:c'><c:f>Data!$B$2:$B$3</c:f></c:space>"
+        content = workbook(parts=[("data", "drawing", drawing), ("drawing", "chart", chart)])
+        self.call(visitor, "PUT", "/dav/Charts.xlsx", content)
+        page.goto(self.origin(visitor) + "/files/Charts.xlsx?open=1")
+        wait_for_grid(page)
+        run_in_grid(
+            page,
+            'void view.commands.executeCommand("sheet.command.remove-sheet-confirm", {subUnitId: "1"})',
+        )
+        question = page.get_by_role("dialog")
+        self.assertIn("Delete the sheet “Data”?", question.inner_text())
+        question.get_by_role("button", name="Delete", exact=True).click()
+        wait_for(page, lambda: run_in_grid(page, "view.book.getSheets().length") == 1, "one sheet")
+        expect(question).to_have_count(0)
+
+
+@second_tier
 @disaster
 class SpreadsheetJourney(DocumentJourney):
     store = "replicas"

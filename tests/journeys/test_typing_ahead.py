@@ -11,8 +11,10 @@ from tests.journeys.files_case import store_files
 from tests.journeys.scriptless import in_session_of
 from tests.journeys.test_calendar_planning import WEEK, CalendarCase
 from tests.journeys.test_files_moving_around import files, link, row, wait_for_server
+from tests.tiers import second_tier
 
 
+@second_tier
 class TypingAheadJourney(CalendarCase):
     def release(self, page, pattern, held):
         page.route(pattern, lambda route: route.continue_())

@@ -10,6 +10,7 @@ from playwright.sync_api import Page, expect
 from tests.journeys.browser import PHONE
 from tests.journeys.files_case import FilesCase
 from tests.services.previews.test_previews import pdf_file
+from tests.tiers import second_tier
 
 _OUTLINE = "(icon) => { const box = icon.getBBox(); return [box.width, box.height]; }"
 _TEXT = b"BT /F1 40 Tf 50 700 Td (Annual report) Tj ET"
@@ -73,6 +74,7 @@ class ViewerJourney(FilesCase):
         self.assertGreater(text["width"], 800)
         visitor.check_accessibility()
 
+    @second_tier
     def test_a_reloaded_file_still_has_neighbours_and_a_swipe_shows_the_next(self) -> None:
         visitor = self.open_folder("pia", {"1.jpg": photo("red"), "2.jpg": photo("blue")})
         page = visitor.page
@@ -96,6 +98,7 @@ class ViewerJourney(FilesCase):
             session.send("Input.dispatchTouchEvent", {"type": kind, "touchPoints": points})
         expect(page.get_by_role("img", name="2.jpg")).to_be_visible()
 
+    @second_tier
     def test_thumbnails_are_as_small_as_icons_unless_tiles_are_chosen(self) -> None:
         visitor = self.open_folder("theo", {"1.jpg": photo("red"), "notes.txt": b"x"})
         page = visitor.page
@@ -126,6 +129,7 @@ class ViewerJourney(FilesCase):
         self.assertLess(heading["height"], 30)
         self.check_page(visitor)
 
+    @second_tier
     def test_toolbars_have_one_line_and_distinct_icons_on_a_phone(self) -> None:
         page = self.open_folder(
             "silke", {"notes.txt": b"x", "Photographs of the summer/": b""}

@@ -10,8 +10,10 @@ from tests.services.previews.office_files import (
     WIDE,
     open_document,
 )
+from tests.tiers import second_tier
 
 
+@second_tier
 class OfficeJourney(FilesCase):
     skip = CANNOT_CONVERT
 

@@ -5,8 +5,10 @@ from playwright.sync_api import expect
 from tests.journeys.files_case import FilesCase
 from tests.services.previews.test_previews import image_file
 from tests.services.previews.test_previews_of_real_files import locked_pdf_file
+from tests.tiers import second_tier
 
 
+@second_tier
 class ViewerProblemsJourney(FilesCase):
     def open_folder(self, name, files):
         """Return a new user who looks at a folder with these files, some of which have no thumbnail."""

@@ -12,6 +12,7 @@ from tests.journeys.scriptless import (
     signed_up,
 )
 from tests.services.previews.test_notebooks import PNG, code, notebook, printed, prose, result
+from tests.tiers import second_tier
 
 
 def pdf_with_pages(pages: list[list[str]]) -> bytes:
@@ -33,6 +34,7 @@ def pdf_with_pages(pages: list[list[str]]) -> bytes:
     return f"%PDF-1.4\n{body}trailer <</Root 1 0 R>>".encode("cp1252")
 
 
+@second_tier
 class ViewerToolsJourney(FilesCase):
     def test_input_methods_and_right_to_left(self) -> None:
         pdf = pdf_with_pages([[f"Chapter {number}"] for number in range(1, 5)])

@@ -40,6 +40,8 @@ from tests.services.dns_zone import Zone
 from tests.waiting import PATIENCE_S, wait_until
 from tests.web.frontend import start_frontend
 
+PHASE = "servers"
+
 NAMES = ["cloud.example.org", "mail.example.org"]
 
 

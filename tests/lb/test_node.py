@@ -21,6 +21,8 @@ from tests.harness.memory_directory import MemoryDirectory
 from tests.lb.test_frontends import http
 from tests.processes.ports import free_ports
 
+PHASE = "servers"
+
 
 def environment() -> Environment:
     return real_environment(reactor)

@@ -14,6 +14,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.releases import locked_versions
 from tests.packaging.builds import ROOT
+from tests.tiers import second_tier
 
 BROWSER = json.loads((ROOT / "package.json").read_text())["dependencies"]
 OLD = {("jinja2", "2.10"), ("pdfjs-dist", "4.1.392")}
@@ -59,6 +60,7 @@ def check_advisories(port):
     return done.returncode, done.stdout
 
 
+@second_tier
 class AdvisoryTests(SynchronousTestCase):
     skip = None if shutil.which("npm") else "npm is not installed"
 

@@ -17,6 +17,9 @@ from tempfile import TemporaryDirectory
 from twisted.trial.unittest import SynchronousTestCase
 
 from tests.packaging.builds import PIP, ROOT, copy_sources, run, wheel
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 ROLES = {
     f"penncloud-{role}"
@@ -96,6 +99,7 @@ class InstallTests(SynchronousTestCase):
         place = self.install("wheel", wheel())
         self.check(place, place, place)
 
+    @second_tier
     def test_editable(self) -> None:
         """An editable installation runs the code in the checkout."""
         place = self.install("editable", "--editable", self.source)
@@ -107,6 +111,7 @@ class InstallTests(SynchronousTestCase):
         ask = "source scripts/_venv.sh; has_browser_libraries || echo missing"
         return run("bash", "-c", ask, cwd=self.source) != "missing\n"
 
+    @second_tier
     def test_libraries_are_installed_again_when_the_lock_file_changes(self):
         if not shutil.which("npm"):
             self.skipTest("npm is not installed")
@@ -128,6 +133,7 @@ class InstallTests(SynchronousTestCase):
         self.assertEqual(library.read_bytes(), content)
         self.assertTrue(self.has_libraries())
 
+    @second_tier
     def test_a_library_that_git_has_deleted_is_installed_again(self):
         """Its npm only fails, because the test above shows the installation."""
         (self.source / "static/vendor/squire/squire.mjs").unlink()
@@ -136,6 +142,7 @@ class InstallTests(SynchronousTestCase):
         with self.assertRaisesRegex(AssertionError, "npm could not install the browser libraries"):
             run(sys.executable, "setup.py", "--version", cwd=self.source, PATH=str(self.work))
 
+    @second_tier
     def test_optional_libraries_are_required_only_where_they_have_wheels(self):
         for system, expected in {
             "x86_64-pc-linux-gnu": [True, True],
@@ -153,6 +160,7 @@ class InstallTests(SynchronousTestCase):
             found = [f"Requires-Dist: {each}" in metadata for each in ("ironcalc", "pyicu")]
             self.assertEqual(found, expected, system)
 
+    @second_tier
     def test_node_is_a_build_requirement_only_without_npm_and_libraries(self):
         ask = "from setuptools import build_meta; print(build_meta.get_requires_for_build_wheel())"
         self.assertNotIn("nodejs", run(sys.executable, "-c", ask, cwd=self.source, PATH=""))

@@ -20,6 +20,9 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.releases import LOCK, locked_versions, outdated_libraries
 from tests.packaging.builds import PIP, ROOT, run, wheel
 from tests.packaging.test_lock import REQUIREMENTS
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 # Quick tests, and the libraries that the product uses in them.
 TESTS = {
@@ -110,6 +113,7 @@ def write_empty_wheel(name, directory):
         archive.writestr(f"{stem}.dist-info/RECORD", "")
 
 
+@second_tier
 class LowerBoundTests(SynchronousTestCase):
     skip = None if sys.version_info < (3, 12) else "old versions lack wheels for a newer Python"
 

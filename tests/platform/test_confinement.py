@@ -12,6 +12,7 @@ from penncloud.platform.children.confinement import missing_mechanisms
 from tests.platform.confined_child import attempts
 from tests.processes.cluster import program_environment
 from tests.services.previews.office_files import CANNOT_CONVERT, DRAWING
+from tests.tiers import second_tier
 
 
 def picture(kind):
@@ -64,6 +65,7 @@ class ConfinementTests(SynchronousTestCase):
         self.assertEqual(self.possible_calls("words", request), set())
         self.assertEqual(self.possible_calls("office", DRAWING), set())
 
+    @second_tier
     @skipIf(CANNOT_CONVERT, CANNOT_CONVERT)
     def test_libreoffice_can_only_read_the_libraries_of_the_system(self):
         self.assertEqual(self.possible_calls("pdf", DRAWING) - {"import"}, set())

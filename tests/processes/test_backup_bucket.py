@@ -26,6 +26,7 @@ from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
 from tests.services.backups.test_backup_encryption import KEY
 from tests.services.backups.test_backups import BackupTestCase
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 SECRET = "hunter2"
@@ -80,6 +81,7 @@ class BucketTests(BackupTestCase):
         self.assertRaises(BucketFailed, third.delete, "FORMAT")
 
 
+@second_tier
 @disaster
 class DisasterTests(SynchronousTestCase):
     skip = s3_server.MISSING or None

@@ -7,8 +7,10 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from tests.disasters import disaster
 from tests.processes.cluster import ROOT
+from tests.tiers import second_tier
 
 
+@second_tier
 @disaster
 class ChatFailureTests(SynchronousTestCase):
     def test_every_listener_gets_every_message_once_and_in_order(self):

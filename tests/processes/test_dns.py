@@ -8,11 +8,13 @@ from tests.deploy.dns.servers import Bind, tsig_key
 from tests.disasters import disaster
 from tests.processes.machines import Machines
 from tests.processes.test_replacement import ANY, until_status
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 DOMAIN = "example.test"
 
 
+@second_tier
 class DnsTests(SynchronousTestCase):
     def start(self, records=""):
         self.bind, self.machines = Bind(self, records), Machines(self, namespaces=False)

@@ -12,6 +12,7 @@ from tests.processes import postgres, s3_server
 from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.forked_python import ForkedPython
 from tests.processes.user import User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "alice's password"
@@ -97,6 +98,7 @@ class PostgresTests(SynchronousTestCase):
         self.assertNotIn("Tablets", page)
 
 
+@second_tier
 class MoveTests(SynchronousTestCase):
     """`penncloud backup` and `restore` move a cloud between all engines."""
 

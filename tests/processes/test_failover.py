@@ -12,6 +12,7 @@ from penncloud.store.lsm import tool
 from penncloud.store.placement.tablets import row_hash
 from tests.processes.cluster import DEFAULT_HEARTBEATS, RunningCluster
 from tests.processes.user import User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 OLD_PASSWORD: Final = "correct horse battery"
@@ -19,6 +20,7 @@ NEW_PASSWORD: Final = "staple and a new horse"
 SERVERS: Final = ("storage-1", "storage-2", "storage-3")
 
 
+@second_tier
 class FailoverTests(SynchronousTestCase):
     def setUp(self) -> None:
         root = Path(tempfile.mkdtemp(prefix="penncloud-failover-"))

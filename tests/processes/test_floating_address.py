@@ -18,11 +18,13 @@ from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.machines import PASSWORD, Machines
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.processes.user import User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 ADDRESS = "10.77.0.50"
 
 
+@second_tier
 class MachineTests(SynchronousTestCase):
     if shutil.which("keepalived") is None:
         skip = "keepalived is not installed"
@@ -118,6 +120,7 @@ class MachineTests(SynchronousTestCase):
         self.assertFalse(f"has taken {ADDRESS}" in logs)
 
 
+@second_tier
 class SystemdTests(SynchronousTestCase):
     @disaster
     def test_a_service_takes_the_address_without_root(self):

@@ -4,11 +4,13 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from tests.disasters import disaster
 from tests.processes.cluster import RunningCluster
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 ROWS = 3
 
 
+@second_tier
 class GrowthTests(SynchronousTestCase):
     @disaster
     def test_add_and_remove_storage_server(self) -> None:

@@ -11,6 +11,7 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase
 from tests.harness.ipv6 import NO_IPV6
 from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.machines import FEW_HEARTBEATS, PASSWORD, Machines
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 
@@ -22,6 +23,7 @@ def use_only(prefix, *addresses):
         )
 
 
+@second_tier
 class IPv6OnlyTests(SynchronousTestCase):
     skip = NO_IPV6
 

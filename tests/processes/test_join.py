@@ -28,6 +28,7 @@ from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.processes.test_upgrade import RELEASE
 from tests.processes.user import RequestFailed, User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "alice's password"
@@ -87,6 +88,7 @@ class JoinTests(SynchronousTestCase):
         self.assertIn("used", third.join(token, expect=1))
         self.assertFalse(third.layout.root.exists())
 
+    @second_tier
     @disaster
     def test_failed_start_leaves_nothing(self):
         first = self.cloud("--single")
@@ -107,6 +109,7 @@ class JoinTests(SynchronousTestCase):
         self.assertEqual([node["id"] for node in first.status["nodes"]], before)
         self.assertIn("has joined", second.join(token))
 
+    @second_tier
     @disaster
     def test_three_single_processes(self):
         """They survive a power failure of all, and the loss of the first."""
@@ -127,6 +130,7 @@ class JoinTests(SynchronousTestCase):
         second.penncloud("up", "--detach")
         self.wait_for_file(third, "notes", b"kept")
 
+    @second_tier
     @disaster
     def test_cluster_of_the_previous_release(self):
         code = Path(self.mktemp()).absolute()
@@ -150,6 +154,7 @@ class JoinTests(SynchronousTestCase):
         first.kill_all()
         self.wait_for_file(second, "notes", b"kept")
 
+    @second_tier
     @disaster
     def test_mail_programs_through_a_tunnel(self):
         public = TestAuthority(self.mktemp()).issue("imap", "public")
@@ -179,6 +184,7 @@ class JoinTests(SynchronousTestCase):
                 wait_until(lambda it=reader: it.select()[1] == [b"1"], "no mail", PATIENCE_S)
                 self.assertIn(text[-2_000_000:], reader.fetch("1", "(BODY[])")[1][0][1])
 
+    @second_tier
     @disaster
     def test_coordinators_given_by_hand(self):
         """A machine that knows no present coordinator is told of one."""
@@ -191,6 +197,7 @@ class JoinTests(SynchronousTestCase):
         up = second.penncloud("up", "--detach", f"--set=cluster.coordinators={address}")
         self.assertIn(b"PennCloud is ready", up.stdout)
 
+    @second_tier
     @disaster
     def test_systemd(self):
         if missing := missing_requirement():

@@ -11,6 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 from tests.processes.user import User
+from tests.tiers import second_tier
 
 SIZE = int(os.environ.get("PENNCLOUD_TEST_LARGE_FILE_MB", "500")) * 1_000_000
 # Uploaded first, because the frontend's memory grows with the first files.
@@ -62,6 +63,7 @@ def reset_peak_memory(pid: int) -> None:
     Path(f"/proc/{pid}/clear_refs").write_text("5")
 
 
+@second_tier
 class LargeFileTests(SynchronousTestCase):
     def test_memory_of_frontend(self) -> None:
         """The frontend does not need more memory for a larger file."""

@@ -23,6 +23,7 @@ from twisted.trial.unittest import TestCase
 from tests.disasters import disaster
 from tests.processes.cluster import RunningCluster
 from tests.smtp.fake_servers import NameServer, ScriptedMailServer
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 from tests.web.frontend import Browser
 from tests.web.mail.test_mail import multipart
@@ -242,6 +243,7 @@ class MailTests(MailTestCase):
             self.assertIn(subject, page)
 
 
+@second_tier
 class StandbyTests(MailTestCase):
     """The frontend replaces the mail server if that ends."""
 

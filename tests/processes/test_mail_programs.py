@@ -14,11 +14,13 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy.data_directory.cluster_file import ServerEntry
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 from tests.processes.ports import free_ports
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 PASSWORD = "correct horse battery"
 
 
+@second_tier
 class MailProgramTests(SynchronousTestCase):
     def setUp(self) -> None:
         self.port = free_ports(2)

@@ -16,6 +16,7 @@ import urllib.request
 from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes.cluster import RunningCluster
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 SMALL = ["--coordinators=1", "--storage=1", "--http=1", "--smtp=1"]
@@ -35,6 +36,7 @@ def get(url: str, context: ssl.SSLContext | None = None) -> tuple[int, bytes]:
         return error.code, error.read()
 
 
+@second_tier
 class MonitoringTests(SynchronousTestCase):
     def test_monitoring(self) -> None:
         cluster = RunningCluster(self.mktemp(), [*SMALL, *LOGGING])

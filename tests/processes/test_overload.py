@@ -24,6 +24,7 @@ from penncloud.store.table import PutCell, Unavailable, scan_all
 from tests.harness.environment import environment
 from tests.harness.torture.network import LoopbackNetwork
 from tests.harness.torture.testbed import Size, Testbed
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 reactor: Any = real_reactor
@@ -69,6 +70,7 @@ def is_healthy(tablets: list[TabletInfo]) -> bool:
     )
 
 
+@second_tier
 class OverloadTests(TestCase):
     async def start(self) -> None:
         layout = Layout.at(self.mktemp())

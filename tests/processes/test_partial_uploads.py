@@ -8,6 +8,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 from tests.processes.test_large_file import download, file_content
 from tests.processes.user import Answer, RequestFailed, User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 SIZE = 200_000_000
@@ -17,6 +18,7 @@ MAX_LOST = 40_000_000
 _NAME = "bGFyZ2U="  # "large" in Base64
 
 
+@second_tier
 class PartialUploadTests(SynchronousTestCase):
     def setUp(self) -> None:
         self.cluster = RunningCluster(self.mktemp(), [*WITHOUT_REPLICAS, "--http=2"])

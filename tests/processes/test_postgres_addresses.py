@@ -11,11 +11,13 @@ from tests.processes.machines import PASSWORD, Machines
 from tests.processes.test_postgres_machines import PostgresCase
 from tests.processes.test_upgrade_cluster import retry
 from tests.processes.user import User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 ADDRESS = "10.77.0.50"
 
 
+@second_tier
 @disaster
 class AddressTests(PostgresCase):
     def test_the_survivor_takes_the_dead_machine_out_of_dns(self):

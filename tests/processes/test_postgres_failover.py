@@ -25,6 +25,7 @@ from tests.processes import user
 from tests.processes.cluster import RunningCluster
 from tests.processes.patroni import MISSING, PatroniCluster
 from tests.processes.test_upgrade_cluster import retry
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "alice's password"
@@ -62,6 +63,7 @@ class Writer:
             time.sleep(0.2)
 
 
+@second_tier
 class FailoverTests(TestCase):
     skip = MISSING or None
 

@@ -19,6 +19,7 @@ from tests.processes.machines import PASSWORD, Load, Machines
 from tests.processes.test_upgrade import RELEASE_0_4
 from tests.processes.user import User
 from tests.services.backups.test_backup_confirmation import KEY
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 FORM = {"content-type": "application/x-www-form-urlencoded"}
@@ -57,6 +58,7 @@ class PostgresCase(SynchronousTestCase):
         return admin.request("POST", "/admin/add-machine", [body], FORM).body.decode()
 
 
+@second_tier
 @disaster
 class ReplacementTests(PostgresCase):
     def test_the_second_machine_replaces_the_first(self):
@@ -97,6 +99,7 @@ class ReplacementTests(PostgresCase):
         load.check(third)
 
 
+@second_tier
 @disaster
 class ChangingCloudTests(PostgresCase):
     def test_a_machine_that_was_removed_while_it_was_away_stops_its_servers(self):

@@ -12,6 +12,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.files.tree.entries import ROOT
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import RequestFailed, User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 KILLS = 2
@@ -31,6 +32,7 @@ def retry(action: Callable[[], object]) -> None:
             return
 
 
+@second_tier
 class ProxyTests(SynchronousTestCase):
     """Two load balancers that forward requests to two frontends with workers."""
 

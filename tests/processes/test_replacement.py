@@ -17,6 +17,7 @@ from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.cluster import DEFAULT_HEARTBEATS, TIMERS
 from tests.processes.machines import PASSWORD, Load, Machines
 from tests.processes.user import RequestFailed, User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 ANY = "The cloud survives the loss of any one machine."
@@ -91,6 +92,7 @@ class LoopbackTests(SynchronousTestCase):
             imaplib.IMAP4(third.host, value(third, "lb.imap_port"), PATIENCE_S).logout()
             smtplib.SMTP(third.host, value(third, "lb.submission_port"), "test", PATIENCE_S).quit()
 
+    @second_tier
     @disaster
     def test_a_killed_join_is_repeated_or_completed(self):
         first, second = self.machines.up("--single"), self.machines.new()
@@ -106,6 +108,7 @@ class LoopbackTests(SynchronousTestCase):
         second.run("up", "--detach")
         until_status(first, "survives the loss of machine-2")
 
+    @second_tier
     @disaster
     def test_machines_leave_until_one_is_left(self):
         first = self.machines.up("--single")
@@ -133,6 +136,7 @@ class LoopbackTests(SynchronousTestCase):
         third.run("up", "--detach")
         load.check(self.machines.join(third))
 
+    @second_tier
     @disaster
     def test_the_second_of_two_machines_takes_over(self):
         first = self.machines.up("--single")
@@ -148,6 +152,7 @@ class LoopbackTests(SynchronousTestCase):
         self.assertNotIn("machine-1", second.run("status"))
         load.check(self.machines.join(second))
 
+    @second_tier
     @disaster
     def test_the_first_of_two_machines_goes_on(self):
         first = self.machines.up("--single")
@@ -161,6 +166,7 @@ class LoopbackTests(SynchronousTestCase):
         self.assertNotIn("machine-2", first.run("status"))
         load.check(first)
 
+    @second_tier
     @disaster
     def test_settings_reach_every_machine(self):
         first = self.machines.up("--single")
@@ -194,6 +200,7 @@ class LoopbackTests(SynchronousTestCase):
         load.check(third)
 
 
+@second_tier
 class SettingsTests(SynchronousTestCase):
     def test_a_value_with_which_a_server_does_not_start_is_taken_back(self):
         machine = Machines(self, namespaces=False).up("--single")
@@ -209,6 +216,7 @@ class SettingsTests(SynchronousTestCase):
         self.assertIn(b"<code>http.sign_up</code>", admin.get("/admin/settings"))
 
 
+@second_tier
 @disaster
 class NamespaceTests(SynchronousTestCase):
     def setUp(self):

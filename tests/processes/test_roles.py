@@ -22,6 +22,7 @@ from tests.processes.role_process import (
     wait_for_exit,
     write_configuration,
 )
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 CLUSTER = {"coordinators": ["127.0.0.1:1"]}
@@ -128,6 +129,7 @@ class ConfigurationErrorTests(SynchronousTestCase):
             self.assertIn(f"{used}: in use by another process (pid {os.getpid()})", line)
 
 
+@second_tier
 class StartOrderTests(SynchronousTestCase):
     def test_coordinator_last(self) -> None:
         """All servers wait for the coordinator. They are configured with options only."""

@@ -15,11 +15,13 @@ from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailabl
 from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.hosts import NetworkThread
 from tests.services.cluster.pebble import MISSING, Pebble
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "correct horse battery"
 
 
+@second_tier
 class SetupTests(SynchronousTestCase):
     """`penncloud setup` on a machine of its own, with the standard ports and a certificate authority."""
 

@@ -12,6 +12,7 @@ from penncloud.cli.demo.samples import PASSWORD
 from penncloud.deploy.agents.processes import find_orphans
 from tests.processes.cluster import CommandFailed, RunningCluster, program_environment
 from tests.processes.user import User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 
@@ -54,6 +55,7 @@ class SingleTests(SynchronousTestCase):
         self.assertEqual({server.pid for server in cluster.document.servers}, {cluster.pid("lb-1")})
         self.assertEqual(cluster.penncloud("kv", "get", "row", "col").stdout, b"value")
 
+    @second_tier
     def test_growth(self) -> None:
         """A single-process cloud becomes a cluster with three copies when started with more servers."""
         cluster = self.create_cluster()
@@ -70,6 +72,7 @@ class SingleTests(SynchronousTestCase):
         cluster.penncloud("node", "stop", "storage-1")
         self.assertEqual(cluster.penncloud("kv", "get", "row", "col").stdout, b"value")
 
+    @second_tier
     def test_servers_at_different_addresses(self) -> None:
         """The cloud becomes ready if only the load balancer and the mail server listen on --host."""
         self.check_login_page(self.create_cluster("--host=127.0.0.1", "--advertise=127.0.0.2"))
@@ -118,6 +121,7 @@ class SingleTests(SynchronousTestCase):
         self.assertIn(b"trusted_networks", cluster.penncloud("doctor").stdout)
         self.assertNotIn("trusted_networks", path.read_text())
 
+    @second_tier
     def test_password_for_an_existing_cloud(self) -> None:
         """A given password replaces only the default password. `doctor` warns of the default."""
         cluster = self.create_cluster()
@@ -130,6 +134,7 @@ class SingleTests(SynchronousTestCase):
         self.assertIn(b"not used", cluster.command(up, b"battery staple\n").stdout)
         User(cluster.url, "admin", timeout_s=PATIENCE_S).log_in("correct horse")
 
+    @second_tier
     def test_hints_for_administrators(self) -> None:
         """Commands tell how to enable the only administrator again, and how to start a stopped cloud."""
         cluster = self.create_cluster()
@@ -138,6 +143,7 @@ class SingleTests(SynchronousTestCase):
         status = ["status", "--timeout=1", f"--data={cluster.layout.root}"]
         self.assertIn(b"is not running", cluster.command(status, expect=3).stderr)
 
+    @second_tier
     def test_settings_of_a_failed_start_are_not_kept(self) -> None:
         """After a server has refused a value, the cloud starts with its previous settings."""
         cluster = self.create_cluster("--set=smtp.max_recipients=200")
@@ -151,6 +157,7 @@ class SingleTests(SynchronousTestCase):
         cluster.command([*up, "--advertise=a_b.test", "--domain=a.test"], expect=None)
         self.assertEqual({path: path.read_text() for path in cluster.layout.etc.iterdir()}, files)
 
+    @second_tier
     def test_weak_admin_password(self) -> None:
         """The password is refused before a file is written."""
         cluster = RunningCluster(self.mktemp(), ["--single", "--admin-password-stdin"])
@@ -159,6 +166,7 @@ class SingleTests(SynchronousTestCase):
             cluster.start(stdin=b"short\n")
         self.assertFalse(cluster.layout.root.exists())
 
+    @second_tier
     def test_twistd(self) -> None:
         """`twistd penncloud-single` runs the same cloud, and ends in order at SIGTERM."""
         cluster = self.create_cluster()

@@ -14,11 +14,13 @@ from tests.disasters import disaster
 from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.machines import PASSWORD, Machines
 from tests.processes.user import ROOT, User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 CONTENT = os.urandom(1000) * 20_000
 
 
+@second_tier
 @disaster
 class SurvivorTests(SynchronousTestCase):
     def test_connections_through_a_survivor_stay(self):

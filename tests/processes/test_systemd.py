@@ -20,12 +20,14 @@ from tests.processes.ports import free_base_port, free_ports, port_options
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.processes.user import User
 from tests.services.previews.office_files import CANNOT_CONVERT, DRAWING
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 ROLES = ("coordinator", "storage", "http", "smtp", "lb")
 CONFIGURATION = "/etc/penncloud/penncloud.toml"
 
 
+@second_tier
 class SystemdTests(SynchronousTestCase):
     def setUp(self) -> None:
         missing = missing_requirement()

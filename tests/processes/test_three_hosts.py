@@ -19,6 +19,7 @@ from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailabl
 from tests.processes.cluster import RunningCluster
 from tests.processes.hosts import Host, NetworkThread
 from tests.processes.user import RequestFailed, User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 _MISSING = "" if find_spec("boto3") else "boto3 is missing (pip install '.[test]')"
@@ -45,6 +46,7 @@ count = 1
 _PASSWORD = "correct horse battery"
 
 
+@second_tier
 class ThreeHostsTests(SynchronousTestCase):
     skip = _MISSING or None
 

@@ -13,6 +13,7 @@ from twisted.trial.unittest import TestCase
 from tests.disasters import disaster
 from tests.harness.torture.faults import NEMESES
 from tests.processes.cluster import program_environment
+from tests.tiers import second_tier
 from tests.waiting import wait_until
 
 TIMEOUT_S = 240
@@ -31,6 +32,7 @@ def _processes_in(directory: Path) -> list[str]:
     return found
 
 
+@second_tier
 class TortureTests(TestCase):
     timeout = 2 * TIMEOUT_S
 

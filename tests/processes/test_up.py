@@ -13,6 +13,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy.agents.processes import FORK_SERVER_MODULE, find_orphans
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 
@@ -149,6 +150,7 @@ class UpTests(SynchronousTestCase):
         os.kill(agent, signal.SIGKILL)
         self.wait_until("all servers have ended", lambda: not find_orphans(cluster.layout))
 
+    @second_tier
     def test_five_servers(self) -> None:
         """All of five storage servers have tablets. Two of five coordinators can fail."""
         cluster = self.create_cluster("--storage=5", "--coordinators=5", "--http=1")
@@ -174,6 +176,7 @@ class UpTests(SynchronousTestCase):
         cluster.penncloud("lb", "disable", "http-1")
         self.assertIn(b"disabled", cluster.penncloud("lb", "list").stdout)
 
+    @second_tier
     def test_port_in_use(self) -> None:
         """If a port is in use, no servers are started."""
         cluster = self.create_cluster()
@@ -188,6 +191,7 @@ class UpTests(SynchronousTestCase):
         self.assertNotIn("Traceback", text)
         self.assertEqual(find_orphans(cluster.layout), [])
 
+    @second_tier
     def test_server_does_not_start(self) -> None:
         """`up` fails with the server's error message, and stops all servers."""
         cluster = self.create_cluster()

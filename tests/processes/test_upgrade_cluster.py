@@ -32,6 +32,7 @@ from tests.processes.test_upgrade import (
     Load,
 )
 from tests.processes.user import RequestFailed, User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 ROLES = (*STORE, "http", "smtp", "imap", "lb")
@@ -119,6 +120,7 @@ def retry(request):
     return results[0]
 
 
+@second_tier
 @disaster
 class ClusterUpgradeTests(SynchronousTestCase):
     archive = RELEASE_0_4
@@ -205,6 +207,7 @@ class ClusterUpgradeTests(SynchronousTestCase):
         wait_until(is_ready, lambda: str(findings), PATIENCE_S, 2.0)
 
 
+@second_tier
 class UpgradeWithMigrationTests(ClusterUpgradeTests):
     archive = RELEASE
     waiting_data = "version 0; .* older release: .*imap-3"
@@ -212,5 +215,6 @@ class UpgradeWithMigrationTests(ClusterUpgradeTests):
 
 if IS_LONG:  # Otherwise, `test_upgrade` covers this release.
 
+    @second_tier
     class UpgradeFromLastReleaseTests(ClusterUpgradeTests):
         archive = LAST_RELEASE

@@ -19,6 +19,7 @@ from penncloud.services.files.tree.entries import ROOT
 from tests.long import IS_LONG
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 _CLIENTS: Final = 12
@@ -95,6 +96,7 @@ class Load:
         return b"connection: close" not in answer
 
 
+@second_tier
 class WorkersTests(SynchronousTestCase):
     def setUp(self) -> None:
         options = ["--storage=1", "--coordinators=1", "--http=1", "--set=http.workers=2"]

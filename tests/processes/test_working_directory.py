@@ -7,9 +7,11 @@ from pathlib import Path
 from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes.cluster import ROOT, WITHOUT_REPLICAS, RunningCluster, program_environment
+from tests.tiers import second_tier
 
 
 class WorkingDirectoryTests(SynchronousTestCase):
+    @second_tier
     def test_stray_modules_are_not_executed(self):
         here = Path(self.mktemp()).absolute()
         old = RunningCluster(str(here), [*WITHOUT_REPLICAS, "--http=1", "--set=http.workers=1"])

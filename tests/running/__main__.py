@@ -8,23 +8,33 @@ import signal
 import sys
 import tempfile
 import time
+from collections.abc import Collection
 from pathlib import Path
 
 from twisted.python.filepath import FilePath
 from twisted.trial.util import _unusedTestDirectory
 
-from tests.running.phases import CI, ROOT, all_phases
+from tests.long import IS_LONG
+from tests.running.budget import BOTH_TIERS, FIRST_TIER, Budget, UnitTimer, describe_cost
+from tests.running.phases import CI, ROOT, TESTS, all_phases
 from tests.running.report import Report
 from tests.running.run import Run
+from tests.tiers import IS_FIRST_TIER
 
-# Each further core adds three workers, with their clouds and browsers.
+# Each further core adds two or three workers, with their clouds and browsers.
 _MAX_CORES = 4
+
+
+def _budget_for(phases: Collection[str]) -> Budget | None:
+    if IS_LONG or not set(TESTS) <= set(phases):
+        return None
+    return FIRST_TIER if IS_FIRST_TIER else BOTH_TIERS
 
 
 def main() -> int:
     phases = all_phases()
     description = "Runs the named phases side by side, or all. See docs/developing/testing.md."
-    parser = argparse.ArgumentParser(".ci/run", ".ci/run [PHASE...]", description)
+    parser = argparse.ArgumentParser(".ci/run", ".ci/run [--all] [PHASE...]", description)
     parser.add_argument("--installed", nargs=2, type=float, default=(0, 0), help=argparse.SUPPRESS)
     parser.add_argument(
         "names", nargs="+", choices=[*phases, "all"], metavar="PHASE", help=", ".join(CI)
@@ -40,6 +50,7 @@ def main() -> int:
     place, lock = _unusedTestDirectory(FilePath(str(ROOT / "_trial_temp")))
     failures = place.child("failures")
     cores = min(len(os.sched_getaffinity(0)), _MAX_CORES)
+    unit_timer = UnitTimer()
     with tempfile.TemporaryDirectory(prefix="penncloud-tests-") as cache:
         environment = os.environ | {
             "PATH": f"{os.environ['PATH']}{os.pathsep}{Path(sys.executable).parent}",
@@ -57,7 +68,8 @@ def main() -> int:
     with open(place.child("times.tsv").path, "w") as table:
         for module, times in report.modules.items():
             print(f"{times.wall_s:.2f}\t{times.processor_s:.2f}\t{module}", file=table)
-    report.finish(time.monotonic() - start_s)
+    cost = describe_cost(report.processor_s(phases), unit_timer.stop(), _budget_for(names))
+    report.finish(time.monotonic() - start_s, cost)
     if failures.exists():
         print(f"Screenshots, traces and logs of the failed journeys are in {failures.path}")
     return 0 if report.has_passed else 1

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import Counter, defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final, TextIO
 
@@ -62,7 +63,10 @@ class Report:
             self._phases[phase].spans.append((start_s, end_s))
             self._phases[phase].processor_s += processor_s
 
-    def finish(self, wall_s: float) -> None:
+    def processor_s(self, phases: Iterable[str]) -> float:
+        return sum(self._phases[name].processor_s for name in phases if name in self._phases)
+
+    def finish(self, wall_s: float, cost: str = "") -> None:
         """Print the summary. The most important part is last, because viewers often show only the end."""
         failed = [each for each in self._details if each[0] in _FAILED]
         for outcome, test, text in [*(x for x in self._details if x not in failed), *failed]:
@@ -77,7 +81,7 @@ class Report:
         in_order = sorted(slowest, key=lambda name: -self.modules[name].wall_s)
         self._print_table("slowest modules", {name: self.modules[name] for name in in_order})
         self._print_table("phases", phases)
-        self._print("")
+        self._print(f"\n{cost}\n")
         for outcome, test, _ in failed:
             self._print(f"{test} ... [{outcome}]")
         names = {"SKIPPED": "skips", "FAIL": "failures", "ERROR": "errors", "OK": "successes"}

@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import asdict
 from itertools import count
 from pathlib import Path
@@ -31,28 +31,23 @@ class Run:
 
     def __init__(self, directory: Path, environment: Mapping[str, str], report: Report) -> None:
         self._directory = directory
+        self._claims = directory / "claims"
         self._environment = environment
         self._report = report
         self._numbers = count()
         self._processes: set[subprocess.Popen[bytes]] = set()
-        self._finished: set[str] = set()  # phases whose tests are all taken
         self._is_stopped = False
 
     def run(self, phases: Sequence[Phase], cores: int) -> None:
         """Return when all phases have ended. An exception such as KeyboardInterrupt ends them first."""
         computing = [phase for phase in phases if phase.only_computes]
         waiting = [phase for phase in phases if not phase.only_computes]
-        places = 2 * cores
+        places = cores + (cores + 1) // 2
+        self._claims.mkdir()
         with ThreadPoolExecutor(cores) as background, ThreadPoolExecutor(places) as foreground:
             try:
-                jobs = []
-                for phase in computing:
-                    jobs += [background.submit(self._command, phase, x) for x in phase.commands]
-                    jobs += [background.submit(self._work, phase) for _ in range(cores)]
-                for phase in waiting:
-                    jobs += [foreground.submit(self._command, phase, x) for x in phase.commands]
-                # The phases begin side by side. When one has ended, the others get its places.
-                jobs += [foreground.submit(self._work, phase) for phase in waiting * places]
+                jobs = self._submit(background, computing, cores)
+                jobs += self._submit(foreground, waiting, places)
                 for job in jobs:
                     job.result()
             finally:
@@ -60,34 +55,40 @@ class Run:
                 for process in list(self._processes):
                     process.terminate()
 
+    def _submit(self, pool: Executor, phases: Sequence[Phase], workers: int) -> list[Future[None]]:
+        jobs = [pool.submit(self._command, phase, x) for phase in phases for x in phase.commands]
+        with_tests = [phase for phase in phases if phase.modules]
+        return jobs + [pool.submit(self._work, with_tests) for _ in range(workers)]
+
     def _command(self, phase: Phase, command: str) -> None:
         if self._is_stopped:
             return
         with tempfile.TemporaryFile() as output:
             start_s = time.monotonic()
             process = self._start(phase, shlex.split(command), ROOT, output)
-            code, processor_s = self._wait(phase, process, start_s)
+            code, processor_s = self._wait(process)
+            self._report.add_process(phase.name, start_s, time.monotonic(), processor_s)
             self._report.add_module(command, time.monotonic() - start_s, processor_s)
             output.seek(0)
             text = output.read().decode("utf-8", "replace")
         if not self._is_stopped:
             self._report.add_result(command, "FAIL" if code else "OK", text)
 
-    def _work(self, phase: Phase) -> None:
-        if self._is_stopped or not phase.modules or phase.name in self._finished:
+    def _work(self, phases: Sequence[Phase]) -> None:
+        """Run one worker for phases of the same priority. Its imports and servers serve them all."""
+        if self._is_stopped or not phases:
             return
         directory = self._directory / str(next(self._numbers))
-        claims = self._directory / "claims" / phase.name
         directory.mkdir()
-        claims.mkdir(parents=True, exist_ok=True)
-        (directory / "phase.json").write_text(json.dumps(asdict(phase)))
+        (directory / "phases.json").write_text(json.dumps([asdict(each) for each in phases]))
         reading, writing = os.pipe()
-        command = [sys.executable, "-P", str(_WORKER), str(claims), str(writing)]
-        start_s = time.monotonic()
+        command = [sys.executable, "-P", str(_WORKER), str(self._claims), str(writing)]
+        phase, start_s = phases[0].name, time.monotonic()
         with open(directory / "output.log", "wb") as output:
-            process = self._start(phase, command, directory, output, pass_fds=[writing])
+            process = self._start(phases[0], command, directory, output, pass_fds=[writing])
         os.close(writing)
         running = ""
+        counted_s = 0.0  # the processor time of the worker's earlier phases
         with open(reading) as messages:
             for message in map(json.loads, messages):
                 running = message["test"] if (kind := message.pop("kind")) == "start" else ""
@@ -95,13 +96,16 @@ class Run:
                     self._report.add_result(**message)
                 elif kind == "times":
                     self._report.add_module(**message)
-        code, _ = self._wait(phase, process, start_s)
+                elif kind == "phase":
+                    now_s, used_s = time.monotonic(), message["processor_s"]
+                    self._report.add_process(phase, start_s, now_s, used_s - counted_s)
+                    phase, start_s, counted_s = message["name"], now_s, used_s
+        code, used_s = self._wait(process)
+        self._report.add_process(phase, start_s, time.monotonic(), used_s - counted_s)
         if code or running:
             end = (directory / "output.log").read_text("utf-8", "replace")[-4000:]
             cause = "the run was interrupted" if self._is_stopped else f"exit code {code}\n{end}"
-            self._report.add_result(running or f"a worker of {phase.name}", "ERROR", cause)
-        else:
-            self._finished.add(phase.name)
+            self._report.add_result(running or f"a worker of {phase}", "ERROR", cause)
 
     def _start(
         self, phase: Phase, command: Sequence[str], directory: Path, output: Any, **options: Any
@@ -120,14 +124,11 @@ class Run:
             process.terminate()
         return process
 
-    def _wait(
-        self, phase: Phase, process: subprocess.Popen[bytes], start_s: float
-    ) -> tuple[int, float]:
+    def _wait(self, process: subprocess.Popen[bytes]) -> tuple[int, float]:
         """Return the exit code of a process, and the processor time of it and its descendants."""
         # The process stays a zombie, whose times can be read.
         with contextlib.suppress(ChildProcessError):
             os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)
         processor_s = process_tree.processor_time_s(process.pid)
         self._processes.remove(process)
-        self._report.add_process(phase.name, start_s, time.monotonic(), processor_s)
         return process.wait(), processor_s

@@ -7,7 +7,16 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.running.phases import CI, ROOT, Phase, all_phases, every_module, mentions_disasters
+from tests.running.budget import Budget, UnitTimer, describe_cost
+from tests.running.phases import (
+    CI,
+    ROOT,
+    Phase,
+    all_phases,
+    every_module,
+    mentions_disasters,
+    source_of,
+)
 from tests.running.report import Report
 from tests.running.run import Run
 
@@ -15,12 +24,13 @@ SAMPLES = "tests.running.samples."
 
 
 class RunTests(SynchronousTestCase):
-    def run_phases(self, *phases, cores=1):
+    def run_phases(self, *phases, cores=1, is_first_tier=False):
         """Return the results as they were printed during the run."""
         self.directory, output = Path(self.mktemp()).absolute(), io.StringIO()
         self.directory.mkdir()
         self.report = Report(output)
-        Run(self.directory, os.environ | {"PYTHONPATH": str(ROOT)}, self.report).run(phases, cores)
+        variables = {"PYTHONPATH": str(ROOT), "PENNCLOUD_FIRST_TIER": "1" if is_first_tier else ""}
+        Run(self.directory, os.environ | variables, self.report).run(phases, cores)
         results = re.findall(r"^(.*) \.\.\. \[(\w+)\]$", output.getvalue(), re.MULTILINE)
         self.report.finish(1)
         self.output = output.getvalue()
@@ -43,6 +53,18 @@ class RunTests(SynchronousTestCase):
         self.assertEqual(self.run_phases(phase), [("test_disaster", "OK")])
         self.assertTrue(self.report.has_passed)
 
+    def test_the_first_tier_leaves_out_what_is_marked_and_takes_samples(self):
+        results = self.run_phases(Phase("a", modules=(SAMPLES + "tiers",)), is_first_tier=True)
+        expected = [("test_of_a_marked_class", "OK"), ("test_tries_a_sample", "OK")]
+        self.assertEqual(results, [*expected, ("test_tries_all_cases", "FAIL")])
+        self.assertIn("Unmarked.test_of_a_marked_class", self.output)
+
+    def test_both_tiers_have_all_tests_and_cases(self):
+        results = self.run_phases(Phase("a", modules=(SAMPLES + "tiers",)))
+        expected = [("test_marked", "OK"), *[("test_of_a_marked_class", "OK")] * 2]
+        expected += [("test_tries_a_sample", "FAIL"), ("test_tries_all_cases", "OK")]
+        self.assertEqual(results, expected)
+
     def test_a_worker_that_ends_within_a_test_fails_the_run(self):
         results = self.run_phases(Phase("a", modules=(SAMPLES + "crash",)))
         self.assertEqual(results, [("test_ends_the_process", "ERROR")])
@@ -57,12 +79,35 @@ class RunTests(SynchronousTestCase):
         self.assertFalse(self.report.has_passed)
 
     def test_a_detached_server_is_counted_and_ended(self):
-        self.run_phases(Phase("serving", modules=(SAMPLES + "detached",)))
+        later = Phase("later", modules=(SAMPLES + "outcomes",), has_disasters=True)
+        self.run_phases(Phase("serving", modules=(SAMPLES + "detached",)), later)
         self.assertTrue(self.report.has_passed, self.output)
         module = float(re.search(rf"(\S+)  {SAMPLES}detached\n", self.output)[1])
         phase = float(re.search(r"(\S+)  serving\n", self.output)[1])
         self.assertTrue(0.25 <= module <= phase, self.output)
+        self.assertLess(self.report.processor_s(["later"]), phase)
         self.assertFalse(Path(f"/proc/{int((self.directory / 'server.pid').read_text())}").exists())
+
+
+class BudgetTests(SynchronousTestCase):
+    def test_a_slower_machine_needs_the_same_units(self):
+        budget = Budget("a tier", 2000)
+        for processor_s, unit_s, unit in ((100, 0.05, "50.0 ms"), (300, 0.15, "150.0 ms")):
+            self.assertEqual(
+                describe_cost(processor_s, unit_s, budget),
+                f"Processor time: 2,000 units of {unit}. The budget of a tier is 2,000.",
+            )
+
+    def test_a_run_over_its_budget_warns_and_passes(self):
+        output = io.StringIO()
+        report = Report(output)
+        report.add_result("a", "OK")
+        report.finish(1, describe_cost(100, 0.05, Budget("a tier", 1900)))
+        self.assertIn("WARNING: This run is 100 units over its budget.", output.getvalue())
+        self.assertTrue(output.getvalue().endswith("PASSED (successes=1)\n"))
+
+    def test_the_shortest_run_has_a_unit(self):
+        self.assertGreater(UnitTimer().stop(), 0)
 
 
 class PhaseTests(SynchronousTestCase):
@@ -74,7 +119,7 @@ class PhaseTests(SynchronousTestCase):
         self.assertEqual(sorted(disasters), list(filter(mentions_disasters, every_module())))
 
     def test_no_server_with_real_timers_runs_at_low_priority(self):
-        sources = {x: (ROOT / f"{x.replace('.', '/')}.py").read_text() for x in every_module()}
+        sources = {x: source_of(x) for x in every_module()}
         starting = r"(?m)^from tests\.processes\.role_process import"
         with_servers = {name for name, text in sources.items() if re.search(starting, text)}
         self.assertEqual(with_servers.intersection(all_phases()["unit"].modules), set())
@@ -83,3 +128,4 @@ class PhaseTests(SynchronousTestCase):
         workflow = (ROOT / ".github/workflows/ci.yml").read_text()
         names = re.findall(r"\w+", re.search(r"phases: \[(.*)\]", workflow)[1])
         self.assertEqual(sorted(names), sorted(CI))
+        self.assertRegex(workflow, r"== 'schedule'.*\n +run: scripts/test --all --phases")

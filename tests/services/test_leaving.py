@@ -26,8 +26,8 @@ from penncloud.services.mail.mailbox.row import UPKEEP
 from penncloud.store.table import StorageFailed, Unavailable, delete_all
 from tests.harness.chat import latest, say
 from tests.harness.memory_table import SCANS
-from tests.long import CRASH_STEP
 from tests.services.leaving_world import LARGE, PASSWORD, LeavingWorld
+from tests.tiers import sample
 
 
 class Notes(Feature):
@@ -252,12 +252,12 @@ class DeletionTests(LeavingCase):
         self.assertEqual([do(world.receivers(n)) for n in ("leavy", "solo")], [["heir"]] * 2)
         self.assertEqual(do(cloud.groups.get("team")).members, ("other",))
 
-    def interrupt_everywhere(self, act, check, serve_s=1000, step=1):
+    def interrupt_everywhere(self, act, check, serve_s=1000, every=1):
         """Kill `act(world)` after each of its writes, let a frontend run the jobs, and call `check`.
 
         The first write is left out. It requests the job, and the administrator has no answer yet.
         """
-        for writes in itertools.count(2, step):
+        for writes in sample(itertools.count(2), every=every):
             dying = self.world.restarted()
             dying.table.writes_left = writes
             with contextlib.suppress(Unavailable):
@@ -275,14 +275,14 @@ class DeletionTests(LeavingCase):
 
     def test_deletion_completes_after_a_crash_at_any_write(self):
         writes = self.interrupt_everywhere(
-            lambda world: world.delete("leavy"), self.check_deleted, step=CRASH_STEP
+            lambda world: world.delete("leavy"), self.check_deleted, every=3
         )
         self.assertGreater(writes, 30)
 
     def test_transfer_completes_after_a_crash_at_any_write(self):
         self.size = self.do(self.cloud.quotas.usage("leavy")).total
         self.interrupt_everywhere(
-            lambda w: w.delete("leavy", "heir"), self.check_transferred, step=CRASH_STEP
+            lambda w: w.delete("leavy", "heir"), self.check_transferred, every=3
         )
 
     def test_a_retry_has_the_audit_entry_of_its_job(self):

@@ -22,12 +22,16 @@ from tests.services.mail.world import MailWorld
 from tests.smtp import postfix, rspamd_server
 from tests.smtp.fake_servers import reactor
 from tests.smtp.test_sender_check import SERVER
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
+
+PHASE = "servers"
 
 AUTHOR_IP, CLOUD_IP, OTHER_IP = SERVER, "192.0.2.77", "192.0.2.78"
 POST = "From: Änn <ann@x.org>\r\nTo: team@club.org\r\nSubject: Grüße\r\n\r\nHello\r\n".encode()
 
 
+@second_tier
 class ReceiverTests(TestCase):
     skip = postfix.missing() or rspamd_server.MISSING or None
 

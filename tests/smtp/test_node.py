@@ -28,7 +28,10 @@ from tests.services.mail.report_samples import mail, tls
 from tests.services.mail.world import MailWorld
 from tests.smtp.fake_servers import NameServer, ScriptedMailServer, reactor
 from tests.smtp.rspamd_server import GTUBE, MISSING, shared_server
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
+
+PHASE = "servers"
 
 
 class _TableClient:
@@ -109,6 +112,7 @@ class NodeTests(TestCase):
         with self.assertRaisesRegex(smtplib.SMTPDataError, "550.*neither SPF nor DKIM"):
             await deferToThread(send)
 
+    @second_tier
     async def test_spam_is_rejected(self) -> None:
         if MISSING:
             raise SkipTest(MISSING)

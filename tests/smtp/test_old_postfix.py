@@ -15,7 +15,10 @@ from tests.services.mail.world import MailWorld
 from tests.smtp import postfix
 from tests.smtp.fake_servers import NameServer, reactor
 from tests.smtp.test_node import _TableClient
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
+
+PHASE = "servers"
 
 _SETTINGS = """\
 transport_maps = inline:{{bob@penncloud=virtual, dave@penncloud=virtual, penncloud=smtp:[127.0.0.1]:{port}}}
@@ -37,6 +40,7 @@ _SERVICES = {
 }
 
 
+@second_tier
 class OldPostfixTests(TestCase):
     skip = postfix.missing()
 

@@ -15,7 +15,10 @@ from penncloud.smtp.server import SubmissionServer
 from penncloud.smtp.submission import SubmissionService
 from tests.smtp import postfix
 from tests.smtp.test_server import ServerCase, reactor
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
+
+PHASE = "servers"
 
 EHLO = b"EHLO me\r\n"
 PLAIN = b64encode(f"\0{postfix.USER}\0{postfix.PASSWORD}".encode())
@@ -211,6 +214,7 @@ def _summary(sender: str, content: bytes) -> Received:
     return Received(re.sub(r'["\\]', "", sender), sorted(names - _TRACE), body)
 
 
+@second_tier
 class ComparisonTests(ServerCase):
     skip = postfix.missing()
 

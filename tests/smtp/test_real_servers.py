@@ -28,7 +28,10 @@ from tests.services.mail.world import MailWorld
 from tests.smtp import postfix
 from tests.smtp.fake_servers import reactor
 from tests.smtp.test_conversion import GREETING, HTML, TEXT, contents, multipart, read
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
+
+PHASE = "servers"
 
 FROM = b"From: alice@penncloud\r\n"
 LOGIN: dict[str, Any] = {"smart_host_user": postfix.USER, "smart_host_password": postfix.PASSWORD}
@@ -78,6 +81,7 @@ class SendingCase(TestCase):
         )
 
 
+@second_tier
 class PostfixTests(SendingCase):
     skip = postfix.missing()
 

@@ -26,6 +26,9 @@ from tests.processes.ports import free_ports
 from tests.services.dns_zone import Zone
 from tests.services.mail.world import PASSWORD, MailWorld
 from tests.smtp.rspamd_server import GTUBE, MISSING, shared_server
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 reactor: Any = _reactor
 
@@ -85,6 +88,7 @@ class RspamdCase(TestCase):
         return content.decode().partition("\r\n\r\n")[0]
 
 
+@second_tier
 class RspamdTests(RspamdCase):
     skip = MISSING or None
 

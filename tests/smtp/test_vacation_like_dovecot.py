@@ -9,6 +9,9 @@ from tempfile import TemporaryDirectory
 
 from tests.smtp.test_vacation import VacationCase
 from tests.smtp.vacation_cases import CASES
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 _SCRIPT = 'require "vacation"; vacation :addresses ["bob@penncloud", "sales@penncloud"] "Away";'
 # The subject differs on purpose: ours begins as that of Exchange does, and is translated.
@@ -28,6 +31,7 @@ def _fields(reply):
     return {name: value.removeprefix("bob ").strip("<>").split() for name, value in values.items()}
 
 
+@second_tier
 class DovecotTests(VacationCase):
     skip = None if shutil.which("sieve-test") else "dovecot-sieve is not installed"
 

@@ -26,6 +26,8 @@ from penncloud.web.workers import (
     WorkerPool,
 )
 
+PHASE = "servers"
+
 ROLE = Http(id="http-1", drain_s=100)
 FAMILY = Family("penncloud_things", "", "gauge", [])
 

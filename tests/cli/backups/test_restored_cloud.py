@@ -22,6 +22,9 @@ from tests.harness.memory_directory import MemoryDirectory
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, port_options
 from tests.services.backups import test_backups
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 
 def backup_of(case, release):
@@ -100,6 +103,7 @@ class WaitingTests(test_backups.BackupTestCase):
         self.assertIn("http-1;", self.failureResultOf(self.waiting, Unavailable).getErrorMessage())
 
 
+@second_tier
 class NewDirectoryTests(SynchronousTestCase):
     def test_backup_of_release_0_3_gives_a_cloud_that_accepts_its_mail(self):
         cloud = RunningCluster(self.mktemp())

@@ -26,6 +26,9 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cluster.dns_report import Provider
 from tests.deploy.dns.imitations import google_options
 from tests.deploy.dns.servers import Bind, PowerDns, Route53, tsig_key
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 ZONE = "example.test"
 FIRST, SECOND, SIXTH = (
@@ -52,6 +55,7 @@ def zones_of(provider):
     return LexiconZones(reactor, provider)
 
 
+@second_tier
 class RealServerTests(TestCase):
     async def check_changes(self, server):
         zones = zones_of(server.provider)

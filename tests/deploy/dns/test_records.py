@@ -16,6 +16,8 @@ from penncloud.services.mail.authentication.dns_records import RecordChecker
 from tests.deploy.dns.cloud import ALL, CONNECTION, DOMAIN, HOST, CloudCase
 from tests.services.dns_zone import Zone
 
+PHASE = "servers"
+
 SPF = "v=spf1 mx ip4:10.0.0.1 ip4:10.0.0.2 ip4:10.0.0.3 -all"
 FOREIGN_MX, FOREIGN_SPF = "5 mx.elsewhere.test.", "v=spf1 include:elsewhere.test ~all"
 DMARC, STS, CHALLENGE = f"_dmarc.{DOMAIN}", f"_mta-sts.{DOMAIN}", f"_acme-challenge.{HOST}"

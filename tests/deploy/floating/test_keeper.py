@@ -17,7 +17,10 @@ from penncloud.deploy.floating.orders import HOLD_S, Order, Status
 from tests.harness.ipv6 import NO_IPV6
 from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailable
 from tests.processes.hosts import NetworkThread
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
+
+PHASE = "servers"
 
 ADDRESS = "10.77.0.50"
 
@@ -66,6 +69,7 @@ def until(condition):
     wait_until(condition, "not reached", PATIENCE_S)
 
 
+@second_tier
 class KeeperTests(SynchronousTestCase):
     if not (shutil.which("keepalived") and shutil.which("iptables")):
         skip = "keepalived or iptables is not installed"

@@ -9,6 +9,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from tests.harness.fuzzing.mutations import mutate, stretch
 from tests.harness.fuzzing.targets import TARGETS
+from tests.tiers import sample
 
 
 class ParserTests(SynchronousTestCase):
@@ -28,13 +29,13 @@ class ParserTests(SynchronousTestCase):
     def test_damaged_samples_are_read_or_refused(self):
         for name, target in TARGETS.items():
             random = Random(name)
-            for _ in range(100):
+            for _ in sample(range(100), every=4):
                 self.check(name, mutate(random, target.samples))
 
     def test_long_repetitions_are_read_or_refused(self):
         for name, target in TARGETS.items():
             random = Random(name)
-            for _ in range(10):
+            for _ in sample(range(10), every=4):
                 self.check(name, stretch(random, mutate(random, target.samples), 4000))
 
     @settings(max_examples=50, derandomize=True, database=None)

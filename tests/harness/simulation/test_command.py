@@ -9,6 +9,8 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from tests.tiers import second_tier
+
 ROOT = Path(__file__).parents[3]
 
 
@@ -20,6 +22,7 @@ def simulate(arguments: list[str]) -> subprocess.CompletedProcess[str]:
     )
 
 
+@second_tier
 class CommandTests(SynchronousTestCase):
     def test_replay(self) -> None:
         """The printed command repeats a shorter form of the failing run, with its trace."""

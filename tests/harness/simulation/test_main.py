@@ -10,6 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli._main import run_parser
 from tests.harness.simulation.command import parser
 from tests.processes.cluster import program_environment
+from tests.tiers import second_tier
 from tests.waiting import wait_until
 
 
@@ -35,6 +36,7 @@ def is_running(pid):
         return False
 
 
+@second_tier
 class SimulateTests(SynchronousTestCase):
     def test_clean(self) -> None:
         code, out, _ = simulate(

@@ -8,10 +8,12 @@ from twisted.trial.unittest import SynchronousTestCase
 from tests.harness.simulation.cluster import COORDINATOR_PORT, Cluster, Settings
 from tests.harness.simulation.disk import DiskQuality
 from tests.harness.simulation.world import World
+from tests.tiers import second_tier
 
 TABLETS = 512
 
 
+@second_tier
 class ManyTabletsTests(SynchronousTestCase):
     def setUp(self):
         self.world = World(1)

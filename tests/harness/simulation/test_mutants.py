@@ -2,7 +2,7 @@
 
 All rules use the same fixed seeds: 1 to 20 for a whole cluster, 1 to 200 for the Raft core.
 `python -m tests.harness.simulation.test_mutants` prints the seed that detects each mutant. Most of them
-run only there, or with `scripts/test --disasters`.
+run only there, or with `scripts/test --all`.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from tests.harness.mutants import MUTANTS, mutant
 from tests.harness.simulation.raft_simulation import RaftScenario
 from tests.harness.simulation.scenarios import SCENARIOS
 from tests.harness.simulation.test_runs import SimulationCase
+from tests.tiers import second_tier
 
 ROOT: Final = Path(__file__).parents[3]
 CLUSTER_SEEDS: Final = range(1, 21)
@@ -60,7 +61,7 @@ DETECTED: Final = (
     ("promise", "stale-reads", "linearizable"),
     ("restart-wait", "stale-reads", "linearizable"),
 )
-# One mutant for each checker of histories and each protocol. The others run with the disasters.
+# One mutant for each checker of histories and each protocol. The others are in the second tier.
 QUICK: Final = ("request-ids", "read-committed", "read-without-quorum", "own-sync")
 # Seeds to try first. If a change makes one useless, its test only takes longer.
 LIKELY_SEEDS: Final = {
@@ -108,7 +109,7 @@ def _make_test(rule: str, scenario: str, message: str) -> Callable[[SynchronousT
         assert detected is not None, f"scenario {scenario} does not detect the mutant of {rule}"
         case.assertIn(message, detected[1])
 
-    return test if rule in QUICK else disaster(test)
+    return test if rule in QUICK else second_tier(disaster(test))
 
 
 for _rule, _scenario, _message in DETECTED:

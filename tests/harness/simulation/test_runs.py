@@ -20,6 +20,7 @@ from tests.harness.simulation.scenarios import SCENARIOS
 from tests.harness.simulation.shrink import shrink
 from tests.harness.simulation.world import EXPECTED_ERRORS
 from tests.long import IS_LONG
+from tests.tiers import sample, second_tier
 
 # Fewer seconds than usual, because many runs follow each other.
 _PRINT_DIGESTS = """
@@ -59,7 +60,7 @@ class DeterminismTests(SimulationCase):
     def test_same_digest_everywhere(self) -> None:
         """The digest of a seed does not depend on the process or the hash seed, in any scenario."""
         root = Path(__file__).parents[3]
-        names = list(SCENARIOS)
+        names = list(sample(SCENARIOS, every=8))
         processes = [
             subprocess.Popen(
                 [sys.executable, "-c", _PRINT_DIGESTS, *names],
@@ -112,9 +113,11 @@ class SeedTests(SimulationCase):
         self.assertGreater(takeovers, 3)
         self.assertGreater(rejoins, 3)
 
+    @second_tier
     def test_joins(self) -> None:
         self.assert_no_violations("joins", (2, 4, 6))
 
+    @second_tier
     def test_moves(self) -> None:
         self.assert_no_violations("moves", range(1, 3))
 
@@ -132,6 +135,7 @@ class SeedTests(SimulationCase):
     def test_purges(self) -> None:
         self.assert_no_violations("purges", range(5, 9))
 
+    @second_tier
     def test_async(self) -> None:
         """Confirmed writes that are lost in async mode are in quarantine."""
         result = self.simulate("async", 22)
@@ -140,29 +144,36 @@ class SeedTests(SimulationCase):
         self.patch(scenario_module, "quarantined_files", lambda _disk: [])
         self.assertIn("in no quarantine", " ".join(self.simulate("async", 22).violations))
 
+    @second_tier
     def test_write_after_timeout(self) -> None:
         """A write whose client timed out may be executed after the final writes."""
         self.assertEqual(self.simulate("async", 15).violations, [])
 
+    @second_tier
     def test_unreplicated_writes_of_a_dropped_tablet(self) -> None:
         """A primary with unreplicated confirmed writes is removed, and its tablet split and dropped."""
         self.assertEqual(self.simulate("async", 800826).violations, [])
 
+    @second_tier
     def test_checkpoint_after_refused_truncation(self) -> None:
         """A full disk refuses to truncate the log, then a fetched checkpoint replaces the log."""
         self.assertEqual(self.simulate("storage", 850450).violations, [])
 
+    @second_tier
     def test_stale_reads(self) -> None:
         """Replaced primaries do not return old values."""
         self.assert_no_violations("stale-reads", range(1, 3))
 
+    @second_tier
     def test_network(self) -> None:
         self.assert_no_violations("network", range(2))
 
+    @second_tier
     def test_commit_and_step_down_in_one_event(self) -> None:
         """A primary commits entries and learns of its successor from the same received data."""
         self.assertEqual(self.simulate("network", 740151).violations, [])
 
+    @second_tier
     def test_coordinators(self) -> None:
         """Coordinators that lag behind receive snapshots."""
         self.assert_no_violations("coordinators", range(13, 15))
@@ -170,22 +181,27 @@ class SeedTests(SimulationCase):
         self.assertEqual(result.violations, [])
         self.assertGreater(result.counts["snapshots installed"], 0)
 
+    @second_tier
     def test_late_attempt_to_disable(self) -> None:
         """Disabling an unknown frontend fails, also if an earlier attempt arrives when it is known."""
         self.assertEqual(self.simulate("elections", 800378, limits=Limits(1, 2.62)).violations, [])
 
+    @second_tier
     def test_corruption(self) -> None:
         """Damaged tablets are fetched from other servers, and no data is lost."""
         self.assert_no_violations("decay", (2, 12))
 
+    @second_tier
     def test_status_request_during_refetch(self) -> None:
         """A server reports its status while a checkpoint replaces a damaged tablet."""
         self.assertEqual(self.simulate("decay", 127).violations, [])
 
+    @second_tier
     def test_wiped_disk_during_pause(self) -> None:
         """A paused primary commits entries that another member had stored before its disk was wiped."""
         self.assertEqual(self.simulate("decay", 93664, limits=Limits(2, 5.24)).violations, [])
 
+    @second_tier
     def test_wiped_disk_with_old_clock(self) -> None:
         """A server whose incarnation decreased can rejoin."""
         wiped = ClusterScenario("w", "", (Registers,), (nemeses.wipes,), fault_phase_s=(8.0, 12.0))
@@ -195,12 +211,14 @@ class SeedTests(SimulationCase):
             self.assertEqual(result.violations, [])
             self.assertGreater(result.counts["rejoins"], 1)
 
+    @second_tier
     def test_elections(self) -> None:
         self.assert_no_violations("elections", range(2))
 
     def test_services(self) -> None:
         self.assert_no_violations("services", range(1, 3))
 
+    @second_tier
     def test_hot(self) -> None:
         self.assert_no_violations("hot", range(2))
 
@@ -214,14 +232,17 @@ class SeedTests(SimulationCase):
                 elections += result.counts["elections"]
             self.assertGreater(elections, 10)
 
+    @second_tier
     def test_disks(self) -> None:
         self.assert_no_violations("disks", range(2))
 
+    @second_tier
     def test_replica_recovers_from_full_disk(self) -> None:
         """A replica whose checkpoint did not fit on the disk continues when there is space."""
         self.assertEqual(self.simulate("disks", 720030).violations, [])
 
 
+@second_tier
 class ShrinkTests(SimulationCase):
     def test_shrink(self) -> None:
         """The result has fewer faults or a shorter fault phase, and fails again."""

@@ -12,6 +12,7 @@ from tests.disasters import disaster
 from tests.harness.checkers.workload import Access
 from tests.harness.simulation.cluster import Cluster, Settings
 from tests.harness.simulation.world import World
+from tests.tiers import second_tier
 
 _ROWS = 60
 
@@ -63,6 +64,7 @@ class _Clients:
             self.read[row] = [b"%d" % cell.version for cell in cells]
 
 
+@second_tier
 class SplitsUnderLoadTests(SynchronousTestCase):
     def simulate(self, seed: int, kills: bool) -> _Clients:
         world = World(f"splits/{seed}", keep_trace=False)

@@ -27,8 +27,8 @@ from penncloud.taps._data_guard import DataGuard
 from tests.harness.clouds import cloud_on
 from tests.harness.extra_feature import add_feature
 from tests.harness.memory_directory import MemoryDirectory
-from tests.long import CRASH_STEP
 from tests.services.base.test_jobs import Connection, JobsCase
+from tests.tiers import sample
 
 FIRST, SECOND = Migration(100, "Converts."), Migration(101, "Converts again.")
 TIDY = JobKind("tidy", "Tidies.", is_per_owner=True)
@@ -159,7 +159,7 @@ class MigrationTests(CloudCase):
         self.assertEqual(self.version().complete, 101)
 
     def test_another_server_continues_after_a_crash_at_any_mutation(self):
-        for count in range(0, 1000, CRASH_STEP):
+        for count in sample(range(1000), every=3):
             self.setUp()
             self.add_users("ann", "bob")
             self.table.mutations_left = count

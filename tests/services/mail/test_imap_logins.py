@@ -31,6 +31,8 @@ from tests.services.mail import dovecot
 from tests.services.mail.test_imports import REAL_TIME, ImapTestCase
 from tests.services.mail.token_server import TokenServer
 
+PHASE = "servers"
+
 APPLICATION = MicrosoftApplication(" admin@example.org", "app ", "s~+&\n")
 ONE_MESSAGE = {"mail": Amount(1, 14)}
 

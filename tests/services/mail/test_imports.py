@@ -32,6 +32,8 @@ from tests.processes.ports import free_ports
 from tests.services.mail import dovecot
 from tests.services.mail.world import MailWorld
 
+PHASE = "servers"
+
 DAY_S = 86400
 # 2020-12-24 09:00:00 UTC
 CHRISTMAS_S = 1608800400.0

@@ -20,12 +20,16 @@ from tests.services.previews.office_files import (
 )
 from tests.services.previews.test_forking import WatchingReactor, once, until
 from tests.services.previews.test_previews import image_file
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 
 def pdf_text(pdf):
     return " ".join(page.get_textpage().get_text_range() for page in pypdfium2.PdfDocument(pdf))
 
 
+@second_tier
 class ConversionTests(TestCase):
     skip = CANNOT_CONVERT
 

@@ -18,6 +18,8 @@ from twisted.trial.unittest import TestCase
 from penncloud.services.previews.renderer import CannotRender, Kind, Renderer, RenderingFailed
 from tests.services.previews.test_forking import WatchingReactor, until
 
+PHASE = "servers"
+
 RED, BLUE = (200, 0, 0), (0, 0, 200)
 
 

@@ -18,6 +18,9 @@ from tests.services.sheets.workbooks import (
     values,
     workbook,
 )
+from tests.tiers import second_tier
+
+PHASE = "servers"
 
 _ODF = "urn:oasis:names:tc:opendocument:xmlns"
 _ODS = "application/vnd.oasis.opendocument.spreadsheet"
@@ -42,6 +45,7 @@ class ProcessTests(TestCase):
         result = await self.sheets.values("ann", "csv", "Иванов;Москва;Фамилия".encode("cp1251"))
         self.assertEqual(json.loads(result.data), [["Иванов", "Москва", "Фамилия"]])
 
+    @second_tier
     async def test_ods(self):
         if not self.sheets.can_convert():
             raise SkipTest("LibreOffice is missing, or cannot be confined")

@@ -10,6 +10,8 @@ from penncloud.store.client.connect import check_store
 from tests.processes.postgres import MISSING, shared_server
 from tests.waiting import PATIENCE_S, wait_until
 
+PHASE = "servers"
+
 
 class CheckStoreTests(TestCase):
     skip = MISSING or None

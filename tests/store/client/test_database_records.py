@@ -14,6 +14,8 @@ from penncloud.store.coordinator.state_machine import MAX_RECORD_BYTES
 from tests.processes.postgres import MISSING
 from tests.store.client.test_postgres_table import WithDatabase
 
+PHASE = "servers"
+
 KEY = RecordsKey(bytes(32))
 
 

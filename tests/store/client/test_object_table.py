@@ -32,6 +32,8 @@ from tests.harness.memory_table import MemoryTable
 from tests.processes.s3_server import MISSING, VARIABLES, shared_server
 from tests.store.table_contract import TableContract, raised
 
+PHASE = "servers"
+
 
 class BucketUrlTests(TestCase):
     def test_aws(self) -> None:

@@ -21,7 +21,10 @@ from tests.processes import pgbouncer
 from tests.processes.postgres import BINARIES, MISSING, PostgresServer
 from tests.store.client.fake_s3 import FakeS3
 from tests.store.client.test_postgres_table import WithDatabase
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
+
+PHASE = "servers"
 
 SHARD = 7
 ROW, NEIGHBOUR = islice((b"%d" % n for n in count() if shard_of(b"%d" % n) == SHARD), 2)
@@ -124,6 +127,7 @@ class StampTests(WithDatabase, TestCase):
         self.assertEqual((await self.other.get(ROW, b"c")).value, b"first")
 
 
+@second_tier
 class PooledStampTests(StampTests):
     """The connections to PgBouncer outlive those to the server."""
 

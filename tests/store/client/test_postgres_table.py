@@ -30,7 +30,10 @@ from tests.processes import pgbouncer
 from tests.processes.postgres import MISSING, PostgresServer, shared_server
 from tests.store import table_contract
 from tests.store.table_contract import raised
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
+
+PHASE = "servers"
 
 COUNT: list[SubOperation] = [AddToCell(b"n", 1), AppendCell(b"m/", b"", counter=b"n")]
 
@@ -318,6 +321,7 @@ class PostgresTableTests(WithDatabase, table_contract.TableContract):
         self.assertEqual(await snapshot.value(tablet, b"0", b"b"), b"x" * 100)
 
 
+@second_tier
 class PgBouncerTests(WithDatabase, TestCase):
     """Behind PgBouncer in transaction mode. `suite_pgbouncer` runs all other tests there."""
 

@@ -17,6 +17,8 @@ from tests.store.client.fake_s3 import FakeS3
 from tests.store.client.test_postgres_table import WithDatabase
 from tests.store.table_contract import raised
 
+PHASE = "servers"
+
 
 class UnsortedClock(Clock):
     """Timers are added in order here. To sort thousands of them again and again takes minutes."""

@@ -55,6 +55,8 @@ from tests.harness.environment import environment
 from tests.harness.memory_disk import MemoryDisk
 from tests.processes.ports import free_ports
 
+PHASE = "servers"
+
 DAY = 86400
 PASSWORD = "four unrelated words here"
 

@@ -27,6 +27,8 @@ from tests.harness.environment import environment
 from tests.harness.memory_disk import MemoryDisk
 from tests.processes.ports import free_ports
 
+PHASE = "servers"
+
 reactor: Any = real_reactor
 
 

@@ -27,6 +27,8 @@ from tests.harness.memory_disk import MemoryDisk
 from tests.processes.ports import free_ports
 from tests.store.table_contract import TableContract
 
+PHASE = "servers"
+
 SERVERS = 3
 # Creating the files of four servers takes most of a test's time. These depend on files or their threads.
 ON_REAL_DISKS = (

@@ -1,6 +1,9 @@
 """The OpenAPI description, and whether the server keeps to it. tests/interop has a longer run."""
 
+from tests.tiers import second_tier
 from tests.web.api.conformance import ConformanceCase
+
+PHASE = "servers"
 
 
 class DescriptionTests(ConformanceCase):
@@ -23,5 +26,6 @@ class DescriptionTests(ConformanceCase):
         self.assertIn('"^[A-Za-z][A-Za-z0-9._-]{0,31}$"', text)
         self.assertNotRegex(text, r"\\Z|\(\?#")
 
+    @second_tier
     async def test_schemathesis(self):
         await self.check("--seed=1", "--phases=examples,coverage")

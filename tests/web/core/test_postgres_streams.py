@@ -18,6 +18,8 @@ from tests.processes.postgres import MISSING, shared_server
 from tests.web.core.test_events import StreamRequest
 from tests.web.frontend import start_frontend
 
+PHASE = "servers"
+
 PASSWORD = "a good password"
 
 

@@ -6,12 +6,16 @@ import json
 import os
 import random
 
+from tests.tiers import second_tier
 from tests.web.dav.programs import CurrentRcloneCase
+
+PHASE = "servers"
 
 # rclone uploads files above this size in chunks.
 _CHUNK_BYTES = 10 * 2**20
 
 
+@second_tier
 class CurrentRcloneTests(CurrentRcloneCase):
     async def times(self):
         listing = json.loads(await self.rclone("lsjson", "cloud:Documents"))

@@ -9,7 +9,10 @@ import tempfile
 from pathlib import Path
 
 from tests.long import IS_LONG
+from tests.tiers import second_tier
 from tests.web.dav.programs import ODD_NAMES, ProgramCase
+
+PHASE = "servers"
 
 _CADAVER = """
 mkcol "new folder"
@@ -59,6 +62,7 @@ pass = {password}
 """
 
 
+@second_tier
 class ProgramTests(ProgramCase):
     async def test_litmus(self) -> None:
         """All tests of the standard test suite pass, without warnings."""
@@ -102,6 +106,7 @@ class ProgramTests(ProgramCase):
         self.assertEqual((await self.check(200, "GET", "/dav/b/c%23%20d")).text, "one\ntwo\n")
 
 
+@second_tier
 class RcloneTests(ProgramCase):
     async def setUp(self) -> None:  # type: ignore[override]
         await super().setUp()

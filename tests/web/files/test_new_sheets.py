@@ -5,6 +5,7 @@ from penncloud.services.files.tree.entries import ROOT
 from penncloud.store.client.directory import NodeInfo
 from tests.services.previews.office_files import CANNOT_CONVERT, WIDE
 from tests.services.sheets import workbooks
+from tests.tiers import second_tier
 from tests.web.files.test_pages import HTML
 from tests.web.files.test_sharing import SharingCase
 
@@ -46,6 +47,7 @@ class SheetPageTests(SharingCase):
             page = await self.visitor.get(f"{link}/a.csv?{query}=1", **HTML)
             self.assertIn(f"js/{editor}/main.js", page.text)
 
+    @second_tier
     async def test_ods_file_is_converted_beside_its_namesake(self):
         if CANNOT_CONVERT:
             self.skipTest(CANNOT_CONVERT)

@@ -25,12 +25,15 @@ from tests.services.previews.office_files import (
 )
 from tests.services.previews.test_forking import once
 from tests.services.previews.test_libreoffice import pdf_text
+from tests.tiers import second_tier
 from tests.web.chat import test_composing
 from tests.web.files.test_pages import HTML
 from tests.web.files.test_sharing import SharingCase
 from tests.web.files.test_viewer_versions import address
 from tests.web.frontend import environment_for
 from tests.web.mail import test_mail
+
+PHASE = "servers"
 
 VALUES = workbook([(47637, 14), (1250, 3), (47637, "[$-40C]mmmm")])
 GERMAN = {"accept-language": "de"}
@@ -88,6 +91,7 @@ class TextTests(OfficeCase):
             self.assertIn(text, await self.view(name, content))
 
 
+@second_tier
 class PagesTests(OfficeCase):
     skip = CANNOT_CONVERT
 
@@ -138,6 +142,7 @@ class PagesTests(OfficeCase):
         self.assertEqual(first, second)
 
 
+@second_tier
 class AccessTests(OfficeCase):
     async def test_stored_problems_and_mixed_pieces_are_not_sent_as_pages(self):
         stored = StoredPdf(self.table, BlobRef("blob", 0, 1))
@@ -163,6 +168,7 @@ class AccessTests(OfficeCase):
         self.assertEqual((await self.bob.get(f"{url}?preview=pdf")).status, 404)
 
 
+@second_tier
 class MailAttachmentTests(test_mail.MailCase):
     async def test_an_attachment_is_shown(self):
         head = b"Content-Type: application/zip; name=a.odg\r\nContent-Transfer-Encoding: base64\r\n\r\n"
@@ -170,6 +176,7 @@ class MailAttachmentTests(test_mail.MailCase):
         self.assertIn("Zürich", await shown_text(self.bob, f"{path}/attachments/0?preview=1"))
 
 
+@second_tier
 class ChatAttachmentTests(test_composing.ComposingCase):
     async def test_an_attachment_is_shown(self):
         await self.begin()

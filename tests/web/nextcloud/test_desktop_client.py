@@ -12,8 +12,11 @@ from twisted.trial.unittest import SynchronousTestCase
 from tests.long import IS_LONG
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 from tests.processes.user import User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 from tests.web.nextcloud.device import PROGRAM, Device
+
+PHASE = "servers"
 
 _PASSWORD = "correct horse battery"
 _ODD_NAMES = (
@@ -80,6 +83,7 @@ class DesktopClientTests(SynchronousTestCase):
         self.assertEqual(len(contents), 2)
         self.assertIn(b"and by the second", contents.values())
 
+    @second_tier
     def test_restored_backup(self) -> None:
         """Devices keep the files and contents that are newer than the backup, and upload them again."""
         backups = str(Path(self.mktemp()).absolute())
@@ -99,6 +103,7 @@ class DesktopClientTests(SynchronousTestCase):
         self.assertEqual(contents.get("folder/new.txt"), b"added later")
         self.assertIn(b"changed later", contents.values())
 
+    @second_tier
     def test_failures_of_frontends(self) -> None:
         """Frontends fail while both devices synchronize. Afterwards, both have all changes.
 

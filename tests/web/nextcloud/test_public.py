@@ -2,6 +2,7 @@
 
 from penncloud.services.files.shares.share_options import Options
 from penncloud.services.files.tree.entries import ROOT
+from tests.tiers import second_tier
 from tests.web.dav.programs import CurrentRcloneCase
 from tests.web.files.test_share_terms import MIDNIGHT, TODAY, TermsCase
 
@@ -81,6 +82,7 @@ class PublicDavTests(TermsCase):
         await self.check(401, "PROPFIND", OLD)
 
 
+@second_tier
 class PublicProgramTests(CurrentRcloneCase):
     async def test_rclone_and_curl_upload_to_a_link(self):
         cloud = self.frontend.context.cloud

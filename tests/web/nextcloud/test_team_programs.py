@@ -5,6 +5,7 @@ import shutil
 from twisted.internet.threads import deferToThread
 
 from penncloud.services.files.tree.entries import ROOT
+from tests.tiers import second_tier
 from tests.web.dav.programs import CurrentRcloneCase
 from tests.web.nextcloud.device import PROGRAM, Device
 
@@ -26,6 +27,7 @@ class TeamFolderTests(CurrentRcloneCase):
     async def stored(self):
         return [each.name for each in (await self.bob.list(self.data.id)).entries]
 
+    @second_tier
     async def test_rclone(self):
         (self.local / "new").write_bytes(bytes(10_000))
         await self.groups.add("lab", "ann")
