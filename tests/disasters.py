@@ -1,6 +1,6 @@
 """The slow tests with killed, separated, restored and upgraded machines: `scripts/test --disasters`.
 
-`tests.all` has all other tests. A test that is named on the command line runs whether it is marked or not.
+`tests.all` has all other tests.
 """
 
 from twisted.trial._asyncrunner import _iterateTests
