@@ -1,7 +1,8 @@
 """Checks pages with axe-core, but each kind of part only once in a run.
 
 A part is an element with its content. Two parts are of the same kind if they, their contents and their
-ancestors have the same descriptions in `page_parts.js`. Only a page without findings counts as checked.
+ancestors have the same descriptions in `page_parts.js`. A part counts as checked if its page had no
+findings, and axe could judge all of its elements.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -26,15 +28,22 @@ _AXE: Final = """async (excluded) => {
     resultTypes: ["violations", "incomplete"],
     rules: Object.fromEntries(lesser.map((rule) => [rule.id, {enabled: false}])),
     preload: false,
+    elementRef: true,
   });
   const isInvisible = (node) => node.any.some((check) => check.data?.messageKey === "equalRatio");
   const invisible = result.incomplete
     .map((one) => ({...one, nodes: one.nodes.filter(isInvisible)}))
     .filter((one) => one.nodes.length);
-  return [...result.violations, ...invisible]
+  const findings = [...result.violations, ...invisible]
     .filter((one) => one.impact === "serious" || one.impact === "critical")
     .map((one) => one.id + ": " + one.help + ": "
                   + one.nodes.slice(0, 4).map((node) => node.html.slice(0, 160)).join(" | "));
+  // Such as text under a menu, and a notice that has gone in the meantime.
+  const isShort = (node) => node.any.some((check) => check.data?.messageKey === "shortTextContent");
+  const undecided = result.incomplete.flatMap((one) => one.nodes).filter((node) => !isShort(node));
+  const gone = describedElements.filter((one) => !one.isConnected);
+  const unjudged = [...undecided.map((node) => node.element), ...gone];
+  return [findings, unjudged.map((one) => describedElements.indexOf(one)).filter((x) => x >= 0)];
 }"""
 
 
@@ -54,11 +63,20 @@ def find_faults(page: Page) -> list[str]:
     ]
     if not page.evaluate("window.axe !== undefined"):
         page.evaluate(_axe_source())
-    findings = page.evaluate(_AXE, excluded)
+    findings, unjudged = page.evaluate(_AXE, excluded)
     if not findings:
+        passed = set(kinds) - checked
+        for element in unjudged:
+            passed -= {kinds[index] for index in _with_ancestors(element, parents)}
         with record.open("ab", buffering=0) as file:
-            file.write("".join(f"{kind}\n" for kind in set(kinds) - checked).encode())
+            file.write("".join(f"{kind}\n" for kind in passed).encode())
     return findings
+
+
+def _with_ancestors(index: int | None, parents: tuple[int | None, ...]) -> Iterator[int]:
+    while index is not None:
+        yield index
+        index = parents[index]
 
 
 def _kinds_of(parents: tuple[int | None, ...], descriptions: tuple[str, ...]) -> list[str]:
@@ -67,11 +85,11 @@ def _kinds_of(parents: tuple[int | None, ...], descriptions: tuple[str, ...]) ->
     for parent, description in zip(parents, descriptions, strict=True):
         places.append(_hash(description, "" if parent is None else places[parent]))
     kinds = [""] * len(places)
-    contents: list[set[str]] = [set() for _ in places]
+    contents: list[list[str]] = [[] for _ in places]
     for index in reversed(range(len(places))):
-        kinds[index] = _hash(places[index], *sorted(contents[index]))
+        kinds[index] = _hash(places[index], *dict.fromkeys(contents[index]))
         if (parent := parents[index]) is not None:
-            contents[parent].add(kinds[index])
+            contents[parent].append(kinds[index])
     return kinds
 
 

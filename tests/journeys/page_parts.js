@@ -7,6 +7,7 @@
   const STYLES = ["color", "backgroundColor", "opacity", "fontSize", "fontWeight", "textDecorationLine"];
 
   const hasText = (node) => Boolean(node?.textContent.trim());
+  const ownText = (element) => [...element.childNodes].map((node) => (node instanceof Text ? node.data : "")).join("").trim();
   const hasSharedId = (element) => Boolean(element.getAttribute("id")) && document.getElementById(element.getAttribute("id")) !== element;
 
   function describeValue({ name, value }) {
@@ -32,7 +33,9 @@
   const describe = (element) => JSON.stringify([
     element.localName,
     [...element.attributes].map((attribute) => [attribute.name, describeValue(attribute)]),
-    [...element.childNodes].some((node) => node.nodeType === Node.TEXT_NODE && hasText(node)),
+    // axe does not judge the contrast of a single character.
+    Math.min([...ownText(element)].length, 2),
+    element.ariaLabel?.toLowerCase().includes(element.textContent.trim().toLowerCase()),
     element.labels instanceof NodeList && [...element.labels].map(hasText),
     hasSharedId(element),
     modal?.contains(element),

@@ -1,15 +1,21 @@
-"""The check of accessibility leaves out only what it has already found in order."""
+"""A part of a page is left out of the accessibility check only if a part of its kind has passed."""
+
+import os
 
 from tests.journeys.accessibility import find_faults
 from tests.journeys.journey import Journey
 
 _PAGE = '<html lang="en"><title>A</title><nav><a href="/">Home</a></nav><main>{}</main></html>'
+_COVER = '<div style="position: absolute; inset: 0; background: white"></div>'
+_NAMED = '<button aria-label="{}">Save</button>'
 _FIELD = '<label for="a">Name</label><p><input id="a"></p>'
 
 
 class AccessibilityTests(Journey):
     def setUp(self):
         super().setUp()
+        os.mkdir(cache := self.mktemp())
+        self.patch(os, "environ", {**os.environ, "PENNCLOUD_TEST_CACHE": cache})
         self.visitor = self.new_visitor("reader")
 
     def faults_in(self, html, frame=_PAGE):
@@ -31,6 +37,9 @@ class AccessibilityTests(Journey):
             (_FIELD, _FIELD.replace("Name", ""), "label"),
             (_FIELD, _FIELD.replace('id="a"', 'id="b"'), "label"),
             ("<p>Text</p>", pale, "color-contrast"),
+            (pale.replace("Text", "3"), pale.replace("Text", "12"), "color-contrast"),
+            (f"<div>{pale}</div>{_COVER}", f"<div>{pale}</div>", "color-contrast"),
+            (_NAMED.format("Save"), _NAMED.format("Close"), "label-content-name-mismatch"),
             ("<ul><li>One</li></ul>", "<div><li>One</li></div>", "listitem"),
             (f"<button></button>{dialog}", "<button></button>", "button-name"),
         ):
