@@ -10,11 +10,6 @@ on:
 
 jobs:
   test:
-    name: ${{ matrix.phases }}
-    strategy:
-      fail-fast: false
-      matrix:
-        phases: [lint types scripts, unit, journeys, servers, disasters, simulation]
     runs-on: ubuntu-latest
     container:
       image: debian:12
@@ -28,13 +23,13 @@ jobs:
       - run: git config --global --add safe.directory '*'
       - name: First tier
         if: github.event_name == 'push' || github.event_name == 'pull_request'
-        run: .ci/run ${{ matrix.phases }}
+        run: .ci/run
       - name: Both tiers
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: scripts/test --all --phases ${{ matrix.phases }}
+        run: scripts/test --all
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: failures of ${{ matrix.phases }}
+          name: failures
           path: _trial_temp/failures
           if-no-files-found: ignore

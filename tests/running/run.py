@@ -75,9 +75,13 @@ class Run:
             self._report.add_result(command, "FAIL" if code else "OK", text)
 
     def _work(self, phases: Sequence[Phase]) -> None:
-        """Run one worker for phases of the same priority. Its imports and servers serve them all."""
-        if self._is_stopped or not phases:
-            return
+        """Run a worker for phases of the same priority, and another one whenever a test ends it."""
+        while phases and not self._is_stopped:
+            if not self._run_worker(phases):
+                return
+
+    def _run_worker(self, phases: Sequence[Phase]) -> str:
+        """Return the test during which the worker has ended, if any."""
         directory = self._directory / str(next(self._numbers))
         directory.mkdir()
         (directory / "phases.json").write_text(json.dumps([asdict(each) for each in phases]))
@@ -106,6 +110,7 @@ class Run:
             end = (directory / "output.log").read_text("utf-8", "replace")[-4000:]
             cause = "the run was interrupted" if self._is_stopped else f"exit code {code}\n{end}"
             self._report.add_result(running or f"a worker of {phase}", "ERROR", cause)
+        return running
 
     def _start(
         self, phase: Phase, command: Sequence[str], directory: Path, output: Any, **options: Any

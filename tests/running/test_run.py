@@ -65,9 +65,10 @@ class RunTests(SynchronousTestCase):
         expected += [("test_tries_a_sample", "FAIL"), ("test_tries_all_cases", "OK")]
         self.assertEqual(results, expected)
 
-    def test_a_worker_that_ends_within_a_test_fails_the_run(self):
-        results = self.run_phases(Phase("a", modules=(SAMPLES + "crash",)))
-        self.assertEqual(results, [("test_ends_the_process", "ERROR")])
+    def test_a_worker_that_ends_within_a_test_fails_the_run_and_is_replaced(self):
+        later = Phase("b", modules=(SAMPLES + "outcomes",), has_disasters=True)
+        results = self.run_phases(Phase("a", modules=(SAMPLES + "crash",)), later)
+        self.assertEqual(results, [("test_disaster", "OK"), ("test_ends_the_process", "ERROR")])
 
     def test_a_failed_command_shows_its_output_and_the_others_still_run(self):
         results = self.run_phases(Phase("a", ("ls /nowhere", "true")))
@@ -124,8 +125,7 @@ class PhaseTests(SynchronousTestCase):
         with_servers = {name for name, text in sources.items() if re.search(starting, text)}
         self.assertEqual(with_servers.intersection(all_phases()["unit"].modules), set())
 
-    def test_the_workflow_runs_each_phase_once(self):
+    def test_the_workflow_runs_the_first_tier_for_a_change_and_both_every_night(self):
         workflow = (ROOT / ".github/workflows/ci.yml").read_text()
-        names = re.findall(r"\w+", re.search(r"phases: \[(.*)\]", workflow)[1])
-        self.assertEqual(sorted(names), sorted(CI))
-        self.assertRegex(workflow, r"== 'schedule'.*\n +run: scripts/test --all --phases")
+        self.assertRegex(workflow, r"== 'push'.*\n +run: \.ci/run\n")
+        self.assertRegex(workflow, r"== 'schedule'.*\n +run: scripts/test --all\n")

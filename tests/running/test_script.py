@@ -71,5 +71,6 @@ class ScriptTests(SynchronousTestCase):
 
     def test_help_names_the_options_and_installs_nothing(self):
         output = self.output_of("scripts/test --help")
-        self.assertIn("scripts/test --all", output)
+        for word in ("--all", *TESTS):
+            self.assertIn(word, output)
         self.assertNotIn("chromium", output)
