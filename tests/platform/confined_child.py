@@ -13,7 +13,7 @@ from pathlib import Path
 
 from penncloud.platform.children import confinement
 from penncloud.services.previews import render_child
-from penncloud.services.previews.libreoffice import find_installation
+from penncloud.services.previews.libreoffice import LibreOffice, find_installation
 
 
 def fork():
@@ -67,6 +67,9 @@ def main():
         confinement.apply_landlock(())
     elif how == "seccomp":
         confinement.apply_seccomp(may_import=False)
+    elif how == "fake-libreoffice":
+        os.chdir(Path(folder, "own"))
+        LibreOffice(Path(folder, "installation"))
     elif how != "nothing":
         path = "/a.py"
         if how == "pdf":

@@ -1,9 +1,11 @@
+import shutil
 import socket
 import subprocess
 from io import BytesIO
 from pathlib import Path
 from unittest import skipIf
 
+import mmh3
 from PIL import Image
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -28,9 +30,9 @@ def words_request(extension, content):
 class ConfinementTests(SynchronousTestCase):
     skip = "this system lacks Landlock or seccomp" if missing_mechanisms() else None
 
-    def possible_calls(self, how, content=b""):
-        folder = Path(self.mktemp()).absolute()
-        folder.mkdir()
+    def possible_calls(self, how, content=b"", folder=None):
+        folder = folder or Path(self.mktemp()).absolute()
+        folder.mkdir(exist_ok=True)
         for name in ("read", "write", "delete", "rename"):
             (folder / name).write_text("scratch")
         with (
@@ -64,6 +66,18 @@ class ConfinementTests(SynchronousTestCase):
         request = words_request(b"pdf", picture("PDF"))
         self.assertEqual(self.possible_calls("words", request), set())
         self.assertEqual(self.possible_calls("office", DRAWING), set())
+
+    def test_libreoffice_is_loaded_confined_and_without_macros_and_links(self):
+        """Another library stands for LibreOffice, which only the second tier installs."""
+        folder = Path(self.mktemp()).absolute()
+        (programs := folder / "installation/program").mkdir(parents=True)
+        (programs / "versionrc").touch()
+        shutil.copy(mmh3.__file__, programs / "libmergedlo.so")
+        (folder / "own").mkdir()
+        self.assertEqual(self.possible_calls("fake-libreoffice", folder=folder) - {"import"}, set())
+        profile = (folder / "own/profile/user/registrymodifications.xcu").read_text()
+        for setting in ("DisableMacrosExecution", "BlockUntrustedRefererLinks"):
+            self.assertIn(f'"{setting}" oor:op="fuse"><value>true<', profile)
 
     @second_tier
     @skipIf(CANNOT_CONVERT, CANNOT_CONVERT)

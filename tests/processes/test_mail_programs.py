@@ -20,7 +20,6 @@ from tests.waiting import PATIENCE_S
 PASSWORD = "correct horse battery"
 
 
-@second_tier
 class MailProgramTests(SynchronousTestCase):
     def setUp(self) -> None:
         self.port = free_ports(2)
@@ -51,6 +50,7 @@ class MailProgramTests(SynchronousTestCase):
         with urllib.request.urlopen(url, context=self.cluster.tls_context()) as response:
             return b"\npenncloud_imap_sessions 0.0\n" not in response.read()
 
+    @second_tier
     def test_killed_server(self) -> None:
         """A program whose server dies reconnects at the same address, and finds everything that it did."""
         client = self.log_in()

@@ -99,7 +99,6 @@ class ReplacementTests(PostgresCase):
         load.check(third)
 
 
-@second_tier
 @disaster
 class ChangingCloudTests(PostgresCase):
     def test_a_machine_that_was_removed_while_it_was_away_stops_its_servers(self):
@@ -130,6 +129,7 @@ class ChangingCloudTests(PostgresCase):
             os.environ["PGDATABASE"] = database
             self.assertIn(text, second.run(*join, expect=None))
 
+    @second_tier
     def test_a_new_directory_takes_the_database_over_also_without_tls(self):
         lost = self.machines.up(*self.options)
         lost.run("settings", "--secret=smtp.smart_host_password", stdin=SECRET)
@@ -139,6 +139,7 @@ class ChangingCloudTests(PostgresCase):
         page = self.console(new).get("/admin/settings")
         self.assertEqual((b"mx.test" in page, b"(hidden)" in page), (True, False))
 
+    @second_tier
     def test_a_restore_from_the_other_engine_brings_its_settings_and_keeps_the_records(self):
         source = self.machines.up("--single", "--set=coordinator.initial_tablets=2")
         source.run("settings", "--secret=smtp.smart_host_password", stdin=SECRET)
@@ -153,6 +154,7 @@ class ChangingCloudTests(PostgresCase):
         second.join(token)
         self.assertEqual(secret_on(second), SECRET)
 
+    @second_tier
     def test_a_cloud_of_0_4_grows_and_keeps_its_confirmed_plan(self):
         key = Path(self.mktemp()).absolute()
         old = ["env", f"PYTHONPATH={unpacked(RELEASE_0_4)}"]

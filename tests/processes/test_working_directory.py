@@ -1,11 +1,13 @@
 """No command or server imports from the directory in which it is started."""
 
+import contextlib
 import subprocess
 import sys
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.children.commands import child_environment, python_command
 from tests.processes.cluster import ROOT, WITHOUT_REPLICAS, RunningCluster, program_environment
 from tests.tiers import second_tier
 
@@ -36,6 +38,14 @@ class WorkingDirectoryTests(SynchronousTestCase):
         )
         self.assertFalse((here / "executed").exists())
         self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_a_child_ignores_its_directory_also_with_an_empty_entry_in_the_path(self):
+        (here := Path(self.mktemp()).absolute()).mkdir()
+        (here / "this.py").write_text("print('stray')")
+        with contextlib.chdir(here):
+            environment = child_environment({"PYTHONPATH": ":/nowhere"})
+            output = subprocess.check_output(python_command("this"), env=environment)
+        self.assertIn(b"The Zen of Python", output)
 
     def test_no_code_starts_a_module_without_python_command(self):
         sources = (ROOT / "penncloud").rglob("*.py")

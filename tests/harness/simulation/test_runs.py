@@ -144,22 +144,18 @@ class SeedTests(SimulationCase):
         self.patch(scenario_module, "quarantined_files", lambda _disk: [])
         self.assertIn("in no quarantine", " ".join(self.simulate("async", 22).violations))
 
-    @second_tier
     def test_write_after_timeout(self) -> None:
         """A write whose client timed out may be executed after the final writes."""
         self.assertEqual(self.simulate("async", 15).violations, [])
 
-    @second_tier
     def test_unreplicated_writes_of_a_dropped_tablet(self) -> None:
         """A primary with unreplicated confirmed writes is removed, and its tablet split and dropped."""
         self.assertEqual(self.simulate("async", 800826).violations, [])
 
-    @second_tier
     def test_checkpoint_after_refused_truncation(self) -> None:
         """A full disk refuses to truncate the log, then a fetched checkpoint replaces the log."""
         self.assertEqual(self.simulate("storage", 850450).violations, [])
 
-    @second_tier
     def test_stale_reads(self) -> None:
         """Replaced primaries do not return old values."""
         self.assert_no_violations("stale-reads", range(1, 3))
@@ -168,7 +164,6 @@ class SeedTests(SimulationCase):
     def test_network(self) -> None:
         self.assert_no_violations("network", range(2))
 
-    @second_tier
     def test_commit_and_step_down_in_one_event(self) -> None:
         """A primary commits entries and learns of its successor from the same received data."""
         self.assertEqual(self.simulate("network", 740151).violations, [])
@@ -186,22 +181,18 @@ class SeedTests(SimulationCase):
         """Disabling an unknown frontend fails, also if an earlier attempt arrives when it is known."""
         self.assertEqual(self.simulate("elections", 800378, limits=Limits(1, 2.62)).violations, [])
 
-    @second_tier
     def test_corruption(self) -> None:
         """Damaged tablets are fetched from other servers, and no data is lost."""
         self.assert_no_violations("decay", (2, 12))
 
-    @second_tier
     def test_status_request_during_refetch(self) -> None:
         """A server reports its status while a checkpoint replaces a damaged tablet."""
         self.assertEqual(self.simulate("decay", 127).violations, [])
 
-    @second_tier
     def test_wiped_disk_during_pause(self) -> None:
         """A paused primary commits entries that another member had stored before its disk was wiped."""
         self.assertEqual(self.simulate("decay", 93664, limits=Limits(2, 5.24)).violations, [])
 
-    @second_tier
     def test_wiped_disk_with_old_clock(self) -> None:
         """A server whose incarnation decreased can rejoin."""
         wiped = ClusterScenario("w", "", (Registers,), (nemeses.wipes,), fault_phase_s=(8.0, 12.0))
@@ -236,7 +227,6 @@ class SeedTests(SimulationCase):
     def test_disks(self) -> None:
         self.assert_no_violations("disks", range(2))
 
-    @second_tier
     def test_replica_recovers_from_full_disk(self) -> None:
         """A replica whose checkpoint did not fit on the disk continues when there is space."""
         self.assertEqual(self.simulate("disks", 720030).violations, [])

@@ -142,7 +142,6 @@ class PagesTests(OfficeCase):
         self.assertEqual(first, second)
 
 
-@second_tier
 class AccessTests(OfficeCase):
     async def test_stored_problems_and_mixed_pieces_are_not_sent_as_pages(self):
         stored = StoredPdf(self.table, BlobRef("blob", 0, 1))
@@ -152,6 +151,7 @@ class AccessTests(OfficeCase):
         await self.table.put(BLOB_PREVIEWS.row("blob"), b"pdf/0", b"two")
         self.assertIsNone(await stored.load())
 
+    @second_tier
     async def test_versions_shares_and_links_that_hide_downloads(self):
         old, new = (open_document("text", f"<text:p>{x}</text:p>") for x in ("Sketch", "Final"))
         await self.client.put("a.odt", old, self.photos)

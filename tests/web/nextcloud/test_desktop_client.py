@@ -83,7 +83,6 @@ class DesktopClientTests(SynchronousTestCase):
         self.assertEqual(len(contents), 2)
         self.assertIn(b"and by the second", contents.values())
 
-    @second_tier
     def test_restored_backup(self) -> None:
         """Devices keep the files and contents that are newer than the backup, and upload them again."""
         backups = str(Path(self.mktemp()).absolute())

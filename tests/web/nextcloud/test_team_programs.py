@@ -6,13 +6,15 @@ from twisted.internet.threads import deferToThread
 
 from penncloud.services.files.tree.entries import ROOT
 from tests.tiers import second_tier
-from tests.web.dav.programs import CurrentRcloneCase
+from tests.web.dav.programs import CurrentRcloneCase, ProgramCase
 from tests.web.nextcloud.device import PROGRAM, Device
+
+PHASE = "servers"
 
 _IN_CHUNKS = bytes(1_200_000)
 
 
-class TeamFolderTests(CurrentRcloneCase):
+class TeamFolderCase(ProgramCase):
     async def setUp(self):
         await super().setUp()
         self.cloud = self.frontend.context.cloud
@@ -27,7 +29,9 @@ class TeamFolderTests(CurrentRcloneCase):
     async def stored(self):
         return [each.name for each in (await self.bob.list(self.data.id)).entries]
 
-    @second_tier
+
+@second_tier
+class RcloneTests(TeamFolderCase, CurrentRcloneCase):
     async def test_rclone(self):
         (self.local / "new").write_bytes(bytes(10_000))
         await self.groups.add("lab", "ann")
@@ -43,6 +47,8 @@ class TeamFolderTests(CurrentRcloneCase):
         self.assertEqual(await self.rclone("lsf", "cloud:"), "")
         self.assertEqual(await self.stored(), ["new"])
 
+
+class TeamFolderTests(TeamFolderCase):
     async def test_sync_client(self):
         if PROGRAM is None:
             self.skipTest("no nextcloudcmd")
