@@ -21,6 +21,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import read_file
 from penncloud.platform.errors import ConfigurationError
+from tests.tiers import second_tier
 
 _MISSING = ""
 if not all(map(find_spec, ("boto3", "moto"))):
@@ -295,11 +296,13 @@ class DeployTests(Ec2TestCase):
     def public(self, name: str) -> str:
         return self.deployment.cloud.instances()[name].public_ip
 
+    @second_tier
     def test_not_launched(self) -> None:
         with self.assertRaises(ConfigurationError) as caught:
             self.deployment.deploy(self.wheel, "correct horse")
         self.assertIn("run `launch` first", str(caught.exception))
 
+    @second_tier
     def test_configuration(self) -> None:
         """Each machine has a valid configuration with the addresses of all coordinators."""
         url = self.deploy()
@@ -334,6 +337,7 @@ class DeployTests(Ec2TestCase):
         paths = {path for each in self.connection.files.values() for path in each}
         self.assertFalse([path for path in paths if "authority" in path or "ca-1" in path])
 
+    @second_tier
     def test_install(self) -> None:
         self.deploy()
         commands = [
@@ -345,6 +349,7 @@ class DeployTests(Ec2TestCase):
         self.assertIn("--role coordinator,storage,agent", install)
         self.assertIn("--now", install)
 
+    @second_tier
     def test_repeat_deploy(self) -> None:
         """If `deploy` is repeated after an error, the certificates stay the same."""
         self.deployment.launch()
@@ -356,6 +361,7 @@ class DeployTests(Ec2TestCase):
         self.deployment.deploy(self.wheel, "correct horse")
         self.assertEqual(self.connection.files[self.public("cloud-1")], first)
 
+    @second_tier
     def test_only_a_new_cluster_gets_trusted_networks(self) -> None:
         """One of an earlier release has an authority, but no file with the networks."""
 
@@ -368,6 +374,7 @@ class DeployTests(Ec2TestCase):
         self.deployment.deploy(self.wheel, "correct horse")
         self.assertFalse(is_written(b"trusted_networks"))
 
+    @second_tier
     def test_never_healthy(self) -> None:
         """The error names the servers that are not running."""
         self.deployment.launch()
@@ -380,6 +387,7 @@ class DeployTests(Ec2TestCase):
         self.assertEqual(code, 1)
         self.assertIn("storage-2", output)
 
+    @second_tier
     def test_upgrade(self) -> None:
         """The next machine is upgraded only after the cluster is healthy again."""
         self.deploy()
@@ -395,6 +403,7 @@ class DeployTests(Ec2TestCase):
         self.assertEqual(kinds[:6], ["status", "install", "status", "status", "status", "install"])
         self.assertEqual(kinds.count("install"), 5)
 
+    @second_tier
     def test_upgrade_unhealthy_cluster(self) -> None:
         """`upgrade` changes nothing if the cluster is not healthy."""
         self.deploy()
@@ -407,6 +416,7 @@ class DeployTests(Ec2TestCase):
             [command for _, command in self.connection.commands if " install " in command]
         )
 
+    @second_tier
     def test_status(self) -> None:
         self.assertIn("cloud-1: missing", self.deployment.status())
         self.deploy()
@@ -433,6 +443,7 @@ class DeployTests(Ec2TestCase):
                 each.stop()
         return code, out.getvalue()
 
+    @second_tier
     def test_commands(self) -> None:
         """All commands, with their exit codes."""
         self.assertEqual(self.run_main("plan")[0], 0)

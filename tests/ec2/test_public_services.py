@@ -13,6 +13,7 @@ from penncloud.deploy.systemd_units import configured_roles, listening_ports, pl
 from penncloud.platform.config import SECTIONS, section
 from penncloud.platform.errors import ConfigurationError
 from tests.ec2.test_ec2 import DESCRIPTION, Ec2TestCase, healthy
+from tests.tiers import second_tier
 
 if find_spec("boto3"):
     from scripts.ec2 import machine_files
@@ -111,6 +112,7 @@ class PublicServiceTests(SynchronousTestCase):
                 self.read(text)
 
 
+@second_tier
 class ReplacementTests(Ec2TestCase):
     def test_coordinator_of_a_replaced_machine_is_removed_before_it_starts(self):
         self.deployment.launch()

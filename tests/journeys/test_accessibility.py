@@ -4,6 +4,7 @@ import os
 
 from tests.journeys.accessibility import find_faults
 from tests.journeys.journey import Journey
+from tests.tiers import second_tier
 
 _PAGE = '<html lang="en"><title>A</title><nav><a href="/">Home</a></nav><main>{}</main></html>'
 _COVER = '<div style="position: absolute; inset: 0; background: white"></div>'
@@ -11,6 +12,7 @@ _NAMED = '<button aria-label="{}">Save</button>'
 _FIELD = '<label for="a">Name</label><p><input id="a"></p>'
 
 
+@second_tier
 class AccessibilityTests(Journey):
     def setUp(self):
         super().setUp()

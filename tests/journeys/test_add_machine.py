@@ -6,8 +6,10 @@ from playwright.sync_api import expect
 
 from penncloud.deploy.machines.admission import parse_token
 from tests.journeys.journey import Journey
+from tests.tiers import second_tier
 
 
+@second_tier
 class AddMachineJourney(Journey):
     def test_invite_and_revoke(self):
         self.cluster.penncloud("node", "password", stdin=b"words for machines\n")

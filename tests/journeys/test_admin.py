@@ -127,6 +127,7 @@ class ServersJourney(Journey):
 class AdminJourney(Journey):
     """Pages below /admin, for the administrator and for other users."""
 
+    @second_tier
     def test_cells_are_found_by_row_and_downloaded(self) -> None:
         """Binary values are not changed by the command line and the console."""
         admin = self.administrator()

@@ -13,6 +13,7 @@ from tests.journeys.scriptless import (
 from tests.tiers import second_tier
 
 
+@second_tier
 class CalendarSharingJourney(Journey):
     def test_a_share_notifies_and_a_link_works_until_it_is_revoked(self) -> None:
         shira, sheng = self.new_user("shira"), signed_up(self.cluster.url, "sheng")
@@ -36,7 +37,6 @@ class CalendarSharingJourney(Journey):
         expect(page.get_by_text("The link no longer works.")).to_be_visible()
         self.assertEqual(page.request.get(link).status, 404)
 
-    @second_tier
     def test_a_manager_takes_over_the_link_of_a_removed_one(self) -> None:
         moya, mirk = signed_up(self.cluster.url, "moya"), self.new_user("mirk")
         self.cluster.penncloud("group", "create", "moraine")

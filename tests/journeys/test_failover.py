@@ -37,6 +37,7 @@ _RECEIVED_BYTES = 20_000_000
 _UPLOAD_TIMEOUT_MS = 120_000
 
 
+@second_tier
 class ProxyJourney(Journey):
     def test_frontend_dies(self) -> None:
         """An upload, an open page and a new page continue at the same address, without a new login."""

@@ -39,6 +39,7 @@ class FilesJourney(FilesCase):
         for name, content in files.items():
             self.assertEqual(self.download(visitor, name), _digest(content), name)
 
+    @second_tier
     def test_create_move_rename_and_delete(self) -> None:
         visitor = self.open_folder("hilde", {"Archive/": b"", "draft.txt": b"Dear reader"})
         page = visitor.page

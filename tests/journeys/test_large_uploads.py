@@ -21,6 +21,7 @@ _HAS_SENT_A_THIRD = """() => {
 }"""
 
 
+@second_tier
 class LargeUploadJourney(Journey):
     def setUp(self) -> None:
         super().setUp()
@@ -70,7 +71,6 @@ class LargeUploadJourney(Journey):
         self.page.get_by_role("button", name="Resume large.bin").click()
         self.check_file()
 
-    @second_tier
     def test_page_is_closed(self) -> None:
         """The upload continues when the same file is chosen again."""
         self.start()
@@ -80,7 +80,6 @@ class LargeUploadJourney(Journey):
         self.check_file()
         self.assertIn("HEAD", self.requests)
 
-    @second_tier
     def test_cancel(self) -> None:
         self.start()
         with self.page.expect_response(

@@ -13,11 +13,13 @@ from twisted.trial.unittest import SkipTest
 
 from tests.journeys.journey import ADMIN_PASSWORD, Journey
 from tests.processes.cluster import RunningCluster
+from tests.tiers import second_tier
 
 _PROVIDER = Path(__file__).with_name("oidc_provider.mjs")
 _SECRET = "a secret+with:signs"
 
 
+@second_tier
 class OidcJourney(Journey):
     def start(self) -> tuple[RunningCluster, subprocess.Popen[str]]:
         """Return a cloud of its own, because the provider is in its configuration, and the provider."""

@@ -7,6 +7,7 @@ import smtplib
 from playwright.sync_api import expect
 
 from tests.journeys.mail_case import MailCase
+from tests.tiers import second_tier
 
 _QUESTION = """From: nils@example.org
 Reply-To: pavel@penncloud
@@ -17,6 +18,7 @@ When?
 """
 
 
+@second_tier
 class SharedMailboxJourney(MailCase):
     def test_answering_together_and_leaving(self) -> None:
         odile, pavel = self.new_user("odile"), self.new_user("pavel")

@@ -5,8 +5,10 @@ from playwright.sync_api import FilePayload, expect
 from tests.journeys.files_case import store_files
 from tests.journeys.journey import Journey
 from tests.journeys.scriptless import in_session_of
+from tests.tiers import second_tier
 
 
+@second_tier
 class TeamFolderJourney(Journey):
     def test_work_together_and_leave(self):
         """Tyra and Ulf work in the folder of their group, until Ulf leaves it."""

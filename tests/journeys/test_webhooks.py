@@ -7,8 +7,10 @@ import re
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
+from tests.tiers import second_tier
 
 
+@second_tier
 class WebhookJourney(Journey):
     def test_a_program_writes_until_its_webhook_is_revoked(self) -> None:
         visitor = self.new_user("webster")

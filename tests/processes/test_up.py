@@ -17,6 +17,7 @@ from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 
+@second_tier
 class UpTests(SynchronousTestCase):
     def create_cluster(self, *options: str) -> RunningCluster:
         cluster = RunningCluster(self.mktemp(), options)
@@ -150,7 +151,6 @@ class UpTests(SynchronousTestCase):
         os.kill(agent, signal.SIGKILL)
         self.wait_until("all servers have ended", lambda: not find_orphans(cluster.layout))
 
-    @second_tier
     def test_five_servers(self) -> None:
         """All of five storage servers have tablets. Two of five coordinators can fail."""
         cluster = self.create_cluster("--storage=5", "--coordinators=5", "--http=1")
@@ -176,7 +176,6 @@ class UpTests(SynchronousTestCase):
         cluster.penncloud("lb", "disable", "http-1")
         self.assertIn(b"disabled", cluster.penncloud("lb", "list").stdout)
 
-    @second_tier
     def test_port_in_use(self) -> None:
         """If a port is in use, no servers are started."""
         cluster = self.create_cluster()
@@ -191,7 +190,6 @@ class UpTests(SynchronousTestCase):
         self.assertNotIn("Traceback", text)
         self.assertEqual(find_orphans(cluster.layout), [])
 
-    @second_tier
     def test_server_does_not_start(self) -> None:
         """`up` fails with the server's error message, and stops all servers."""
         cluster = self.create_cluster()

@@ -29,6 +29,7 @@ from penncloud.store.server.space import SMALL_BYTES
 from tests.harness.memory_table import READS, Request
 from tests.services.dns_zone import Zone
 from tests.services.mail.world import MailWorld
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 reactor: Any = _reactor
@@ -318,6 +319,7 @@ class CommandTests(ServerCase):
         codes = [reply[:3] for reply in client.final_lines()]
         self.assertEqual(codes, ["220", "250", "250", *["250", "252"] * 5, "221"])
 
+    @second_tier
     async def test_input_is_not_read_while_the_store_is_slow(self) -> None:
         turn: Deferred[None] = Deferred()
         slow = self.world.table.before(READS, lambda _: slow.stop() or turn)

@@ -5,6 +5,8 @@ import sys
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from tests.tiers import second_tier
+
 _STORAGE_SERVER = [
     "penncloud.store.server.router",
     "penncloud.store.lsm.engine",
@@ -59,10 +61,12 @@ class ImportTests(SynchronousTestCase):
     def assert_leaves_out(self, program, unneeded):
         self.assertEqual(_imported_by(program) & {*unneeded, *_RARE_LIBRARIES}, set())
 
+    @second_tier
     def test_commands_for_servers_and_cells_import_no_server_and_no_feature(self):
         program = _commands("status", "kv", "node", "lb", "down", "tablet", "coordinator", "ca")
         self.assert_leaves_out(program, [*_STORAGE_SERVER, *_FEATURES, *_PAGES, *_AGENT])
 
+    @second_tier
     def test_commands_for_users_import_no_server(self):
         self.assert_leaves_out(_commands("user", "doctor"), [*_STORAGE_SERVER, *_PAGES])
 
@@ -76,16 +80,19 @@ class ImportTests(SynchronousTestCase):
         )
         self.assert_leaves_out(program, ["penncloud.services", "penncloud.deploy", *_PAGES])
 
+    @second_tier
     def test_load_balancer_imports_no_other_server_and_no_feature(self):
         program = _modules("taps.lb", "lb.node", "store.client.connect")
         self.assert_leaves_out(program, [*_STORAGE_SERVER, *_FEATURES, *_PAGES, *_AGENT])
 
+    @second_tier
     def test_mail_servers_import_no_other_server(self):
         program = _modules(
             "taps.smtp", "smtp.node", "taps.imap", "imap.node", "store.client.connect"
         )
         self.assert_leaves_out(program, [*_STORAGE_SERVER, *_PAGES])
 
+    @second_tier
     def test_frontend_imports_no_other_server(self):
         program = _modules("taps.http_worker", "web.node", "store.client.connect")
         self.assert_leaves_out(program, [*_STORAGE_SERVER, "penncloud.imap", "penncloud.lb"])

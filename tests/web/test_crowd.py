@@ -23,6 +23,7 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.logins.authentication import MAX_WAITING_LOGINS_PER_CLIENT
 from penncloud.services.identity.logins.sessions import csrf_token
+from tests.tiers import second_tier
 from tests.web.frontend import QUICK, environment_for, start_frontend
 
 PASSWORD = "correct horse battery"
@@ -78,6 +79,7 @@ class CrowdTests(SynchronousTestCase):
             self.frontend.site, f"{head}Authorization: Basic {login}\r\n\r\n", address
         )
 
+    @second_tier
     def test_nobody_gets_an_error(self):
         self.create(NAMES)
         polls, programs = [], []

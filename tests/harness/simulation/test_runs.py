@@ -20,7 +20,7 @@ from tests.harness.simulation.scenarios import SCENARIOS
 from tests.harness.simulation.shrink import shrink
 from tests.harness.simulation.world import EXPECTED_ERRORS
 from tests.long import IS_LONG
-from tests.tiers import sample, second_tier
+from tests.tiers import second_tier
 
 # Fewer seconds than usual, because many runs follow each other.
 _PRINT_DIGESTS = """
@@ -56,11 +56,12 @@ class SimulationCase(SynchronousTestCase):
         self.flushLoggedErrors(*EXPECTED_ERRORS)
 
 
+@second_tier
 class DeterminismTests(SimulationCase):
     def test_same_digest_everywhere(self) -> None:
         """The digest of a seed does not depend on the process or the hash seed, in any scenario."""
         root = Path(__file__).parents[3]
-        names = list(sample(SCENARIOS, every=8))
+        names = list(SCENARIOS)
         processes = [
             subprocess.Popen(
                 [sys.executable, "-c", _PRINT_DIGESTS, *names],

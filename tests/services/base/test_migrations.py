@@ -28,7 +28,7 @@ from tests.harness.clouds import cloud_on
 from tests.harness.extra_feature import add_feature
 from tests.harness.memory_directory import MemoryDirectory
 from tests.services.base.test_jobs import Connection, JobsCase
-from tests.tiers import sample
+from tests.tiers import sample, second_tier
 
 FIRST, SECOND = Migration(100, "Converts."), Migration(101, "Converts again.")
 TIDY = JobKind("tidy", "Tidies.", is_per_owner=True)
@@ -91,6 +91,7 @@ class MigrationTests(CloudCase):
         self.advance(10)
         self.assertEqual(self.converted(), ["100 ann", "101 ann", "100 team", "101 team"])
 
+    @second_tier
     def test_all_of_many_owners_are_converted_and_get_their_jobs(self):
         names = [f"user{number}" for number in range(230)]
         self.add_users(*names)
@@ -256,6 +257,7 @@ class SweepTests(CloudCase):
         self.advance(4 * SWEEP_S)
         self.assertEqual(self.keys(), ["tidy ann", "tidy band", "tidy cyd", "tidy ann"])
 
+    @second_tier
     def test_a_round_takes_most_of_a_day_with_many_owners(self):
         visited, now = set(), 0.0
 

@@ -15,6 +15,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.formats.zip_format import BadMember, Member, zip_pieces
+from tests.tiers import second_tier
 
 _NAME_PARTS = (":", "%", "3A", "%3A", "25", ".", "%2E", "CON", "%43", "ON")
 
@@ -118,6 +119,7 @@ class ZipFormatTests(SynchronousTestCase):
         self.assertEqual(len(set(archive.namelist())), len(names))
         self.assertNotRegex("\n".join(archive.namelist()), r"(?m):|\.$|^CON$")
 
+    @second_tier
     def test_memory_does_not_grow_with_the_directory(self):
         async def count():
             members = (Member(f"{n:020000}", None, 1e9) for n in range(1500))

@@ -39,6 +39,7 @@ from penncloud.store.table import MutationResult, PutCell, Unavailable
 from tests.harness.memory_table import WRITES
 from tests.services.mail.world import MailWorld
 from tests.services.unreliable_table import UnreliableTable
+from tests.tiers import sample
 
 
 class BodiesTests(TestCase):
@@ -424,7 +425,7 @@ class SlowWriterTests(TestCase):
     async def test_sending_during_the_collection(self) -> None:
         """Either the message is sent with its body, or it is refused and can be sent again."""
         outcomes = set()
-        for sent in range(24):
+        for sent in sample(range(24), every=3):
             for collected in range(0, 24, 4):
                 self.setUp()
 
@@ -442,7 +443,7 @@ class SlowWriterTests(TestCase):
     async def test_receiving_during_the_collection(self) -> None:
         """Either the message is delivered with its body, or it is refused and can be sent again."""
         outcomes = set()
-        for received in range(16):
+        for received in sample(range(16), every=3):
             for collected in range(0, 24, 2):
                 self.setUp()
                 outcome = await self.interleave(self.receive, received, collected)

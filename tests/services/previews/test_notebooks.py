@@ -13,6 +13,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.formats import markdown
 from penncloud.services.previews import notebooks, texts
 from tests.services.previews.test_previews import image_file
+from tests.tiers import second_tier
 
 PNG = b64encode(image_file((300, 120))).decode()
 _OPEN = '<input type="checkbox" aria-label="Done" disabled>'
@@ -145,6 +146,7 @@ class NotebookTests(SynchronousTestCase):
             self.assertIn(expected, render(content))
             self.assertNotIn("<b>", render(content))
 
+    @second_tier
     def test_long_notebooks_are_cut_with_a_notice(self) -> None:
         picture = result({"image/png": "A" * (notebooks.MAX_IMAGE_CHARS // 2)})
         for cells in (

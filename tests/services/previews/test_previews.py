@@ -17,6 +17,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.services.previews.renderer import CannotRender, Kind, Renderer, RenderingFailed
 from tests.services.previews.test_forking import WatchingReactor, until
+from tests.tiers import second_tier
 
 PHASE = "servers"
 
@@ -130,6 +131,7 @@ class RendererTests(TestCase):
                 await self.render(content)
         self.assertEqual((await self.picture(image_file((64, 64)))).size, (64, 64))
 
+    @second_tier
     async def test_endless_pdf(self) -> None:
         """A page that takes too long ends the process."""
         lines = b"".join(b"%d 0 m 600 %d l S\n" % (n % 600, n % 800) for n in range(20_000))

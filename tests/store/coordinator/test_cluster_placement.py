@@ -10,6 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Proposed
 from tests.store.coordinator.fake_storage import FakeCluster
+from tests.tiers import second_tier
 
 
 class PlacementTests(SynchronousTestCase):
@@ -30,6 +31,7 @@ class PlacementTests(SynchronousTestCase):
     def _states(self, cluster: FakeCluster) -> dict[str, str]:
         return {node.id: node.state for node in cluster.view().nodes}
 
+    @second_tier
     def test_new_server_receives_its_share(self) -> None:
         """The other servers delete the copies that they have moved."""
         cluster = self._cluster(tablets=8)

@@ -12,6 +12,7 @@ from penncloud.store.coordinator.messages import CoordinatorRole, Phase
 from penncloud.store.raft.messages import Message
 from penncloud.store.raft.node import Options, Role
 from tests.store.raft.diagram import document
+from tests.tiers import second_tier
 
 TEXT = (Path(__file__).parents[3] / "docs" / "developing/raft.md").read_text("utf-8")
 
@@ -23,6 +24,7 @@ class DocumentationTests(SynchronousTestCase):
             self.assertIn(name, TEXT)
         self.assertIn("learner", {*get_args(CoordinatorRole)})
 
+    @second_tier
     def test_diagram(self) -> None:
         """The state diagram is current. `python -m tests.store.raft.diagram` updates it."""
         self.assertEqual(document(), TEXT)

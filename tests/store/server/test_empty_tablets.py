@@ -21,10 +21,12 @@ from tests.harness.simulation.world import World
 from tests.store.lsm.test_gaps import calls_of
 from tests.store.server.servers import TABLET
 from tests.store.server.test_servers import ServersTestCase
+from tests.tiers import second_tier
 
 COUNT = Mutate(b"row", (AddToCell(b"n", 1),))
 
 
+@second_tier
 class ProcessorTests(SynchronousTestCase):
     def calls(self, tablets):
         """Count the function calls of a whole cluster in which one row is written."""

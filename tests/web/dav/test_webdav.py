@@ -14,6 +14,7 @@ from twisted.protocols.basic import LineReceiver
 from penncloud.platform.config import Cluster, Http
 from penncloud.rpc.endpoints import client_endpoint, connect
 from penncloud.services.base.rights import SYSTEM
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 from tests.web.dav.client import DAV, LOCK, DavCase, properties, proppatch
 
@@ -90,6 +91,7 @@ class FileTests(DavCase):
     async def test_slash_in_a_name(self) -> None:
         await self.check(400, "PUT", "/dav/a%2Fb", b"x")
 
+    @second_tier
     async def test_large_folder(self) -> None:
         """All pages of a folder are in one response."""
         for number in range(1100):

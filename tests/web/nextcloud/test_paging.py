@@ -5,6 +5,7 @@ from twisted.internet.defer import Deferred
 
 from penncloud.services.files.tree.entries import ROOT
 from tests.harness.costs import CostCase
+from tests.tiers import second_tier
 from tests.web.dav.client import properties
 from tests.web.frontend import start_frontend
 from tests.web.nextcloud.client import FILES
@@ -52,6 +53,7 @@ class PagingTests(CostCase):
         self.assertEqual(total, len(found))
         return found
 
+    @second_tier
     async def test_more_than_5000_photos_arrive_at_the_cost_of_their_pages(self):
         names = await self.add_photos(5100)
         for request, expected in ((search(), names[::-1]), (FOLDER, ["", *names])):
