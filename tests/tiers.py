@@ -22,9 +22,10 @@ def is_left_out(test):
     if not IS_FIRST_TIER:
         return False
     method = getattr(test, test.id().rpartition(".")[2], None)
-    return "is_second_tier" in vars(type(test)) or hasattr(method, "is_second_tier")
+    has_own_class_mark = "is_second_tier" in vars(type(test))
+    return has_own_class_mark or hasattr(method, "is_second_tier")
 
 
 def sample(cases, *, every):
-    """Iterate over all cases. In the first tier, take only the first one of each `every`."""
+    """Iterate over all cases. With `every=3`, the first tier gets only the first, fourth, seventh..."""
     return islice(cases, 0, None, every if IS_FIRST_TIER else 1)

@@ -38,7 +38,7 @@ _AXE: Final = """async (excluded) => {
     .filter((one) => one.impact === "serious" || one.impact === "critical")
     .map((one) => one.id + ": " + one.help + ": "
                   + one.nodes.slice(0, 4).map((node) => node.html.slice(0, 160)).join(" | "));
-  // Such as text under a menu, and a notice that has gone in the meantime.
+  // axe cannot judge text under a menu, or a notice that has gone. Short texts are a kind of their own.
   const isShort = (node) => node.any.some((check) => check.data?.messageKey === "shortTextContent");
   const undecided = result.incomplete.flatMap((one) => one.nodes).filter((node) => !isShort(node));
   const gone = describedElements.filter((one) => !one.isConnected);
@@ -54,7 +54,7 @@ def find_faults(page: Page) -> list[str]:
     # All workers of a run add to this file.
     record = Path(os.environ["PENNCLOUD_TEST_CACHE"], "accessible-parts")
     checked = set(record.read_text().split()) if record.exists() else set()
-    if kinds[0] in checked:
+    if kinds[0] in checked:  # the whole page
         return []
     excluded = [
         index
@@ -81,13 +81,14 @@ def _with_ancestors(index: int | None, parents: tuple[int | None, ...]) -> Itera
 
 def _kinds_of(parents: tuple[int | None, ...], descriptions: tuple[str, ...]) -> list[str]:
     """Return a hash for the part of each element. Parents come before their children."""
-    places: list[str] = []
+    places: list[str] = []  # a hash of each element and its ancestors
     for parent, description in zip(parents, descriptions, strict=True):
         places.append(_hash(description, "" if parent is None else places[parent]))
     kinds = [""] * len(places)
     contents: list[list[str]] = [[] for _ in places]
     for index in reversed(range(len(places))):
-        kinds[index] = _hash(places[index], *dict.fromkeys(contents[index]))
+        distinct_children = dict.fromkeys(contents[index])
+        kinds[index] = _hash(places[index], *distinct_children)
         if (parent := parents[index]) is not None:
             contents[parent].append(kinds[index])
     return kinds

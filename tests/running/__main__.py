@@ -50,6 +50,7 @@ def main() -> int:
     place, lock = _unusedTestDirectory(FilePath(str(ROOT / "_trial_temp")))
     failures = place.child("failures")
     cores = min(len(os.sched_getaffinity(0)), _MAX_CORES)
+    budget = _budget_for(names)
     unit_timer = UnitTimer()
     with tempfile.TemporaryDirectory(prefix="penncloud-tests-") as cache:
         environment = os.environ | {
@@ -63,12 +64,13 @@ def main() -> int:
             Run(Path(place.path), environment, report).run(selected, cores)
         except KeyboardInterrupt:
             report.add_result("the whole run", "ERROR", "interrupted")
+            budget = None
         finally:
             lock.unlock()
     with open(place.child("times.tsv").path, "w") as table:
-        for module, times in report.modules.items():
+        for module, times in sorted(report.modules.items(), key=lambda x: -x[1].processor_s):
             print(f"{times.wall_s:.2f}\t{times.processor_s:.2f}\t{module}", file=table)
-    cost = describe_cost(report.processor_s(phases), unit_timer.stop(), _budget_for(names))
+    cost = describe_cost(report.processor_s(phases), unit_timer.stop(), budget)
     report.finish(time.monotonic() - start_s, cost)
     if failures.exists():
         print(f"Screenshots, traces and logs of the failed journeys are in {failures.path}")

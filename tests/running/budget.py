@@ -57,7 +57,7 @@ class UnitTimer:
         """Return the processor time of one unit, in seconds."""
         self._is_stopped.set()
         self._thread.join()
-        # This is the mean of the speeds. A run's work is its time multiplied by that.
+        # This mean corresponds to the machine's average speed during the run.
         return statistics.harmonic_mean(self._samples_s)
 
     def _sample(self) -> None:

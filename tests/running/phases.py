@@ -9,6 +9,7 @@ from typing import Final
 
 ROOT: Final = Path(__file__).parents[2]
 
+_SERVERS_MARK: Final = re.compile(r'^PHASE\b[^=\n]*= "servers"', re.MULTILINE)
 _QUICK_PACKAGES: Final = re.compile(
     r"tests\.(imap|rpc|services|smtp|store\.(placement|wire)|web)\."
 )
@@ -37,16 +38,16 @@ def source_of(module: str) -> str:
 
 def mentions_disasters(module: str) -> bool:
     """Return whether a module can mark tests with `disaster`, without importing it."""
-    return "tests.disasters" in source_of(module)
+    return "from tests.disasters import" in source_of(module)
 
 
 def _starts_servers(module: str) -> bool:
     """Return whether a module starts servers or other programs, and mostly waits for them."""
-    return module.startswith("tests.processes.") or '\nPHASE = "servers"\n' in source_of(module)
+    return module.startswith("tests.processes.") or bool(_SERVERS_MARK.search(source_of(module)))
 
 
 def all_phases() -> dict[str, Phase]:
-    """Return the phases by name, in the order in which they start. Each test is in one of `CI`."""
+    """Return the phases by name, in the order in which they start. Only `quick` overlaps with another."""
     modules = every_module()
     journeys = tuple(each for each in modules if each.startswith("tests.journeys."))
     servers = tuple(filter(_starts_servers, modules))
@@ -60,9 +61,9 @@ def all_phases() -> dict[str, Phase]:
         Phase("simulation", modules=tuple(filter(mentions_disasters, unit)), has_disasters=True),
         Phase("unit", modules=unit),
         Phase("quick", modules=quick),
-        # Playwright keeps a loop of asyncio running, so a worker starts its browser as late as possible.
         Phase("servers", modules=servers, only_computes=False),
         Phase("disasters", modules=disasters, has_disasters=True, only_computes=False),
+        # Last, because Playwright keeps a loop of asyncio running in the worker.
         Phase("journeys", modules=journeys, only_computes=False),
     )
     return {phase.name: phase for phase in phases}

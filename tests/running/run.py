@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 import os
 import shlex
 import subprocess
@@ -42,12 +43,16 @@ class Run:
         """Return when all phases have ended. An exception such as KeyboardInterrupt ends them first."""
         computing = [phase for phase in phases if phase.only_computes]
         waiting = [phase for phase in phases if not phase.only_computes]
-        places = cores + (cores + 1) // 2
+        # More workers would make each test wait longer, and its idle servers use time meanwhile.
+        waiting_workers = math.ceil(1.5 * cores)
         self._claims.mkdir()
-        with ThreadPoolExecutor(cores) as background, ThreadPoolExecutor(places) as foreground:
+        with (
+            ThreadPoolExecutor(cores) as background,
+            ThreadPoolExecutor(waiting_workers) as foreground,
+        ):
             try:
                 jobs = self._submit(background, computing, cores)
-                jobs += self._submit(foreground, waiting, places)
+                jobs += self._submit(foreground, waiting, waiting_workers)
                 for job in jobs:
                     job.result()
             finally:

@@ -10,7 +10,7 @@ from tests.running.phases import ROOT, TESTS
 
 _INSTALLERS = """
 root=$PWD venv=$PWD
-say() { :; }; find_python() { :; }; ensure_pip() { :; }; ensure_venv() { :; }; ensure_npm() { :; }
+say() { echo "$*"; }; find_python() { :; }; ensure_pip() { :; }; ensure_venv() { :; }; ensure_npm() { :; }
 apt_install() { echo "installs $*"; }
 conda_install() { :; }
 """
@@ -68,6 +68,15 @@ class ScriptTests(SynchronousTestCase):
             packages = self.output_of(command).split()
             self.assertIn("isync", packages, command)
             self.assertEqual("thunderbird" in packages, has_second_tier, command)
+
+    def test_a_mistake_is_named_before_anything_is_installed(self):
+        for command, expected in {
+            "scripts/test lint": "lint is no test. Use --all, or --phases lint",
+            "scripts/test tests.rpc -x": "Put the option -x before the names of the tests",
+            ".ci/run unit -all": "-all is no phase",
+        }.items():
+            error = self.assertRaises(subprocess.CalledProcessError, self.output_of, command)
+            self.assertEqual(error.output.decode(), f"{expected}. See scripts/test --help.\n")
 
     def test_help_names_the_options_and_installs_nothing(self):
         output = self.output_of("scripts/test --help")
