@@ -244,6 +244,33 @@ class TransferTests(DavCase):
             self.assertEqual((self.record.added + self.record.present)["files"], 1)
         self.assertEqual(self.files(), {NAME: b"hello"})
 
+    def page(self, *names, link=""):
+        """Return a page of the listing of the folder Docs."""
+        paths = [f"{FILES}/Docs/{name}".rstrip("/") for name in names]
+        listing = multistatus({each: self.old.properties[each] for each in paths})
+        return 207, {"link": link} if link else {}, listing
+
+    def test_a_listing_continues_on_further_pages(self):
+        for name in "abc":
+            self.old.file(f"{FILES}/Docs/{name}", b"x")
+        self.old.answers[f"{FILES}/Docs"] = [
+            self.page("", "a", link=f'<https://old.test{FILES}/Docs/?mk=%2Fa>; rel="next"'),
+            self.page("a", "b", link="<?mk=0>; rel=prev, <?mk=b,1>; title=x; REL=Next"),
+            self.page("", "c", link='<?mk=0>; rel="first"'),
+        ]
+        self.copy()
+        self.assertEqual(list(self.files()), ["Docs/a", "Docs/b", "Docs/c"])
+        self.assertEqual((self.record.added + self.record.present)["files"], 3)
+        queries = [url.partition("?")[2] for _, url, _ in self.old.requests if "?mk" in url]
+        self.assertEqual(queries, ["mk=%2Fa", "mk=b,1"])
+
+    def test_a_listing_whose_next_page_cannot_be_read_is_named(self):
+        for target, cause in (("?again", "damaged"), ("https://other.test/2", "refers to")):
+            self.old.answers[f"{FILES}/Docs"] = [self.page("", link=f"<{target}>; rel=next")] * 9
+            self.copy()
+            self.assertRegex(self.record.failures[0], f"Docs: .*{cause}")
+        self.assertEqual([url for _, url, _ in self.old.requests if "other.test" in url], [])
+
     def test_a_damaged_listing_is_not_taken_for_an_empty_folder(self):
         for body in (b"", b"<html/>", multistatus({})[:-5], b'<!DOCTYPE a [<!ENTITY b "c">]><a/>'):
             self.old.answers[f"{FILES}/Docs"] = [(207, {}, body)]

@@ -33,6 +33,7 @@ from penncloud.services.moving.dav.multistatus import (
     Multistatus,
     Resource,
     encoded,
+    malformed,
     names_in,
     too_large,
 )
@@ -46,11 +47,17 @@ _PAUSES_S: Final = (1, 3, 9)
 _THROTTLED_S: Final = 30
 _MAX_PAUSE_S: Final = 120
 _MAX_REDIRECTS: Final = 8
+_MAX_PAGES: Final = 5000
+_MAX_LINK_CHARS: Final = 8000
 _MAX_LISTING_BYTES: Final = 200_000_000
 _PARSED_BYTES: Final = 8 * 1024
 _DECLARATIONS: Final = " ".join(f'xmlns:{x}="{y}"' for x, y in NAMESPACES.items())
 # XML forbids these, but servers send them in titles.
 _CONTROLS: Final = bytes(each for each in range(32) if each not in b"\t\n\r")
+# RFC 8288, 3. The attribute can have several relations.
+_NEXT_LINK: Final = re.compile(
+    r'<([^<>]+)>[^<]*?;\s*rel\s*=\s*(?:next\b|"(?:[^"<]*\s)?next[\s"])', re.IGNORECASE
+)
 
 
 class Missing(Unreadable):
@@ -117,11 +124,13 @@ class DavClient:
         if found and names_in(found[depths.index(top)].url)[:-1] == names_in(url) and top:
             # Some servers do not list the collection itself.
             top -= top == max(depths)
-        return [
-            replace(each, url=f"{url.rstrip('/')}/{each.url.rstrip('/').rpartition('/')[2]}")
-            async for each, depth in paced(self._environment, zip(found, depths, strict=True))
-            if depth == top + 1
-        ]
+        # The pages of a listing can overlap. In an object store, a file and a folder can share a name.
+        members: dict[tuple[str, bool], Resource] = {}
+        async for each, depth in paced(self._environment, zip(found, depths, strict=True)):
+            if depth == top + 1:
+                address = f"{url.rstrip('/')}/{each.url.rstrip('/').rpartition('/')[2]}"
+                members.setdefault((address, each.is_folder), replace(each, url=address))
+        return list(members.values())
 
     async def objects(self, collection: Resource, members: Sequence[Resource]) -> dict[str, bytes]:
         """Return events or contacts by their names (RFC 4791, 7.9; RFC 6352, 8.7). Some can be missing."""
@@ -151,7 +160,7 @@ class DavClient:
         self, url: str, size: int | None = None, headers: Mapping[str, str] | None = None
     ) -> AsyncGenerator[bytes, None]:
         """Yield a content, in one attempt. The `size` tells a file from a part of it or an error page."""
-        _, stream = await self._open("GET", url, headers or {}, None)
+        _, _, stream = await self._open("GET", url, headers or {}, None)
         received = 0
         with closing(stream):
             while piece := await self._in_time(stream.read()):
@@ -193,26 +202,36 @@ class DavClient:
     async def _multistatus(
         self, method: str, url: str, body: bytes, depth: str
     ) -> tuple[str, list[Resource]]:
+        """Return the address after all redirects, and the resources on all pages of the answer."""
         headers = {"depth": depth, "content-type": "application/xml; charset=utf-8"}
-        url, stream = await self._open(method, url, headers, body)
-        listing, pace = Multistatus(url), Pace(self._environment)
         is_listing = method == "PROPFIND"
         free_bytes = _MAX_LISTING_BYTES if is_listing else MAX_RESOURCE_BYTES
-        with closing(stream):
-            while piece := await self._in_time(stream.read()):
-                if (free_bytes := free_bytes - len(piece)) < 0:
-                    raise too_large()
-                piece = piece.translate(None, _CONTROLS) if is_listing else piece
-                for start in range(0, len(piece), _PARSED_BYTES):
-                    listing.feed(piece[start : start + _PARSED_BYTES])
-                    await pace.step()
-        listing.feed(b"")
-        return url, listing.resources
+        pace = Pace(self._environment)
+        pages: list[str] = []
+        found: list[Resource] = []
+        while url:
+            url, answer, stream = await self._open(method, url, headers, body)
+            with closing(stream):
+                if url in pages or len(pages) == _MAX_PAGES:
+                    raise malformed()
+                pages.append(url)
+                listing = Multistatus(url, earlier=len(found))
+                while piece := await self._in_time(stream.read()):
+                    if (free_bytes := free_bytes - len(piece)) < 0:
+                        raise too_large()
+                    piece = piece.translate(None, _CONTROLS) if is_listing else piece
+                    for start in range(0, len(piece), _PARSED_BYTES):
+                        listing.feed(piece[start : start + _PARSED_BYTES])
+                        await pace.step()
+            listing.feed(b"")
+            found += listing.resources
+            url = "" if depth == "0" else _next_page(url, answer)
+        return pages[0], found
 
     async def _open(
         self, method: str, url: str, headers: Mapping[str, str], body: bytes | None
-    ) -> tuple[str, BodyStream]:
-        """Return the address after all redirects, and the body of its successful answer."""
+    ) -> tuple[str, Answer, BodyStream]:
+        """Return the address after all redirects, and its successful answer with the body."""
         reactor = self._environment.reactor
         if (pause_s := self._paused_until - reactor.seconds()) > 0:
             await deferLater(reactor, pause_s)
@@ -225,14 +244,14 @@ class DavClient:
                 raise _elsewhere(url)
             answer, stream = await self._in_time(self._http.send(method, url, sent, body))
             if answer.status in (200, 204, 207):
-                return url, stream
+                return url, answer, stream
             stream.close()
             if answer.status not in (301, 302, 303, 307, 308):
                 raise (
                     _elsewhere(url) if answer.status == 401 and not is_own else self._error(answer)
                 )
             try:
-                url = urljoin(url, quote(answer.header("location"), "%/:@!$&'()*+,;=?#[]"))
+                url = _resolved(url, answer.header("location"))
             except ValueError:
                 break
         raise Unreadable(tr("the server's redirects lead nowhere"))
@@ -289,6 +308,24 @@ def _query(root: str, properties: str, rest: str = "") -> bytes:
     names = "".join(f"<{each}/>" for each in properties.split())
     text = f"<{root} {_DECLARATIONS}><d:prop>{names}</d:prop>{rest}</{root}>"
     return f'<?xml version="1.0" encoding="utf-8"?>\n{text}'.encode()
+
+
+def _next_page(url: str, answer: Answer) -> str:
+    """Return the address at which a listing continues, or "". Nutstore sends 750 entries at a time."""
+    links = b", ".join(answer.headers.getRawHeaders(b"link", [])).decode("utf-8", "replace")
+    if len(links) > _MAX_LINK_CHARS:
+        raise malformed()
+    if (link := _NEXT_LINK.search(links)) is None:
+        return ""
+    try:
+        return _resolved(url, link[1])
+    except ValueError:
+        raise malformed() from None
+
+
+def _resolved(url: str, reference: str) -> str:
+    """Return the address that a header of the answer for `url` names. Raises ValueError."""
+    return urljoin(url, quote(reference, "%/:@!$&'()*+,;=?#[]"))
 
 
 def _missing() -> Missing:

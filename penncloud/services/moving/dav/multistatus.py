@@ -73,9 +73,13 @@ def encoded(path: str) -> str:
 
 
 class Multistatus:
-    """Collects the `resources` in the answer to a request for `url`. The methods raise Unreadable."""
+    """Collects the `resources` in the answer to a request for `url`. The methods raise Unreadable.
 
-    def __init__(self, url: str) -> None:
+    `earlier` is the number of resources on the previous pages of the same listing.
+    """
+
+    def __init__(self, url: str, earlier: int = 0) -> None:
+        self._earlier = earlier
         self.resources: list[Resource] = []
         self._url = url
         self._parser: Any = DefusedXMLParser(target=self)
@@ -93,11 +97,11 @@ class Multistatus:
                 self._has_begun = True
                 self._parser.feed(piece)
         except (ParseError, ValueError, LookupError) as error:
-            raise _malformed() from error
+            raise malformed() from error
         if (
             self._bytes > MAX_RESOURCE_BYTES
             or self._elements > _MAX_RESOURCE_ELEMENTS
-            or len(self.resources) > _MAX_RESOURCES
+            or self._earlier + len(self.resources) > _MAX_RESOURCES
         ):
             raise too_large()
 
@@ -107,7 +111,7 @@ class Multistatus:
         if self._depth:
             self._builder.start(tag, {})
         elif tag != "{DAV:}multistatus":
-            raise _malformed()
+            raise malformed()
         self._depth += 1
         self._elements += 1
 
@@ -129,7 +133,7 @@ def too_large() -> Unreadable:
     return Unreadable(tr("it is too large; divide it on the old server"))
 
 
-def _malformed() -> Unreadable:
+def malformed() -> Unreadable:
     return Unreadable(tr("the server's answer is damaged, or is not WebDAV"))
 
 
