@@ -464,6 +464,11 @@ class InputTests(SynchronousTestCase):
             ],
             "Konto;Login;Passwort\nada;bob;x": [("ada", "bob", "x")],
             "E-Mail;Benutzername;Kennwort\na@x.test;bob;x": [("a@x.test", "bob", "x")],
+            "Email,IMAP user,IMAP password\na@x.test,web12,x": [("a@x.test", "web12", "x")],
+            "E-Mail;IMAP-Benutzername;IMAP-Passwort\na@x.test;web12;x": [
+                ("a@x.test", "web12", "x")
+            ],
+            "EmailAddress,UserName,IMAP login\na@x.test,Ada,web12": [("a@x.test", "web12", "")],
             'Password;User\n"a;""b";ada': [("ada", "", 'a;"b')],
             "Email Address [Required],Password [Required]\na@x.test,****": [("a@x.test", "", "")],
         }.items():

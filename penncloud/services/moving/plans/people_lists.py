@@ -28,11 +28,15 @@ _ACCOUNT: Final = (
     *("primarysmtpaddress", "userprincipalname", "login"),
 )
 _LOGIN: Final = (
+    *(
+        f"imap{each}"
+        for each in ("login", "user", "username", "account", "benutzer", "benutzername")
+    ),
     *("oldlogin", "login", "oldaddress", "file", "username", "benutzername"),
     *("emailaddress", "emailadresse", "email"),
 )
 _PASSWORD: Final = (
-    *("oldpassword", "password", "apppassword"),
+    *("oldpassword", "imappassword", "imappasswort", "password", "apppassword"),
     *("passwort", "kennwort", "motdepasse", "contraseña"),
 )
 _OLD_OR_NEW: Final = re.compile(
