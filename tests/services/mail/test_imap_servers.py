@@ -197,7 +197,7 @@ class ServerTests(ImportTestCase):
 
     async def test_refusals(self):
         for command, answer, kind, text in (
-            (b"LIST", b"BAD User is authenticated but not connected.", SourceError, "owner"),
+            (b"LIST", b"BAD User is authenticated but not connected.", TryLater, "busy.*owner"),
             (b"LOGIN", b"NO [UNAVAILABLE] later", TryLater, "later"),
             (b"LOGIN", b"NO [ALERT] Too many simultaneous connections.", TryLater, "pause"),
             (b"LOGIN", b"NO wrong", SourceError, "app password"),
@@ -206,6 +206,18 @@ class ServerTests(ImportTestCase):
             with self.assertRaisesRegex(kind, text) as caught:
                 await self.run_imap()
             self.assertIs(type(caught.exception), kind)
+
+    async def test_each_connection_names_the_program_if_the_server_offers_that(self):
+        await self.run_imap()
+        self.assertEqual(self.sent(b"PennCloud"), [])
+        self.odd[b"CAPABILITY"] = lambda _: [b"* CAPABILITY IMAP4rev1 ID\r\n", OK]
+        self.odd[b"PennCloud"] = lambda _: [b"TAG BAD Parse command error\r\n"]
+        self.odd[b"BODY"] = lambda numbers: [message(numbers[0]), BYE if numbers[1:] else OK]
+        self.server.total = 5
+        self.assertEqual(await self.run_imap(), (2, 3, 0))
+        names = [each.split()[0] for each in self.server.commands]
+        order = [each for each in names if each in (b"LOGIN", b"ID", b"EXAMINE")]
+        self.assertEqual(order, [b"LOGIN", b"ID", b"EXAMINE"] * 2)
 
     async def test_no_password_without_encryption(self):
         self.odd[b"STARTTLS"] = lambda _: [b"TAG BAD unknown\r\n"]

@@ -70,6 +70,31 @@ class MemberFileTests(SynchronousTestCase):
             summary(b"E-Mail;Status\na@example.org;Abgemeldet"), ([("a", "", "left")], [])
         )
 
+    def test_only_a_known_status_means_consent(self):
+        states = {
+            "active": ("", "enabled", "Subscribed", "Aktiv", "yes"),
+            "left": ("blocklisted", "opted out", "Opt-Out", "complained", "nein"),
+            "suspended": ("bounced", "Held"),
+        }
+        for heading in ("status", "Subscription status"):
+            for state, words in states.items():
+                for word in words:
+                    text = f"email,{heading}\na@example.org,{word}".encode()
+                    self.assertEqual(summary(text), ([("a", "", state)], []), word)
+            for word in ("unconfirmed", "ruhend", "0", "?", "退订"):
+                text = f"email,{heading}\na@example.org,{word}".encode()
+                self.assertEqual(summary(text), ([], ["Line 2"]), word)
+
+    def test_an_unknown_status_is_named(self):
+        found = read_members(b"E-Mail;Status\na@example.org;ruhend")
+        self.assertRegex(
+            found.problems[0], "^Line 2: a@example.org has the unknown status “ruhend”"
+        )
+
+    def test_a_role_says_nothing_about_consent_unless_it_excludes(self):
+        text = b"Email,Role\na@example.org,Treasurer\nb@example.org,nonmember"
+        self.assertEqual(summary(text), ([("a", "", "active")], ["Line 3"]))
+
     def test_mistyped_address_among_others_is_named(self):
         found = read_members(b"a@example.org, b.example.org, c@example.org")
         self.assertEqual(found.problems, ["Line 1: “b.example.org” is not a mail address"])

@@ -15,6 +15,7 @@ from penncloud.platform.addresses import normal_host
 from penncloud.platform.environment import Environment
 from penncloud.platform.http.outside_http import OutsideHttp
 from penncloud.platform.i18n import tr
+from penncloud.platform.resources import version
 from penncloud.services.formats.sources import Skipped, SourceError, TryLater, Unreadable
 from penncloud.services.mail.imports.blocking_network import BlockingNetwork
 from penncloud.services.mail.imports.folder_names import ALL, decode_name, target_name
@@ -80,9 +81,6 @@ class ImapAccount:
         """Connect, and return the folders of the user. Those with copies are the last ones."""
         with self._source_errors():
             self._connect()
-            for response in self._connection.stream(b"CAPABILITY"):
-                if response.is_a(b"CAPABILITY"):
-                    self._capabilities = set(response.text.upper().split())
             prefix, foreign = self._namespaces()
             listed = self._list()
         has_all = any(ALL.lower() in flags for flags, _, _ in listed)
@@ -158,6 +156,17 @@ class ImapAccount:
                 raise
             remedy = imap_remedy(login, str(error), self._connection.greeting, token)
             raise self._login_failed(error, remedy) from error
+        self._introduce()
+
+    def _introduce(self) -> None:
+        """Learn the server's capabilities, and name this program (RFC 2971)."""
+        for response in self._connection.stream(b"CAPABILITY"):
+            if response.is_a(b"CAPABILITY"):
+                self._capabilities = set(response.text.upper().split())
+        # NetEase (163.com) opens no folder without this, and Google asks for it.
+        if b"ID" in self._capabilities:
+            with suppress(Refused):
+                self._connection.run(b'ID ("name" "PennCloud" "version" "%b")' % version().encode())
 
     def measure(self) -> tuple[int, int]:
         """Return the number and the bytes of all messages. The import will name unreadable folders."""
@@ -225,9 +234,17 @@ class ImapAccount:
         try:
             yield
         except NoMailbox as error:
-            if self._folders:  # Exchange says the same when it throttles.
+            if self._folders:
                 raise TryLater(f"{host}: {error}") from error
-            raise self._login_failed(error, mailbox_remedy(self._login)) from error
+            # The login was accepted, so another attempt cannot lock the account.
+            raise TryLater(
+                tr(
+                    "{host}: {cause}; Exchange may only be busy, but if this lasts, {remedy}",
+                    host=host,
+                    cause=str(error).rstrip("."),
+                    remedy=mailbox_remedy(self._login),
+                )
+            ) from error
         except Refused as error:
             kind = TryLater if error.is_temporary else SourceError
             raise kind(f"{host}: {error}") from error

@@ -54,7 +54,7 @@ class Refused(SourceError):
 
 
 class NoMailbox(SourceError):
-    """Exchange has accepted the login, but does not open the mailbox."""
+    """Exchange has accepted the login, but does not open the mailbox. It also does so when it throttles."""
 
 
 class ImapConnection:

@@ -4,6 +4,6 @@
 - `intake`: mail to a list: posts, requests and bounces
 - `distribution`, `rewriting`: the job that sends posts, and the header of their copies
 - `roster`, `subscriptions`: who gets the posts, and how people join and leave
-- `management`, `member_files`: what managers do, and the files that they import
+- `management`, `member_files`, `member_states`: what managers do, and the files that they import
 - `notifications`: held posts
 """

@@ -27,6 +27,7 @@ from penncloud.services.formats.csv_tables import (
 )
 from penncloud.services.formats.headed_tables import HeadedTable, find_table
 from penncloud.services.formats.import_notes import ImportNotes
+from penncloud.services.mail.lists.member_states import KNOWN, NO_MEMBER, state_of
 from penncloud.services.mail.lists.roster import MAX_ADDRESS_BYTES
 from penncloud.services.mail.lists.rows import State, Subscriber
 from penncloud.services.mail.message.headers import decode_text
@@ -43,16 +44,11 @@ _NAME: Final = re.compile(r"(nick|display|full|real|member)?name|nom|nombre")
 _FIRST_NAME: Final = re.compile(r"(first|given|vor)name|prénom")
 _LAST_NAME: Final = re.compile(r"(last|family|sur|nach|familien)name|nomdefamille|apellidos?")
 _STATUS: Final = re.compile(
-    r"(group|email|member|delivery)?status|emailpreference|role|delivery|statut|estado"
+    r"(group|email|member|delivery|subscriber|subscription|global|list|newsletter)?status"
+    r"|emailpreference|delivery|statut|estado"
 )
-_NO_MEMBER: Final = frozenset(
-    {"banned", "invited", "pending", "nonmember", "gesperrt", "eingeladen", "banni", "bloqueado"}
-)
-_LEFT: Final = frozenset(
-    {"left", "unsubscribed", "noemail", "nomail", "none", "byuser", "disabled"}
-    | {"abgemeldet", "abbestellt", "ausgetreten", "désabonné", "désinscrit", "baja", "dadodebaja"}
-)
-_SUSPENDED: Final = frozenset({"suspended", "bouncing", "bybounces", "bymoderator", "cleaned"})
+# A role can exclude somebody, but most roles say nothing about mail.
+_ROLE: Final = re.compile("role")
 # Mailman 3 does not quote names, whatever signs they have. "#" begins a comment, except in "#1".
 _UNQUOTED_NAME: Final = re.compile(r'(?!"|#\D)(?P<name>[^@]{1,200}) <(?P<address>[^\s<>]+)>')
 # An entry like "ann.example.org" in a list is probably an address without its "@".
@@ -141,17 +137,20 @@ def _read_table(table: HeadedTable, found: MemberFile) -> None:
     # Google's export has only nicknames, so a table with first or last names is somebody's own.
     if len(headings) >= _MANY_COLUMNS and not (is_english or first or last):
         raise NotATable(tr("the table needs English headings, such as “Email address”"))
+    roles = _columns(headings, _ROLE)
     for row in table.records(ImportNotes()):
-        words = {_plain(row.cells[each]) for each in statuses}
+        words = {_plain(row.cells[each]) for each in statuses + roles}
+        state = state_of(words)
+        given = (row.cells[each].strip() for each in statuses)
+        unknown = next((each for each in given if each and _plain(each) not in KNOWN), "")
         if row.is_too_long:
             found.refuse(row.line, row.misfit)
-        elif words & _NO_MEMBER:
+        elif words & NO_MEMBER:
             reason = tr("{address} is banned or has not joined", address=row.cells[address][:100])
             found.refuse(row.line, reason)
+        elif unknown and state == "active":
+            found.refuse(row.line, _unknown_status(row.cells[address], unknown))
         else:
-            state: State = (
-                "left" if words & _LEFT else "suspended" if words & _SUSPENDED else "active"
-            )
             name = _full_name([unguarded(row.cells[each]) for each in names])
             found.add(row.line, unguarded(row.cells[address]), name, state)
 
@@ -172,6 +171,14 @@ def _columns(headings: Sequence[str], pattern: re.Pattern[str]) -> list[int]:
 
 def _plain(text: str) -> str:
     return "".join(filter(str.isalpha, text.lower()))
+
+
+def _unknown_status(address: str, status: str) -> str:
+    return tr(
+        "{address} has the unknown status “{status}”; write “active” if this person wants the posts",
+        address=address[:100],
+        status=status[:100],
+    )
 
 
 def _not_an_address(text: str) -> BadAddress:
