@@ -283,6 +283,37 @@ class ServerTests(ImportTestCase):
         self.failureResultOf(survey, CancelledError)
         await ended
 
+    def targets_of(self, listed):
+        """Return what each folder becomes. `listed` has the flags of the folders by their names."""
+        lines = [f'* LIST ({flags}) "/" "{name}"\r\n'.encode() for name, flags in listed.items()]
+        self.odd[b"LIST"] = lambda _: [*lines, OK]
+        account = ImapAccount(*self.arguments, tls=False)
+        self.addCleanup(account.close)
+        return [each.target for each in account.folders() if each.name != "INBOX"]
+
+    def test_only_the_folders_that_the_server_marks_expire(self):
+        folders = {
+            "Spam": ("\\Junk", "Junk"),
+            "Spam/Old": ("", "Junk/Old"),
+            "INBOX/Papierkorb": ("\\TRASH", "Trash"),
+            "Bulk": ("", "Bulk"),
+            "INBOX/Bulk/2025": ("", "INBOX/Bulk/2025"),
+            "Bin": ("", "Bin"),
+            "junk": ("", "junk (imported)"),
+            "Trash/Bills": ("", "Trash (imported)/Bills"),
+            "Sent Items": ("", "Sent"),
+        }
+        listed = {name: flags for name, (flags, _) in folders.items()}
+        self.assertEqual(self.targets_of(listed), [target for _, target in folders.values()])
+
+    def test_names_decide_where_the_server_marks_nothing(self):
+        listed = {"Bulk": "", "Bin": "", "Deleted": "\\Trash"}
+        self.assertEqual(self.targets_of(listed), ["Junk", "Bin", "Trash"])
+
+    def test_no_label_of_gmail_expires_although_its_own_folders_are_hidden(self):
+        self.odd[b"CAPABILITY"] = lambda _: [b"* CAPABILITY X-GM-EXT-1\r\n", OK]
+        self.assertEqual(self.targets_of({"Junk": "", "Bin": ""}), ["Junk (Gmail)", "Bin"])
+
     async def test_labels_of_gmail(self):
         labels = [rb'"\\Inbox" \Sent "\\Starred" "B&APw-ro (alt)"', b"\\Sent {3}\r\na/b 2026", b""]
         self.odd[b"CAPABILITY"] = lambda _: [b"* CAPABILITY X-GM-EXT-1\r\n", OK]

@@ -156,3 +156,10 @@ class FolderTests(SynchronousTestCase):
         tree = arrange("a", found, {})
         self.assertEqual([each.target for each in tree.folders], ["Sent", "Sent/Я"])
         self.assertEqual([each.position for each in tree.notes], ["a/IPM_SUBTREE/Public"])
+
+    def test_only_the_folders_that_the_file_names_expire(self):
+        names = ("Deleted Items", "Bin", "Trash", "Spam")
+        found = {(): FolderFacts(32, "")}
+        found |= {(n,): FolderFacts(64 + 32 * n, name, items=1) for n, name in enumerate(names)}
+        targets = [each.target for each in arrange("a", found, {64: "trash"}).folders]
+        self.assertEqual(targets, ["Trash", "Bin", "Trash (imported)", "Junk"])

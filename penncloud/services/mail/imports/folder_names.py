@@ -2,7 +2,8 @@
 
 The special use that an IMAP server reports (RFC 6154) decides. Otherwise, well-known names do, in upper or
 lower case and also below `[Gmail]` and `INBOX`. Folders within such a folder stay there: "Sent Items/2025"
-becomes "Sent/2025". All other folders keep their name.
+becomes "Sent/2025". All other folders keep their name. Mail in Junk and Trash expires, so a name leads there
+only if the source does not mark such a folder itself.
 """
 
 from __future__ import annotations
@@ -22,6 +23,8 @@ from penncloud.services.mail.mailbox.folders import (
     Role,
     normal_name,
 )
+
+EXPIRING_ROLES: Final[tuple[Role, ...]] = ("junk", "trash")
 
 # Special uses. `\All` is a view of all messages (Gmail's "All Mail").
 ALL: Final = "\\All"
@@ -62,9 +65,8 @@ _OTHER_CONTROL: Final = re.compile(r"[\x80-\x9f\u2028\u2029]")
 
 def target_name(path: Sequence[str], special_uses: Collection[str] = ()) -> str:
     """Return the name of the folder in PennCloud. `path` has the names of the folder and its parents."""
-    for special_use in special_uses:
-        if special_use in _SPECIAL_USES:
-            return DEFAULT_FOLDERS[_SPECIAL_USES[special_use]]
+    if marked := marked_role(special_uses):
+        return DEFAULT_FOLDERS[marked]
     parts = [_valid_part(part) for part in path]
     if len(parts) > 1 and (
         parts[0].casefold() in _GMAIL
@@ -75,6 +77,23 @@ def target_name(path: Sequence[str], special_uses: Collection[str] = ()) -> str:
     if role is not None:
         parts[0] = DEFAULT_FOLDERS[role]
     return valid_name(parts)
+
+
+def marked_role(special_uses: Collection[str]) -> Role | None:
+    return next((_SPECIAL_USES[each] for each in special_uses if each in _SPECIAL_USES), None)
+
+
+def unmarked_name(path: Sequence[str], marked: Collection[str], note: str = "imported") -> str:
+    """Return the name for a folder without a role, of a source that gives other folders the `marked` roles.
+
+    If the name is that of Junk or Trash, it gets the `note` in parentheses.
+    """
+    target = target_name(path)
+    closed = [DEFAULT_FOLDERS[role] for role in EXPIRING_ROLES if role in marked]
+    if target.partition(SEPARATOR)[0] not in closed:
+        return target
+    first, *others = valid_name(path).split(SEPARATOR)
+    return valid_name([f"{first} ({note})" if typed_name(first) in closed else first, *others])
 
 
 def typed_name(name: str) -> str:

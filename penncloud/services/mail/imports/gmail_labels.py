@@ -15,7 +15,12 @@ from unicodedata import normalize
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.mail.imports.folder_names import target_name, typed_name, valid_name
+from penncloud.services.mail.imports.folder_names import (
+    EXPIRING_ROLES,
+    target_name,
+    unmarked_name,
+    valid_name,
+)
 from penncloud.services.mail.imports.gmail_languages import LANGUAGES, MEANINGS, UNKNOWN
 from penncloud.services.mail.imports.source import as_keywords
 from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS, SEPARATOR
@@ -188,11 +193,7 @@ def _folders(found: Set[str], own_folders: Iterable[str]) -> list[str]:
 
 def _own_folder(label: str) -> str:
     """Return the folder for a label of the user. It is never Junk or Trash, or within them."""
-    folder = _usual_folder(label)
-    if typed_name(folder).partition(SEPARATOR)[0] not in _EXPIRING:
-        return folder
-    first, *others = valid_name(label.split(SEPARATOR)).split(SEPARATOR)
-    return valid_name([f"{first} (Gmail)" if typed_name(first) in _EXPIRING else first, *others])
+    return unmarked_name(label.split(SEPARATOR), EXPIRING_ROLES, "Gmail")
 
 
 def _usual_folder(label: str) -> str:

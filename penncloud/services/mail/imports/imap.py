@@ -18,7 +18,14 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.resources import version
 from penncloud.services.formats.sources import Skipped, SourceError, TryLater, Unreadable
 from penncloud.services.mail.imports.blocking_network import BlockingNetwork
-from penncloud.services.mail.imports.folder_names import ALL, decode_name, target_name
+from penncloud.services.mail.imports.folder_names import (
+    ALL,
+    EXPIRING_ROLES,
+    decode_name,
+    marked_role,
+    target_name,
+    unmarked_name,
+)
 from penncloud.services.mail.imports.imap_connection import (
     ImapConnection,
     NoMailbox,
@@ -40,6 +47,10 @@ _GMAIL_STORES: Final = frozenset({"\\all", "\\junk", "\\trash"})
 # Connections that break or stall without a new message. A damaged message takes two.
 _MAX_BREAKS: Final = 20
 _MAX_STALLS: Final = 5
+_MAX_MARKED: Final = 100
+
+# A folder's flags in lower case, its delimiter and its name.
+_Listed = tuple[set[str], str, bytes]
 
 
 class ImapAccount:
@@ -94,6 +105,7 @@ class ImapAccount:
                 " missing; in Gmail's settings under Labels, choose Show in IMAP"
             )
             skipped.append(Skipped(self._name, problem, is_failure=False, is_warning=True))
+        marks = _Marks(listed, is_gmail=b"X-GM-EXT-1" in self._capabilities)
         for flags, delimiter, raw_name in listed:
             name = decode_name(raw_name)
             is_view = not flags & _GMAIL_STORES if has_labels else has_all and flags & _VIEWS
@@ -104,13 +116,14 @@ class ImapAccount:
                 continue
             own_name = decode_name(raw_name.removeprefix(prefix))
             path = own_name.split(delimiter) if delimiter else [own_name]
-            uses = [flag.title() for flag in sorted(flags)]
-            found.append(SourceFolder(name, target_name(path, uses), has_labels or ALL in uses))
+            uses = _special_uses(flags)
+            target = marks.target_of(name, path, uses)
+            found.append(SourceFolder(name, target, has_labels or ALL in uses))
             sent_name = raw_name if _is_quotable(raw_name) else imap_utf7.encode(name)
             self._folders[name] = RemoteFolder(name, sent_name, path[0], ALL in uses, has_labels)
         return [*sorted(found, key=lambda folder: folder.has_copies), *skipped]
 
-    def _list(self) -> list[tuple[set[str], str, bytes]]:
+    def _list(self) -> list[_Listed]:
         listed = []
         for response in self._connection.stream(b'LIST "" *'):
             if folder := response.listed():
@@ -263,6 +276,32 @@ class ImapAccount:
             raise (SourceError if is_unknown else TryLater)(
                 tr("{host}: {cause}; check the server's name and port", host=host, cause=error)
             ) from error
+
+
+class _Marks:
+    """What a server says about its folders for junk and deleted mail (RFC 6154)."""
+
+    def __init__(self, listed: Sequence[_Listed], *, is_gmail: bool) -> None:
+        self._is_gmail = is_gmail
+        self._roles: set[str] = set()
+        self._prefixes: list[str] = []  # of the folders within them
+        for flags, delimiter, raw_name in listed:
+            role = marked_role(_special_uses(flags))
+            if role is not None and role in EXPIRING_ROLES:
+                self._roles.add(role)
+                if delimiter and len(self._prefixes) < _MAX_MARKED:
+                    self._prefixes.append(decode_name(raw_name) + delimiter)
+
+    def target_of(self, name: str, path: Sequence[str], uses: Sequence[str]) -> str:
+        if marked_role(uses) or any(map(name.startswith, self._prefixes)):
+            return target_name(path, uses)
+        if self._is_gmail:  # It marks both, but users can hide them.
+            return unmarked_name(path, EXPIRING_ROLES, "Gmail")
+        return unmarked_name(path, self._roles)
+
+
+def _special_uses(flags: set[str]) -> list[str]:
+    return [flag.title() for flag in sorted(flags)]
 
 
 def _is_quotable(text: bytes) -> bool:

@@ -11,7 +11,7 @@ from attrs import define, field, frozen
 from penncloud.platform.i18n import tr, trn
 from penncloud.services.formats.charset_labels import decode_bytes
 from penncloud.services.formats.sources import Skipped, SourceError
-from penncloud.services.mail.imports.folder_names import target_name
+from penncloud.services.mail.imports.folder_names import target_name, unmarked_name
 from penncloud.services.mail.imports.outlook_names import folder_kind
 from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS
 from penncloud.services.mail.message.headers import clean_text
@@ -73,6 +73,7 @@ def walk(ask: Callable[[Route], FolderFacts | Failed]) -> dict[Route, FolderFact
 
 def arrange(file: str, found: Mapping[Route, FolderFacts], store: Mapping[int, str]) -> Tree:
     roles = {id_: role for x in found.values() for id_, role in x.roles.items()} | dict(store)
+    marked = set(roles.values())
     tree = Tree(charset=_charset(found))
     names = {
         route: clean_text(decode_bytes(x.raw_name, tree.charset) if x.raw_name else x.name)
@@ -105,7 +106,7 @@ def arrange(file: str, found: Mapping[Route, FolderFacts], store: Mapping[int, s
         is_plain = content in ("", "note", "imap") and role != "outbox" and not facts.folders
         if facts.items or (is_plain and path and facts.items == 0):
             own = [name for each, name in DEFAULT_FOLDERS.items() if each == role]
-            target = target_name([*own, *path[1:]] if own else path)
+            target = target_name([*own, *path[1:]]) if own else unmarked_name(path, marked)
             is_default = len(path) == 1 and role in ("calendar", "contacts")
             # "Suggested Contacts" has the role of the address book, too.
             is_default = is_default and (facts.id in roles or " " not in path[0])
