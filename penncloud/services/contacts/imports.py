@@ -97,15 +97,19 @@ async def import_contacts(
 
 
 async def read_puts(
-    book: AddressBook[Edit], data: bytes, report: ImportReport
+    book: AddressBook[Edit], data: bytes, report: ImportReport, seen: dict[str, str] | None = None
 ) -> AsyncIterator[Put]:
-    """Yield the cards in a file as an address book would store them. Raises BadImport."""
+    """Yield the cards in a file as an address book would store them. Raises BadImport.
+
+    If the cards come in several parts, pass the same `seen` for each. It gets the UIDs that are taken.
+    """
     year = datetime.fromtimestamp(book.environment.now(), UTC).year
     large = await _large_cards(book, data)
     is_table = len(data) <= MAX_TABLE_BYTES and not _has_cards(_with_codec(data)[0])
     earlier = await legacy.imported_uids(book, data, year, _uid_of) if is_table else {}
     steps = threaded if is_table else paced  # One row can be the whole table.
-    async for put in steps(book.environment, read_file(data, report, year, large, earlier)):
+    puts = read_file(data, report, year, large, earlier, seen=seen)
+    async for put in steps(book.environment, puts):
         if put is not None:
             yield put
 
@@ -175,6 +179,8 @@ def read_file(
     year: int,
     large: _LargeCards | None = None,
     earlier: Mapping[int, str] | None = None,
+    *,
+    seen: dict[str, str] | None = None,
 ) -> Iterator[Put | None]:
     """Yield each card in a file, and None after other steps of the work. `year` is the present one.
 
@@ -184,7 +190,7 @@ def read_file(
         raise BadImport(
             tr("a file can have up to {limit} MB; divide it", limit=MAX_IMPORT_BYTES // 10**6)
         )
-    seen: dict[str, str] = {}
+    seen = {} if seen is None else seen
     notes, uids = ImportNotes(), set[str]()
     for line, read, own in _cards(data, report, notes, year, large or {}):
         if read is None:

@@ -7,6 +7,7 @@ written after the object. Without it, the next import finds the object by its UI
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import AsyncIterator
 from itertools import count
 from typing import Final
@@ -112,6 +113,7 @@ class MovedObjects:
         self._calendars = common.feature(CalendarsFeature).calendars
         self._marks = MOVED_ROWS.open(common.table, owner)
         self._refused: set[tuple[Kind, str]] = set()
+        self._seen_uids: defaultdict[str, dict[str, str]] = defaultdict(dict)
 
     async def add_calendar(self, title: str, data: bytes, position: str, key: str = "") -> None:
         try:
@@ -127,11 +129,13 @@ class MovedObjects:
                 self._warn("events", position, note)
 
     async def add_contacts(self, title: str, data: bytes, position: str, key: str = "") -> None:
+        """Calls with the same `key` bring the parts of one address book."""
         report = ImportReport()
+        seen = self._seen_uids[key] if key else None
         try:
             book = await self._book(title, key)
             if data.strip():
-                await self._add(_Book(book), read_puts(book, data, report), position)
+                await self._add(_Book(book), read_puts(book, data, report, seen), position)
         except BadImport as error:
             self._ledger.leave_out("contacts", Skipped(position, message_of(error)))
         except (BadCollection, NoSuchCollection) as error:

@@ -277,6 +277,16 @@ class TransferTests(DavCase):
             self.copy()
             self.assertIn("Docs: the server's answer is damaged", self.record.failures[0])
 
+    def test_two_contacts_with_one_uid_stay_two_however_far_apart(self):
+        for number in range(100):
+            self.old.file(f"{BOOKS}/contacts/m{number}.vcf", card(f"m{number}", f"Member {number}"))
+        self.old.file(f"{BOOKS}/contacts/z.vcf", card("k", "Zoe"))
+        for _ in range(2):
+            self.copy()
+            names = [each.rpartition("/")[2] for each in self.contacts()]
+            self.assertEqual((names.count("Kim"), names.count("Zoe"), len(names)), (1, 1, 102))
+            self.old.properties = dict(reversed(self.old.properties.items()))
+
     def test_an_object_that_spoils_the_report_costs_only_itself(self):
         self.old.file(f"{CALENDARS}/work/bad.ics", b"\x0b")
         self.copy()
