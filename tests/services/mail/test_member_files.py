@@ -72,16 +72,24 @@ class MemberFileTests(SynchronousTestCase):
 
     def test_only_a_known_status_means_consent(self):
         states = {
-            "active": ("", "enabled", "Subscribed", "Aktiv", "yes"),
+            "active": (
+                "",
+                "enabled",
+                "Subscribed",
+                "Aktiv",
+                "yes",
+                "Active member",
+                "Daily digest",
+            ),
             "left": ("blocklisted", "opted out", "Opt-Out", "complained", "nein"),
             "suspended": ("bounced", "Held"),
         }
-        for heading in ("status", "Subscription status"):
+        for heading in ("status", "Email subscriber status", "Email Marketing Status"):
             for state, words in states.items():
                 for word in words:
                     text = f"email,{heading}\na@example.org,{word}".encode()
                     self.assertEqual(summary(text), ([("a", "", state)], []), word)
-            for word in ("unconfirmed", "ruhend", "0", "?", "退订"):
+            for word in ("Never subscribed", "not active", "ruhend", "0", "?", "退订"):
                 text = f"email,{heading}\na@example.org,{word}".encode()
                 self.assertEqual(summary(text), ([], ["Line 2"]), word)
 

@@ -264,6 +264,14 @@ class TransferTests(DavCase):
         queries = [url.partition("?")[2] for _, url, _ in self.old.requests if "?mk" in url]
         self.assertEqual(queries, ["mk=%2Fa", "mk=b,1"])
 
+    def test_the_link_to_the_next_page_can_be_encoded_twice(self):
+        self.old.folder(folder := f"{FILES}/My Docs")
+        self.old.file(f"{folder}/a", b"x")
+        link = f'<https://old.test{FILES}/My%2520Docs?mk=1>; rel="next"'
+        self.old.answers[folder] = [(207, {"link": link}, multistatus({}))]
+        self.copy()
+        self.assertIn("My Docs/a", self.files())
+
     def test_a_listing_whose_next_page_cannot_be_read_is_named(self):
         for target, cause in (("?again", "damaged"), ("https://other.test/2", "refers to")):
             self.old.answers[f"{FILES}/Docs"] = [self.page("", link=f"<{target}>; rel=next")] * 9
@@ -285,7 +293,6 @@ class TransferTests(DavCase):
             self.copy()
             names = [each.rpartition("/")[2] for each in self.contacts()]
             self.assertEqual((names.count("Kim"), names.count("Zoe"), len(names)), (1, 1, 102))
-            self.old.properties = dict(reversed(self.old.properties.items()))
 
     def test_an_object_that_spoils_the_report_costs_only_itself(self):
         self.old.file(f"{CALENDARS}/work/bad.ics", b"\x0b")

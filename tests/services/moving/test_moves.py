@@ -469,6 +469,8 @@ class InputTests(SynchronousTestCase):
                 ("a@x.test", "web12", "x")
             ],
             "EmailAddress,UserName,IMAP login\na@x.test,Ada,web12": [("a@x.test", "web12", "")],
+            "account,login,password,IMAP user,IMAP password\nada,a,b,c,d": [("ada", "a", "b")],
+            "Email,Password,IMAP user,IMAP Kennwort\na@x.test,b,c,d": [("a@x.test", "c", "d")],
             'Password;User\n"a;""b";ada': [("ada", "", 'a;"b')],
             "Email Address [Required],Password [Required]\na@x.test,****": [("a@x.test", "", "")],
         }.items():

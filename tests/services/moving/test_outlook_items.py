@@ -163,3 +163,22 @@ class FolderTests(SynchronousTestCase):
         found |= {(n,): FolderFacts(64 + 32 * n, name, items=1) for n, name in enumerate(names)}
         targets = [each.target for each in arrange("a", found, {64: "trash"}).folders]
         self.assertEqual(targets, ["Trash", "Bin", "Trash (imported)", "Junk"])
+
+    def test_the_roles_of_the_file_count_at_every_level_and_in_every_language(self):
+        folders = {
+            (0,): ("Inbox", "INBOX"),
+            (0, 0): ("Bulk", "Inbox/Bulk"),
+            (1,): ("Deleted Items", "Trash"),
+            (1, 0): ("Old", "Trash/Old"),
+            (2,): ("Borttaget", "Borttaget"),
+            (3,): ("[Gmail]", "[Gmail]"),
+            (3, 0): ("Unwanted", "Junk"),
+        }
+        ids = {route: 64 + 32 * number for number, route in enumerate(folders)}
+        found = {(): FolderFacts(32, "")}
+        found |= {x: FolderFacts(ids[x], name, items=1) for x, (name, _) in folders.items()}
+        tree = arrange("a", found, {ids[(1,)]: "trash", ids[3, 0]: "junk"})
+        self.assertEqual(
+            [x.target.lower() for x in tree.folders], [x.lower() for _, x in folders.values()]
+        )
+        self.assertEqual([x.route for x in tree.folders if x.is_deleted], [(1,), (1, 0)])

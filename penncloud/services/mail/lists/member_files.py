@@ -27,7 +27,7 @@ from penncloud.services.formats.csv_tables import (
 )
 from penncloud.services.formats.headed_tables import HeadedTable, find_table
 from penncloud.services.formats.import_notes import ImportNotes
-from penncloud.services.mail.lists.member_states import KNOWN, NO_MEMBER, state_of
+from penncloud.services.mail.lists.member_states import ACTIVE, KNOWN, NO_MEMBER, state_of
 from penncloud.services.mail.lists.roster import MAX_ADDRESS_BYTES
 from penncloud.services.mail.lists.rows import State, Subscriber
 from penncloud.services.mail.message.headers import decode_text
@@ -44,7 +44,7 @@ _NAME: Final = re.compile(r"(nick|display|full|real|member)?name|nom|nombre")
 _FIRST_NAME: Final = re.compile(r"(first|given|vor)name|prénom")
 _LAST_NAME: Final = re.compile(r"(last|family|sur|nach|familien)name|nomdefamille|apellidos?")
 _STATUS: Final = re.compile(
-    r"(group|email|member|delivery|subscriber|subscription|global|list|newsletter)?status"
+    r"(group|email|member|delivery|subscriber|subscription|global|list|newsletter|marketing){0,2}status"
     r"|emailpreference|delivery|statut|estado"
 )
 # A role can exclude somebody, but most roles say nothing about mail.
@@ -142,7 +142,7 @@ def _read_table(table: HeadedTable, found: MemberFile) -> None:
         words = {_plain(row.cells[each]) for each in statuses + roles}
         state = state_of(words)
         given = (row.cells[each].strip() for each in statuses)
-        unknown = next((each for each in given if each and _plain(each) not in KNOWN), "")
+        unknown = next((each for each in given if each and not _is_known(each)), "")
         if row.is_too_long:
             found.refuse(row.line, row.misfit)
         elif words & NO_MEMBER:
@@ -171,6 +171,10 @@ def _columns(headings: Sequence[str], pattern: re.Pattern[str]) -> list[int]:
 
 def _plain(text: str) -> str:
     return "".join(filter(str.isalpha, text.lower()))
+
+
+def _is_known(status: str) -> bool:
+    return _plain(status) in KNOWN or ACTIVE.issuperset(map(_plain, status.split()))
 
 
 def _unknown_status(address: str, status: str) -> str:

@@ -16,7 +16,7 @@ def _words(*lines: str) -> frozenset[str]:
 
 
 NO_MEMBER: Final = _words(
-    "banned invited pending nonmember unconfirmed nonsubscribed notsubscribed",
+    "banned invited pending nonmember unconfirmed nonsubscribed notsubscribed neversubscribed",
     "gesperrt eingeladen unbestätigt banni bloqueado",
 )
 _LEFT: Final = _words(
@@ -25,14 +25,14 @@ _LEFT: Final = _words(
     "abgemeldet abbestellt ausgetreten nein désabonné désinscrit non baja dadodebaja",
 )
 _SUSPENDED: Final = _words("suspended bouncing bounced bybounces bymoderator cleaned held")
-_ACTIVE: Final = _words(
+ACTIVE: Final = _words(
     "active enabled subscribed confirmed optin optedin yes true ok",
     "member manager owner moderator subscriber",
-    "email eachemail allemail regular digest abridged",
+    "email eachemail allemail regular single daily weekly digest abridged",
     "aktiv angemeldet abonniert bestätigt mitglied ja",
     "actif abonné abonnée inscrit inscrite membre oui activo activa suscrito suscrita miembro sí",
 )
-KNOWN: Final = NO_MEMBER | _LEFT | _SUSPENDED | _ACTIVE
+KNOWN: Final = NO_MEMBER | _LEFT | _SUSPENDED | ACTIVE
 
 
 def state_of(words: Set[str]) -> State:

@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Mapp
 from contextlib import aclosing, closing
 from html import escape
 from typing import Any, Final, TypeVar
-from urllib.parse import quote, urljoin, urlsplit
+from urllib.parse import quote, unquote, urljoin, urlsplit
 
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred
@@ -318,9 +318,14 @@ def _next_page(url: str, answer: Answer) -> str:
     if (link := _NEXT_LINK.search(links)) is None:
         return ""
     try:
-        return _resolved(url, link[1])
+        following = urlsplit(_resolved(url, link[1]))
     except ValueError:
         raise malformed() from None
+    path = urlsplit(url).path
+    # Nutstore encodes the folder's path twice.
+    if unquote(unquote(following.path)).rstrip("/") == unquote(path).rstrip("/"):
+        following = following._replace(path=path)
+    return following.geturl()
 
 
 def _resolved(url: str, reference: str) -> str:

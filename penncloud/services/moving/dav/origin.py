@@ -126,8 +126,7 @@ class DavOrigin:
 
     async def _objects_in(self, collection: Resource) -> list[Resource]:
         members = await self._client.members(collection.url, _OF_OBJECTS)
-        # Of two contacts with one UID, the first keeps it. So each run needs the same order.
-        return sorted((each for each in members if not each.is_folder), key=lambda each: each.url)
+        return [each for each in members if not each.is_folder]
 
     async def _copy_collection(
         self, collection: Resource, destination: Destination, server: str

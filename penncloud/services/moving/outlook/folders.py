@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence, Set
 from typing import Final
 
 from attrs import define, field, frozen
@@ -11,7 +11,7 @@ from attrs import define, field, frozen
 from penncloud.platform.i18n import tr, trn
 from penncloud.services.formats.charset_labels import decode_bytes
 from penncloud.services.formats.sources import Skipped, SourceError
-from penncloud.services.mail.imports.folder_names import target_name, unmarked_name
+from penncloud.services.mail.imports.folder_names import EXPIRING_ROLES, target_name, unmarked_name
 from penncloud.services.mail.imports.outlook_names import folder_kind
 from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS
 from penncloud.services.mail.message.headers import clean_text
@@ -73,7 +73,6 @@ def walk(ask: Callable[[Route], FolderFacts | Failed]) -> dict[Route, FolderFact
 
 def arrange(file: str, found: Mapping[Route, FolderFacts], store: Mapping[int, str]) -> Tree:
     roles = {id_: role for x in found.values() for id_, role in x.roles.items()} | dict(store)
-    marked = set(roles.values())
     tree = Tree(charset=_charset(found))
     names = {
         route: clean_text(decode_bytes(x.raw_name, tree.charset) if x.raw_name else x.name)
@@ -101,12 +100,12 @@ def arrange(file: str, found: Mapping[Route, FolderFacts], store: Mapping[int, s
                 )
                 tree.notes.append(Skipped(position, problem, is_failure=False))
             continue
-        role = roles.get(found[levels[0]].id) or folder_kind(path[0]) if path else "inbox"
+        # The roles say nothing about a mailbox that Purview has put into the file.
+        marked = set(roles.values()) if start == top else set()
+        role, target = _place_of(path, [roles.get(found[each].id, "") for each in levels], marked)
         content = f"{facts.content_class.lower()}.".split(".")[1]
         is_plain = content in ("", "note", "imap") and role != "outbox" and not facts.folders
         if facts.items or (is_plain and path and facts.items == 0):
-            own = [name for each, name in DEFAULT_FOLDERS.items() if each == role]
-            target = target_name([*own, *path[1:]]) if own else unmarked_name(path, marked)
             is_default = len(path) == 1 and role in ("calendar", "contacts")
             # "Suggested Contacts" has the role of the address book, too.
             is_default = is_default and (facts.id in roles or " " not in path[0])
@@ -116,6 +115,24 @@ def arrange(file: str, found: Mapping[Route, FolderFacts], store: Mapping[int, s
                 Folder(route, position, facts.items or 0, kind, target, title, role == "trash")
             )
     return tree
+
+
+def _place_of(path: Sequence[str], roles: Sequence[str], marked: Set[str]) -> tuple[str, str]:
+    """Return the role of the branch in which a folder is, and the name of the folder for its mail.
+
+    `roles` has what the file says about each level of `path`, and `marked` all roles that it assigns.
+    """
+    if not path:
+        return "inbox", DEFAULT_FOLDERS["inbox"]
+    for expiring in EXPIRING_ROLES:
+        if expiring in roles:
+            below = path[roles.index(expiring) + 1 :]
+            return expiring, target_name([DEFAULT_FOLDERS[expiring], *below])
+    role = roles[0] or folder_kind(path[0])
+    if role in EXPIRING_ROLES and role in marked:
+        role = ""
+    own = [name for each, name in DEFAULT_FOLDERS.items() if each == role]
+    return role, unmarked_name([*own, *path[1:]] if own else path, marked)
 
 
 def _charset(found: Mapping[Route, FolderFacts]) -> str:

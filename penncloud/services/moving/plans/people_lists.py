@@ -27,18 +27,18 @@ _ACCOUNT: Final = (
     *("emailaddress", "emailadresse", "username", "email", "mail", "address", "benutzername"),
     *("primarysmtpaddress", "userprincipalname", "login"),
 )
+_IMAP_LOGIN: Final = tuple(
+    f"imap{each}" for each in ("login", "user", "username", "account", "benutzer", "benutzername")
+)
 _LOGIN: Final = (
-    *(
-        f"imap{each}"
-        for each in ("login", "user", "username", "account", "benutzer", "benutzername")
-    ),
-    *("oldlogin", "login", "oldaddress", "file", "username", "benutzername"),
-    *("emailaddress", "emailadresse", "email"),
+    *("oldlogin", "login", "oldaddress", "file", *_IMAP_LOGIN),
+    *("username", "benutzername", "emailaddress", "emailadresse", "email"),
 )
 _PASSWORD: Final = (
-    *("oldpassword", "imappassword", "imappasswort", "password", "apppassword"),
+    *("oldpassword", "password", "apppassword"),
     *("passwort", "kennwort", "motdepasse", "contraseña"),
 )
+_IMAP_PASSWORD: Final = tuple(f"imap{each}" for each in _PASSWORD)
 _OLD_OR_NEW: Final = re.compile(
     r"(?i)(?<![^\W_])(old|source|target|destination|ancien|nouve[al]|antigu|nuev|(new|alt|neu)(e[rs]?)?\b)"
 )
@@ -85,7 +85,10 @@ def _column(header: Row, names: Sequence[str], but: int | None = None) -> int | 
 
 def _below(header: Row, rows: Sequence[Row]) -> list[MovePerson]:
     account = _column(header, _ACCOUNT)
-    columns = account, _column(header, _LOGIN, but=account), _column(header, _PASSWORD)
+    login_column = _column(header, _LOGIN, but=account)
+    is_imap = login_column is not None and login_column == _column(header, _IMAP_LOGIN)
+    passwords = _IMAP_PASSWORD + _PASSWORD if is_imap else _PASSWORD + _IMAP_PASSWORD
+    columns = account, login_column, _column(header, passwords)
     # A login under an unknown heading would be ignored, and another person's mailbox might be copied.
     is_handmade = account == _column(header, (*_OWN_ACCOUNT, "login"))
     for index, heading in enumerate(header.cells):
