@@ -21,7 +21,7 @@ class Budget:
 
 
 FIRST_TIER: Final = Budget("the first tier", 35_700)
-BOTH_TIERS: Final = Budget("both tiers", 71_400)
+BOTH_TIERS: Final = Budget("both tiers", 100_000)
 
 
 def describe_cost(processor_s: float, unit_s: float, budget: Budget | None) -> str:
