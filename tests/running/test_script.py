@@ -1,4 +1,4 @@
-"""What the options of `scripts/test` install and run. Fakes stand for the installers and for Python."""
+"""Tests the options of `scripts/test`, with fake installers and a fake Python."""
 
 import shutil
 import subprocess

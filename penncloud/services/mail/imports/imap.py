@@ -279,7 +279,7 @@ class ImapAccount:
 
 
 class _Marks:
-    """What a server says about its folders for junk and deleted mail (RFC 6154)."""
+    """Names the target folders, and obeys the server's marks for junk and deleted mail (RFC 6154)."""
 
     def __init__(self, listed: Sequence[_Listed], *, is_gmail: bool) -> None:
         self._is_gmail = is_gmail

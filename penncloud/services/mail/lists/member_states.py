@@ -1,4 +1,4 @@
-"""What the status of a member in another program's export means here. No I/O.
+"""Translates the status words of other programs' exports into the states of subscribers. No I/O.
 
 Words are written without case, spaces and punctuation. A word that is not listed is never taken for consent.
 """
