@@ -36,6 +36,7 @@ from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.text_index.query import SearchQuery
+from penncloud.services.base.trash import TrashBin
 from penncloud.store.table import Table
 
 _OWNER: Final = "{owner}"
@@ -128,6 +129,10 @@ class Feature:
 
     def notification_source(self) -> Source | None:
         """Return what answers for the notifications of this feature. It is called once."""
+        return None
+
+    def trash(self) -> TrashBin | None:
+        """Return what lists and restores the deleted items of this feature."""
         return None
 
     async def findings(self) -> Sequence[Finding]:

@@ -1,0 +1,81 @@
+"""The trash for everything but files and mail, whose trashes are folders that apps know.
+
+A feature keeps what is deleted in its own rows, so that deleting and restoring are one mutation each. It returns
+a `TrashBin` from `Feature.trash`, and the page, the API and the command list all bins as one. Each bin keeps
+these rules:
+
+- A deleted item is gone at once from pages, apps, searches and links. It causes no reminders or mail.
+- It is kept for `KEPT_S`, and then removed by a job. Its traces are purged like those of all deleted data.
+- Deleting always succeeds, and frees the quota. Restoring needs the quota again.
+- Whoever could delete an item now can see and restore it. The right is checked at each request.
+- Restoring overwrites nothing, sends nothing, and revives no right that has ended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, Protocol
+
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+
+KEPT_DAYS: Final = 30
+KEPT_S: Final = KEPT_DAYS * 24 * 3600
+
+
+class NotInTrash(PennCloudError):
+    """The item is not in the trash, or the user may not see it."""
+
+    def __init__(self) -> None:
+        super().__init__(tr("this is no longer in the trash"))
+
+
+class CannotRestore(PennCloudError):
+    """The item stays in the trash. The text tells the user what to do."""
+
+
+@frozen
+class TrashItem:
+    """Something that was deleted.
+
+    key: names it within its bin. kind: a word for programs, such as "event". label: that word for users.
+    icon: the name of a symbol. place: where it was, such as the title of a calendar.
+    """
+
+    key: str
+    kind: str
+    label: str
+    icon: str
+    title: str
+    deleted_at: float
+    place: str = ""
+
+    @property
+    def position(self) -> tuple[float, str]:
+        """Lists are sorted by this, the largest first."""
+        return self.deleted_at, self.key
+
+
+@frozen
+class Restored:
+    """The address of a restored item, and sentences about what has not come back, such as its public link."""
+
+    path: str
+    remarks: tuple[str, ...] = ()
+
+
+class TrashBin(Protocol):
+    """The deleted items of one feature. A `key` can be any text. The methods raise Unavailable."""
+
+    async def items(
+        self, user: str, limit: int, before: tuple[float, str] | None
+    ) -> Sequence[TrashItem]:
+        """Return the latest items that a user may restore, whose `position` is less than `before`."""
+
+    async def restore(self, user: str, key: str) -> Restored:
+        """Raises NotInTrash, CannotRestore and QuotaExceeded."""
+
+    async def remove(self, user: str, key: str) -> None:
+        """Delete an item forever. Raises NotInTrash."""
