@@ -19,6 +19,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.audit.log import AuditLog
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import SYSTEM, NotAllowed
 from penncloud.services.formats.times import utc_time
@@ -221,9 +222,11 @@ class UserAdministration:
         if full_name:
             await self._people.update(name, full_name=full_name)
 
-    async def change_profile(self, actor: str, name: str, change: ProfileChange) -> Person:
+    async def change_profile(
+        self, actor: str, name: str, change: ProfileChange, base: Base = NO_BASE
+    ) -> Person:
         """See `People.change`. Users' own changes are not recorded, because the log is kept for ever."""
-        person = await self._people.change(name, change)
+        person = await self._people.change(name, change, base)
         if actor != name:
             await self._audit.record(actor, "change profile", name)
         return person

@@ -28,6 +28,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Locale, tr
 from penncloud.platform.i18n.locales import choose_locale
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.migrations import Migration, Migrations
 from penncloud.services.base.records import BYTES, Column, Identity, Row, identity_of, name_of
@@ -179,8 +180,11 @@ class People:
         """Change the texts of a profile, see `change`."""
         return await self.change(name, ProfileChange(full_name, time_zone))
 
-    async def change(self, name: str, change: ProfileChange) -> Person:
-        """Change a profile completely or not at all. Raises BadProfile, NoSuchAccount, AccountLeaving."""
+    async def change(self, name: str, change: ProfileChange, base: Base = NO_BASE) -> Person:
+        """Change a profile completely or not at all.
+
+        Raises BadProfile, EditConflict, NoSuchAccount and AccountLeaving.
+        """
         fields: dict[str, str] = {}
         more: list[SubOperation] = []
         if change.full_name is not UNSET:
@@ -197,7 +201,7 @@ class People:
         elif photo is None:
             fields["photo"] = ""
             more = [_SMALL_PHOTO.delete(), _LARGE_PHOTO.delete()]
-        return await self._change(name, fields, *more)
+        return await self._change(name, fields, *more, base=base)
 
     async def note_browser(self, name: str, languages: str, zone: str) -> None:
         """Remember the settings of a user's browser, if that is possible now."""
@@ -205,7 +209,9 @@ class People:
             await self._change(name, {"browser_languages": languages, "browser_zone": zone})
 
     @retry_on_conflict
-    async def _change(self, name: str, changes: dict[str, str], *more: SubOperation) -> Person:
+    async def _change(
+        self, name: str, changes: dict[str, str], *more: SubOperation, base: Base = NO_BASE
+    ) -> Person:
         """Change fields of a profile, and execute `more` operations in the same mutation."""
         if not is_person_name(name):
             raise NoSuchAccount(tr("There is no account {name}.", name=name))
@@ -217,7 +223,7 @@ class People:
         if account.is_leaving:
             raise AccountLeaving(tr("The account {name} is being deleted.", name=name))
         old = person_of(name, profile.value)
-        new = msgspec.structs.replace(old, **changes)
+        new = msgspec.structs.replace(old, **base.merge(changes, values_of(old, changes)))
         if new != old:
             operations = [stored.if_unchanged(), *profile.replace(new), *more]
             await self._jobs.mutate(row, operations, FOLLOW_PROFILE, name)

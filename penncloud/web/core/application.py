@@ -36,6 +36,7 @@ from penncloud.services.leaving.exports import TooManyExports
 from penncloud.store.table import InvalidRequest, StorageFull
 from penncloud.web.core.body import MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT, BodySlots
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.edits import ConflictQuestion
 from penncloud.web.core.errors import (
     AccessEnded,
     BodyTooLarge,
@@ -381,12 +382,21 @@ class Application(Klein):
             with speaking(NEUTRAL):
                 return self._complete(request, error_body(request, error))
         with speaking(NEUTRAL if request.password_login else locale_of(request)):
+            if isinstance(error, ConflictQuestion):
+                return self._complete(request, self._ask(request, error))
             if not request.wants_page:
                 return self._complete(request, json_response(request, {"error": error.message}))
             page = self._context.page(
                 request, "error.html", status=error.status, text=error.message
             )
         return self._complete(request, page)
+
+    def _ask(self, request: WebRequest, question: ConflictQuestion) -> bytes:
+        # A script that wants a page as the answer has its token in the header.
+        if request.wants_page and request.getHeader("x-csrf-token") is None:
+            return self._context.page(request, "conflict.html", question=question)
+        dialog = self._context.part("conflict_dialog.html", question=question)
+        return json_response(request, {"error": question.message, "conflict": str(dialog)})
 
     def _as_web_error(self, failure: Failure) -> WebError:
         error = failure.value

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -10,6 +11,7 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.formats import date_text
 from penncloud.platform.i18n.locales import names_of
+from penncloud.services.base.edits import Base, values_of
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.identity.profiles import (
     MAX_FULL_NAME_CHARS,
@@ -26,8 +28,16 @@ from penncloud.services.identity.regions import REGIONS, region_label
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+
+_FIELDS: Final[dict[str, str | Shown]] = {
+    "full_name": tr("Full name"),
+    "time_zone": tr("Time zone"),
+    "language": Shown(tr("Language"), lambda tag: tag and names_of(tag)[0]),
+    "region": Shown(tr("Dates and numbers"), lambda tag: tag and region_label(tag)),
+}
 
 
 class ProfilePages(Pages):
@@ -35,12 +45,13 @@ class ProfilePages(Pages):
 
     async def show(self, request: WebRequest, name: str = "") -> bytes:
         person = await self._person(request, name)
-        return self._page(request, person, person)
+        return self._page(request, person, person, Base.of(values_of(person, _FIELDS)))
 
     async def change(self, request: WebRequest, name: str = "") -> bytes:
         """Save the fields that the form has, or none of them."""
         form, picture = request.form_with_file("photo")
         actor, person = request.login.name, await self._person(request, name)
+        base = read_base(form)
         typed = replace(
             person,
             full_name=form.text("full_name", person.full_name),
@@ -61,8 +72,9 @@ class ProfilePages(Pages):
                 photo = await make_photo(self._context.renderer, actor, picture)
                 changes = replace(changes, photo=photo)
         except BadProfile as error:
-            return self._page(request, person, typed, sentence(error))
-        await self._cloud.user_admin.change_profile(actor, person.name, changes)
+            return self._page(request, person, typed, base, sentence(error))
+        with ask_on_conflict(_FIELDS, form, has_file=bool(picture)):
+            await self._cloud.user_admin.change_profile(actor, person.name, changes, base)
         path = f"/admin/users/{person.name}/profile" if name else "/account/profile"
         return see_other(request, f"{path}?saved=1")
 
@@ -105,13 +117,16 @@ class ProfilePages(Pages):
         account = await get_account(self._cloud.table, self._user_name(name))
         return await self._cloud.people.get(account.name)
 
-    def _page(self, request: WebRequest, person: Person, typed: Person, problem: str = "") -> bytes:
+    def _page(
+        self, request: WebRequest, person: Person, typed: Person, base: Base, problem: str = ""
+    ) -> bytes:
         return self._context.page(
             request,
             "people/profile.html",
             problem,
             who=person,
             typed=typed,
+            base=base,
             languages={each: names_of(each)[0] for each in languages()},
             regions={each: region_label(each) for each in (*REGIONS, person.region) if each},
             zones=city_zones(),

@@ -30,10 +30,11 @@ export const sessionName = meta("session");
 export const cloudName = meta("application-name");
 export const eventsWorkerUrl = meta("events-worker");
 
-/** Response with an error status. `status` is 0 if there was no response. */
+/** Response with an error status. `status` is 0 if there was no response. `conflict` is the HTML of a question. */
 export class RequestFailed extends Error {
-  constructor(status, message) {
+  constructor(status, message, conflict = "") {
     super(message);
+    this.conflict = conflict;
     this.status = status;
   }
 
@@ -94,11 +95,24 @@ export async function fetchWatched(url, { signal, isRepeatable, ...options }) {
 
 /**
  * Call fetch() and return a successful Response. `json` is sent as the body. Throws RequestFailed. Opens the login page if the
- * session has expired. A request that `isRepeatable` is repeated, unless the caller controls it with a `signal`.
+ * session has expired. A request that `isRepeatable` is repeated, unless the caller controls it with a `signal`. If an
+ * edit conflicts with another one, the user is asked, and it is sent again.
  */
-export function request(url, { method = "GET", isRepeatable = method === "GET", ...options } = {}) {
+export async function request(url, { method = "GET", isRepeatable = method === "GET", ...options } = {}) {
   const attempt = () => requestOnce(url, { method, isRepeatable, ...options });
-  return isRepeatable && !options.signal ? repeating(attempt) : attempt();
+  for (;;) {
+    try {
+      return await (isRepeatable && !options.signal ? repeating(attempt) : attempt());
+    } catch (error) {
+      if (!error.conflict) {
+        throw error;
+      }
+      const { resolveConflict } = await import("./conflicts.js");
+      if (!(await resolveConflict(error.conflict, options))) {
+        throw error;
+      }
+    }
+  }
 }
 
 /** Like `request`, for a caller that repeats it. */
@@ -120,13 +134,10 @@ export async function requestOnce(url, { method, json, headers = {}, ...options 
   if (response.ok) {
     return response;
   }
-  let message = tr("The server responded with status {status}.", { status: response.status });
-  try {
-    message = (await response.json()).error ?? message;
-  } catch {
-    // The response is not JSON.
-  }
-  throw new RequestFailed(response.status, message);
+  // The response of a proxy is not JSON.
+  const answer = await response.json().catch(() => null);
+  const message = answer?.error ?? tr("The server responded with status {status}.", { status: response.status });
+  throw new RequestFailed(response.status, message, answer?.conflict);
 }
 
 /** Send a GET request and return the JSON response. */

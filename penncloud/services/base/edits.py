@@ -1,0 +1,152 @@
+"""The rule for edits: no save overwrites what its author has not seen.
+
+A page names the version that it shows by a `Base`, which has a digest of each field. So nothing has to be
+stored for it, and it also notices the changes of apps and commands.
+
+    base = Base.of({"title": "Trip", "place": "Bonn"})    # when the page is shown
+    base.merge(
+        typed={"title": "Hike", "place": "Bonn"},
+        stored={"title": "Trip", "place": "Köln"},
+    )                                                     # {"title": "Hike", "place": "Köln"}
+
+Merge with the value on which the write is conditional, such as in the function of `Row.update`. Fields that
+only make sense together, such as a start and an end, are one field with a tuple. Leave out secrets.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final, TypeVar
+from urllib.parse import quote, unquote
+
+import msgspec
+from attrs import field, frozen
+from msgspec.structs import replace
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+
+_DIGEST_BYTES: Final = 8
+_BOTH: Final = "both"
+_Struct = TypeVar("_Struct", bound=msgspec.Struct)
+
+
+@frozen
+class FieldConflict:
+    """A field to which the author and somebody else have given different values.
+
+    Each of the properties is a choice. It is appended to the text of the base when the edit is sent again.
+    """
+
+    name: str
+    typed: Any
+    stored: Any
+
+    @property
+    def keep_typed(self) -> str:
+        return _entry(self.name, _digest(self.stored))
+
+    @property
+    def keep_stored(self) -> str:
+        return _entry(self.name, _digest(self.typed))
+
+    @property
+    def keep_both(self) -> str:
+        return f"{self.keep_typed}:{_BOTH}"
+
+
+class EditConflict(PennCloudError):
+    """Nothing was saved, because the author has to choose between two values of some fields."""
+
+    def __init__(self, fields: Sequence[FieldConflict]) -> None:
+        super().__init__(tr("this was changed elsewhere while you were editing it"))
+        self.fields = fields
+
+
+@frozen
+class Base:
+    """The values that an author has seen. `str` gives the text that a page sends back.
+
+    A field that it does not name is overwritten, because programs send no base.
+    """
+
+    _digests: Mapping[str, str] = field(factory=dict)
+    _joined: frozenset[str] = frozenset()  # the fields of which the author wants both texts
+
+    @staticmethod
+    def of(values: Mapping[str, object]) -> Base:
+        return Base({name: _digest(value) for name, value in values.items()})
+
+    @staticmethod
+    def parse(text: str) -> Base:
+        """Read any text. Of several entries for a field, the last one counts."""
+        digests, choices = {}, {}
+        for entry in text.split():
+            quoted, _, rest = entry.partition(":")
+            name = unquote(quoted)
+            digests[name], _, choices[name] = rest.partition(":")
+        return Base(digests, frozenset(name for name in choices if choices[name] == _BOTH))
+
+    def __str__(self) -> str:
+        return " ".join(
+            _entry(name, f"{digest}:{_BOTH}" if name in self._joined else digest)
+            for name, digest in self._digests.items()
+        )
+
+    def __bool__(self) -> bool:
+        return bool(self._digests)
+
+    def has_seen(self, name: str, value: object) -> bool:
+        """Return whether the author has seen this value in a field."""
+        return self._digests.get(name) == _digest(value)
+
+    def merge(self, typed: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the values to store for the fields of `typed`. Raises EditConflict.
+
+        A field that `stored` lacks has the value None there.
+        """
+        merged, conflicts = {}, []
+        for name, mine in typed.items():
+            theirs = stored.get(name)
+            if name not in self._digests:
+                merged[name] = mine
+            elif self.has_seen(name, theirs):
+                merged[name] = _join(theirs, mine) if name in self._joined else mine
+            elif self.has_seen(name, mine) or _digest(mine) == _digest(theirs):
+                merged[name] = theirs
+            else:
+                conflicts.append(FieldConflict(name, mine, theirs))
+        if conflicts:
+            raise EditConflict(conflicts)
+        return merged
+
+    def merge_fields(self, typed: _Struct, stored: _Struct, names: Iterable[str]) -> _Struct:
+        """Return `stored` with the author's changes to some of its fields. Raises EditConflict."""
+        mine = values_of(typed, names)
+        return replace(stored, **self.merge(mine, values_of(stored, mine)))
+
+
+NO_BASE: Final = Base()
+
+
+def values_of(item: object, names: Iterable[str]) -> dict[str, Any]:
+    return {name: getattr(item, name) for name in names}
+
+
+def _entry(name: str, digest: str) -> str:
+    return f"{quote(name, safe='')}:{digest}"
+
+
+def _digest(value: object) -> str:
+    if isinstance(value, str):
+        # Browsers change the line breaks of a field that nobody has touched, and forms trim it.
+        value = value.replace("\r\n", "\n").strip().encode("utf-8", "surrogatepass")
+    data = msgspec.json.encode(value, order="deterministic")
+    return hashlib.blake2b(data, digest_size=_DIGEST_BYTES).hexdigest()
+
+
+def _join(stored: Any, typed: Any) -> Any:
+    if isinstance(stored, str) and isinstance(typed, str):
+        return f"{stored.rstrip()}\n\n{typed}"
+    return typed

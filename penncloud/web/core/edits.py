@@ -1,0 +1,91 @@
+"""Asks the author of an edit to choose, if somebody else has changed the same field.
+
+A form has the hidden field `base`, and JSON the key `base`. See `services.base.edits`.
+
+    with ask_on_conflict({"title": tr("Title"), "notes": Shown(tr("Notes"), is_long=True)}, form):
+        await memos.edit(memo, typed, read_base(form))
+
+The question is a page with the whole form, or a dialog that `request` of http.js opens. Either sends the same
+edit again, with the choices appended to its base.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any, Final
+
+from attrs import frozen
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import Base, EditConflict, FieldConflict
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form
+
+# Each group of radio buttons needs a name of its own.
+CHOICE_PREFIX: Final = "base-choice-"
+
+
+def plain_text(value: Any) -> str:
+    if isinstance(value, bool):
+        return tr("Yes") if value else tr("No")
+    if isinstance(value, set | frozenset):
+        value = sorted(value)
+    if isinstance(value, list | tuple):
+        return ", ".join(map(str, value))
+    return "" if value is None else str(value)
+
+
+@frozen
+class Shown:
+    """How the question shows a field. If it `is_long`, the author can keep both texts."""
+
+    label: str
+    text_of: Callable[[Any], str] = plain_text
+    is_long: bool = False
+
+
+class ConflictQuestion(WebError):
+    """`resent` has the names and values of the form. Its file cannot be among them."""
+
+    def __init__(
+        self,
+        message: str,
+        fields: Sequence[tuple[Shown, FieldConflict]],
+        resent: Sequence[tuple[str, str]],
+        has_file: bool,
+    ) -> None:
+        super().__init__(409, message)
+        self.fields = fields
+        self.resent = resent
+        self.has_file = has_file
+
+
+def read_base(form: Form) -> Base:
+    choices = [form.text(name) for name in form.fields if name.startswith(CHOICE_PREFIX)]
+    return Base.parse(" ".join([*form.all("base"), *choices]))
+
+
+@contextmanager
+def ask_on_conflict(
+    labels: Mapping[str, str | Shown], form: Form | None = None, *, has_file: bool = False
+) -> Iterator[None]:
+    """Turn an EditConflict into the question. Only a request with JSON has no `form`."""
+    try:
+        yield
+    except EditConflict as error:
+        fields = [(_as_shown(labels[each.name]), each) for each in error.fields]
+        resent = [] if form is None else _fields_to_resend(form)
+        raise ConflictQuestion(sentence(error), fields, resent, has_file) from error
+
+
+def _as_shown(label: str | Shown) -> Shown:
+    return label if isinstance(label, Shown) else Shown(label)
+
+
+def _fields_to_resend(form: Form) -> list[tuple[str, str]]:
+    resent = [("base", str(read_base(form)))]
+    for name, values in form.fields.items():
+        if name not in ("base", "csrf") and not name.startswith(CHOICE_PREFIX):
+            resent += [(name, value) for value in values]
+    return resent

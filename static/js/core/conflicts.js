@@ -1,0 +1,49 @@
+// Asks which version to keep, if somebody else has changed a field of an edit. See penncloud/web/core/edits.py.
+
+/** @typedef {{ json?: { base?: string }, body?: FormData | URLSearchParams }} Edit */
+
+/**
+ * Show the server's dialog. Return the choices, or null if the user has cancelled.
+ * @param {string} html
+ * @returns {Promise<string | null>}
+ */
+function ask(html) {
+  document.body.insertAdjacentHTML("beforeend", html);
+  const dialog = /** @type {HTMLDialogElement} */ (document.body.lastElementChild);
+  const form = /** @type {HTMLFormElement} */ (dialog.querySelector("form"));
+  // The page's own handlers for forms, keys and clicks must not act on the dialog.
+  for (const type of ["submit", "keydown", "click", "change"]) {
+    dialog.addEventListener(type, (event) => event.stopPropagation());
+  }
+  return new Promise((resolve) => {
+    form.addEventListener("submit", (event) => {
+      event.preventDefault();
+      resolve([...new FormData(form).values()].join(" "));
+      dialog.close();
+    });
+    form.querySelector("[data-cancel]")?.addEventListener("click", () => dialog.close());
+    dialog.addEventListener("close", () => {
+      dialog.remove();
+      resolve(null);
+    });
+    dialog.showModal();
+  });
+}
+
+/**
+ * Add the user's choices to the base of an edit. Return false if the user has cancelled.
+ * @param {string} html
+ * @param {Edit} edit
+ */
+export async function resolveConflict(html, edit) {
+  const choices = await ask(html);
+  if (choices === null) {
+    return false;
+  }
+  if (edit.json) {
+    edit.json = { ...edit.json, base: `${edit.json.base} ${choices}` };
+  } else {
+    edit.body?.append("base", choices);
+  }
+  return true;
+}
