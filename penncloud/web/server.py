@@ -50,6 +50,7 @@ from penncloud.web import (
     people,
     proxy_check,
     search,
+    trash,
 )
 from penncloud.web.app import mount as mount_app
 from penncloud.web.core.application import Application
@@ -70,6 +71,7 @@ _PACKAGES: Final = (
     people,
     meetings,
     search,
+    trash,
     admin,
     moving,
     api,

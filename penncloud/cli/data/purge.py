@@ -21,7 +21,8 @@ def add_to(commands: Any) -> None:
         "remove finally deleted data from the disks now",
         _purge,
         details="The cloud does this by itself within `purge_hours`. The command returns when all servers"
-        " have done it, and fails if one could not. It empties no trash and changes no backup.",
+        " have done it, and fails if one could not. It also ends what the page Trash can restore, such as"
+        " events, contacts, forms and channels. The trashes of files and mail stay, and so do backups.",
     )
     add_cluster_options(parser)
 

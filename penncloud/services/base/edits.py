@@ -115,6 +115,8 @@ class Base:
                 merged[name] = _join(theirs, mine) if name in self._joined else mine
             elif self.has_seen(name, mine) or _digest(mine) == _digest(theirs):
                 merged[name] = theirs
+            elif name in self._joined and _is_joined(theirs, mine):
+                merged[name] = theirs  # The choice was sent twice.
             else:
                 conflicts.append(FieldConflict(name, mine, theirs))
         if conflicts:
@@ -150,3 +152,9 @@ def _join(stored: Any, typed: Any) -> Any:
     if isinstance(stored, str) and isinstance(typed, str):
         return f"{stored.rstrip()}\n\n{typed}"
     return typed
+
+
+def _is_joined(stored: Any, typed: Any) -> bool:
+    if isinstance(stored, str) and isinstance(typed, str):
+        return stored.rstrip().endswith(f"\n\n{typed.rstrip()}")
+    return False

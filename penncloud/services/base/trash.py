@@ -1,11 +1,11 @@
 """The trash for everything but files and mail, whose trashes are folders that apps know.
 
-A feature keeps what is deleted in its own rows, so that deleting and restoring are one mutation each. It returns
-a `TrashBin` from `Feature.trash`, and the page, the API and the command list all bins as one. Each bin keeps
-these rules:
+A feature keeps what is deleted in its own rows, so that deleting and restoring are one mutation each. It
+returns a `TrashBin` from `Feature.trash`, and one page lists all bins. Each bin keeps these rules:
 
 - A deleted item is gone at once from pages, apps, searches and links. It causes no reminders or mail.
 - It is kept for `KEPT_S`, and then removed by a job. Its traces are purged like those of all deleted data.
+  An urgent purge removes it at once, because scripts rely on deleting and purging being final.
 - Deleting always succeeds, and frees the quota. Restoring needs the quota again.
 - Whoever could delete an item now can see and restore it. The right is checked at each request.
 - Restoring overwrites nothing, sends nothing, and revives no right that has ended.

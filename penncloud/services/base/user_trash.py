@@ -1,0 +1,91 @@
+"""The bins of all features as one trash of a user."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from typing import Final
+
+from attrs import define, field, frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.trash import NotInTrash, Restored, TrashBin, TrashItem
+
+# The items that one request restores of a period.
+MAX_AT_ONCE: Final = 1000
+Position = tuple[float, str]
+
+
+@frozen
+class Listed:
+    """An item with its `id` in the whole trash: the name of its feature, a colon, and its key."""
+
+    id: str
+    item: TrashItem
+
+
+@define
+class Outcome:
+    """What restoring has done. `rest` is the position at which it has to be continued."""
+
+    restored: list[Restored] = field(factory=list)
+    refusals: list[PennCloudError] = field(factory=list)
+    rest: Position | None = None
+
+
+@frozen
+class UserTrash:
+    """`bins` are by the names of their features. The methods raise Unavailable."""
+
+    _bins: Mapping[str, TrashBin]
+    _user: str
+
+    async def latest(self, limit: int, before: Position | None = None) -> list[Listed]:
+        found = await gather(each.items(self._user, limit, before) for each in self._bins.values())
+        listed = [
+            Listed(f"{name}:{item.key}", item)
+            for name, items in zip(self._bins, found, strict=True)
+            for item in items
+        ]
+        listed.sort(key=lambda each: each.item.position, reverse=True)
+        return listed[:limit]
+
+    async def restore(self, ids: Iterable[str]) -> Outcome:
+        """Restore items in this order. One that is refused does not stop the others."""
+        outcome = Outcome()
+        for item_id in ids:
+            try:
+                trash_bin, key = self._locate(item_id)
+                outcome.restored.append(await trash_bin.restore(self._user, key))
+            except PennCloudError as error:
+                if error.retryable:
+                    raise
+                outcome.refusals.append(error)
+        return outcome
+
+    async def restore_period(self, since: float, before: Position) -> Outcome:
+        """Undo the deletions of a period, the latest first. So a calendar is back before its events."""
+        listed = await self.latest(MAX_AT_ONCE + 1, before)
+        wanted = [each for each in listed if each.item.deleted_at >= since]
+        batch = wanted[:MAX_AT_ONCE]
+        outcome = await self.restore(each.id for each in batch)
+        if len(wanted) > len(batch):
+            outcome.rest = batch[-1].item.position
+        return outcome
+
+    async def remove(self, ids: Iterable[str]) -> int:
+        """Delete items forever. Return how many of them were in the trash."""
+        count = 0
+        for item_id in ids:
+            with suppress(NotInTrash):
+                trash_bin, key = self._locate(item_id)
+                await trash_bin.remove(self._user, key)
+                count += 1
+        return count
+
+    def _locate(self, item_id: str) -> tuple[TrashBin, str]:
+        name, _, key = item_id.partition(":")
+        if name not in self._bins:
+            raise NotInTrash
+        return self._bins[name], key

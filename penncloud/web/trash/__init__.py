@@ -1,0 +1,127 @@
+"""The page "Trash", with the bins of all features. The argument `part` limits it to one feature."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import date, datetime, time, timedelta, tzinfo
+from itertools import groupby
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.platform.i18n import tr, trn
+from penncloud.services.base.trash import KEPT_DAYS
+from penncloud.services.base.user_trash import Listed, Outcome, Position, UserTrash
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
+
+PAGE_ITEMS: Final = 100
+_LAST_TIME: Final = 2**36  # Unix seconds, in the year 4147
+
+
+@frozen
+class _Day:
+    """The items of a page that were deleted on one day. `period` is the value of its button."""
+
+    day: date
+    period: str
+    entries: list[Listed]
+
+
+class TrashPages(Pages):
+    async def show(self, request: WebRequest) -> bytes:
+        return await self._page(request, Outcome())
+
+    async def change(self, request: WebRequest) -> bytes:
+        """Restore a period or the selected items, or delete those forever."""
+        form, trash = request.form(), self._trash(request)
+        rest = ""
+        if period := form.text("period", ""):
+            since, before = _split_time(period)
+            outcome = await trash.restore_period(since, _split_time(before))
+            if outcome.rest is not None:
+                rest = f"{since} {_position_text(outcome.rest)}"
+        elif not form.all("id"):
+            return await self._page(request, Outcome(), problem=tr("Select at least one item."))
+        elif form.text("action", "") == "delete":
+            count = await trash.remove(form.all("id"))
+            done = trn("{count} item deleted forever", "{count} items deleted forever", count)
+            return await self._page(request, Outcome(), done=done)
+        else:
+            outcome = await trash.restore(form.all("id"))
+        if outcome.refusals and not outcome.restored:
+            request.setResponseCode(409)
+        return await self._page(request, outcome, rest=rest)
+
+    def _trash(self, request: WebRequest) -> UserTrash:
+        part = request.query.text("part", "")
+        features = [each for each in self._cloud.features if part in ("", each.name)]
+        bins = {each.name: found for each in features if (found := each.trash()) is not None}
+        return UserTrash(bins, request.login.name)
+
+    async def _page(
+        self,
+        request: WebRequest,
+        outcome: Outcome,
+        problem: str = "",
+        done: str = "",
+        rest: str = "",
+    ) -> bytes:
+        before = request.query.text("before", "")
+        position = _split_time(before) if before else None
+        listed = await self._trash(request).latest(PAGE_ITEMS + 1, position)
+        shown = listed[:PAGE_ITEMS]
+        return self._context.page(
+            request,
+            "trash/trash.html",
+            problem,
+            done=done,
+            restored=outcome.restored,
+            remarks=dict.fromkeys(text for each in outcome.restored for text in each.remarks),
+            refusals=Counter(map(sentence, outcome.refusals)),
+            rest=rest,
+            days=_by_day(shown, time_zone(request)),
+            part=request.query.text("part", ""),
+            is_first_page=not before,
+            older=_position_text(shown[-1].item.position) if len(listed) > len(shown) else "",
+            kept_days=KEPT_DAYS,
+        )
+
+
+def _by_day(listed: Sequence[Listed], zone: tzinfo) -> list[_Day]:
+    def day_of(entry: Listed) -> date:
+        return datetime.fromtimestamp(entry.item.deleted_at, zone).date()
+
+    days = []
+    for day, entries in groupby(listed, day_of):
+        start = datetime.combine(day, time(), zone)
+        end = start + timedelta(days=1)
+        days.append(_Day(day, f"{start.timestamp()} {end.timestamp()}", list(entries)))
+    return days
+
+
+def _position_text(position: Position) -> str:
+    deleted_at, key = position
+    return f"{deleted_at} {key}"
+
+
+def _split_time(text: str) -> Position:
+    """Return the time at the beginning of a text, and what follows the space after it. Raises WebError."""
+    number, _, rest = text.partition(" ")
+    try:
+        seconds = float(number)
+    except ValueError:
+        seconds = -1
+    if not 0 <= seconds < _LAST_TIME:
+        raise WebError(400, tr("Invalid request."))
+    return seconds, rest
+
+
+def mount(app: Application, context: WebContext) -> None:
+    pages = TrashPages(context)
+    app.route("/trash")(pages.show)
+    app.route("/trash", methods=["POST"])(pages.change)

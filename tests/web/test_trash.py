@@ -1,0 +1,94 @@
+"""The page "Trash", with bins in memory. The features test their own bins."""
+
+from bs4 import BeautifulSoup
+from twisted.internet import reactor
+from twisted.trial.unittest import TestCase
+
+from penncloud.services.base.declarations import Feature
+from penncloud.services.base.trash import CannotRestore, NotInTrash, Restored, TrashItem
+from penncloud.services.base.user_trash import MAX_AT_ONCE
+from penncloud.web.trash import PAGE_ITEMS
+from tests.web.frontend import start_frontend
+
+NOON = 1_699_963_200.25
+DAY_S = 24 * 3600
+
+
+class MemoryBin(Feature):
+    def __init__(self, name):
+        self.name = name
+        self.deleted = {}
+        self.restored = []
+
+    def add(self, key, deleted_at=NOON):
+        self.deleted[key] = TrashItem(key, "memo", "Memo", "edit", key, deleted_at)
+
+    def trash(self):
+        return self
+
+    async def items(self, user, limit, before):
+        older = [x for x in self.deleted.values() if before is None or x.position < before]
+        return sorted(older, key=lambda each: each.position, reverse=True)[:limit]
+
+    async def restore(self, user, key):
+        if key == "taken":
+            raise CannotRestore("its name is taken")
+        await self.remove(user, key)
+        self.restored.append(key)
+        return Restored("/memos", ("Its link has ended.",))
+
+    async def remove(self, user, key):
+        if self.deleted.pop(key, None) is None:
+            raise NotInTrash
+
+
+class TrashPageTests(TestCase):
+    async def setUp(self):
+        frontend = start_frontend(reactor)
+        self.addCleanup(frontend.stop)
+        self.browser = frontend.browser()
+        await self.browser.sign_up("ada")
+        self.memos, self.notes = MemoryBin("memos"), MemoryBin("notes")
+        frontend.context.cloud.features += [self.memos, self.notes]
+
+    async def page(self, path="/trash", **fields):
+        answer = await (self.browser.post(path, fields) if fields else self.browser.get(path))
+        return BeautifulSoup(answer.text, "html.parser").main
+
+    async def test_the_pages_list_each_item_of_all_bins_once(self):
+        keys = [f"<b> & {number:03}" for number in range(PAGE_ITEMS + 5)]
+        for number, key in enumerate(keys):
+            (self.memos if number % 2 else self.notes).add(key)
+        first = await self.page()
+        second = await self.page(first.select_one("[rel=next]")["href"])
+        titles = [each.text for page in (first, second) for each in page.select(".main > bdi")]
+        self.assertEqual(titles, keys[::-1])
+
+    async def test_a_day_of_one_part_is_restored_in_batches(self):
+        for number in range(MAX_AT_ONCE + 1):
+            self.memos.add(str(number))
+        self.memos.add("taken")
+        self.memos.add("earlier", NOON - DAY_S)
+        self.notes.add("note")
+        page = await self.page("/trash?part=memos")
+        self.memos.add("later", NOON + DAY_S)
+        page = await self.page(
+            "/trash?part=memos", period=page.select_one("[name=period]")["value"]
+        )
+        self.assertIn("1 item was not restored. Its name is taken.", page.text)
+        self.assertEqual(page.text.count("Its link has ended."), 1)
+        page = await self.page("/trash?part=memos", period=page.select_one(".primary")["value"])
+        self.assertIn("2 items restored", page.text)
+        self.assertEqual(sorted(self.memos.deleted), ["earlier", "later", "taken"])
+        self.assertEqual(self.notes.restored, [])
+
+    async def test_what_is_deleted_forever_cannot_be_restored(self):
+        self.memos.add("a:b")
+        page = await self.page(id="memos:a:b", action="delete")
+        self.assertIn("1 item deleted forever", page.text)
+        self.assertIn("no longer in the trash", (await self.page(id="memos:a:b")).text)
+        self.assertEqual(self.memos.restored, [])
+
+    async def test_a_damaged_position_is_refused(self):
+        for text in ("x", "nan", "inf", "-1"):
+            self.assertEqual((await self.browser.get(f"/trash?before={text}")).status, 400)
