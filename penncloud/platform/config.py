@@ -57,6 +57,7 @@ class Cluster(Section, frozen=True, kw_only=True):
     search_file_contents: bool = True
     spam_filter: bool = True
     clamd: str = ""
+    disabled_parts: list[str] = msgspec.field(default_factory=list)
     purge_hours: Annotated[float, msgspec.Meta(gt=0, le=100_000)] = 24
     tls_dir: str = ""
     acme_names: list[str] = msgspec.field(default_factory=list)

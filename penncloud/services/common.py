@@ -23,6 +23,7 @@ from penncloud.services.base.jobs.runner import JobRunner
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.notifications import Notifications
+from penncloud.services.base.parts import Parts
 from penncloud.services.base.purging import Purging
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.search import Search
@@ -139,6 +140,11 @@ class Common:
             self.audit,
             configured,
             end_guest_logins=self._end_guest_logins,
+        )
+        self.parts = Parts(
+            cluster.disabled_parts,
+            self.settings,
+            lambda: (part for each in self.features for part in each.parts),
         )
         self.locales = Locales(self.people, self.settings)
         self.guests = Guests(

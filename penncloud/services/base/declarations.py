@@ -30,6 +30,7 @@ from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
+from penncloud.services.base.parts import Part
 from penncloud.services.base.records import USED, WHOLE_ROW, Row, RowKind
 from penncloud.services.base.references import ReferenceFinder
 from penncloud.services.base.restoration import Restoration
@@ -111,6 +112,7 @@ class Feature:
     result_kinds: ClassVar[Sequence[ResultKind]] = ()  # what `search` finds
     is_purged_by_owner: ClassVar[bool] = False  # `purge` takes the name of each owner
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
+    parts: ClassVar[Sequence[Part]] = ()  # what an organisation can switch off
 
     def __init__(self, table: Table) -> None:
         self._table = table

@@ -8,6 +8,7 @@ from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, Reached
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
+from penncloud.services.base.parts import Part
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.secrets import Held, Secret
 from penncloud.services.base.text_index.query import SearchQuery
@@ -55,6 +56,15 @@ class CalendarsFeature(Feature):
 
     name = FEATURE
     usage_label = trc("what takes space", "calendars")
+    parts = (
+        Part(
+            name,
+            tr("Calendars and tasks"),
+            tr(
+                "Apps cannot sync them, and nobody is reminded. Invitations arrive as ordinary mail."
+            ),
+        ),
+    )
     rows = (CALENDAR_ROWS, PERSONAL_ROWS, LINK_ROW)
     group_switch = "has_calendar"
     has_pages = True

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.declarations import (
     ExportedFile,
     Feature,
@@ -14,6 +15,7 @@ from penncloud.services.base.declarations import (
 )
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
+from penncloud.services.base.parts import Part
 from penncloud.services.base.records import WHOLE_ROW
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
@@ -56,6 +58,13 @@ class ChatFeature(Feature):
     """Channels and direct conversations."""
 
     name = "chat"
+    parts = (
+        Part(
+            name,
+            tr("Chat"),
+            tr("Channels, direct messages and statuses are hidden, and webhooks are refused."),
+        ),
+    )
     rows = (
         CHANNEL_ROWS,
         DIRECTORY,

@@ -14,6 +14,7 @@ from penncloud.platform.i18n import speaking, tr, translate, trc
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
+from penncloud.services.base.parts import Part
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
@@ -54,6 +55,15 @@ class ContactsFeature(Feature):
 
     name = "contacts"
     usage_label = trc("what takes space", "contacts")
+    parts = (
+        Part(
+            name,
+            tr("Contacts"),
+            tr(
+                "Apps cannot sync address books. Mail still suggests members and recent recipients."
+            ),
+        ),
+    )
     rows = (CONTACT_ROWS,)
     has_pages = True
     is_purged_by_owner = True

@@ -12,6 +12,7 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
+from penncloud.services.base.parts import Part
 from penncloud.services.base.records import Row
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.search_results import Found, ResultKind
@@ -53,6 +54,13 @@ class FilesFeature(Feature):
     """Files and folders, with their trash, versions and shares."""
 
     name = "files"
+    parts = (
+        Part(
+            "spreadsheets",
+            tr("Spreadsheets"),
+            tr("They are ordinary files, which can be viewed and downloaded but not edited here."),
+        ),
+    )
     rows = (
         FILE_ROWS,
         NAME_ROWS,

@@ -13,6 +13,7 @@ from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.blobs import BlobDamaged
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
+from penncloud.services.base.parts import Part
 from penncloud.services.base.records import UNKNOWN, Identity
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import Edit, Read
@@ -54,6 +55,9 @@ class FormsFeature(Feature):
 
     name = "forms"
     usage_label = trc("what takes space", "forms")
+    parts = (
+        Part(name, tr("Forms"), tr("Forms and polls take no answers, also through public links.")),
+    )
     rows = (FORM_ROWS, LINK_ROW, OWNER_ROWS, POLL_ROW)
     references = FileReferences
     has_pages = True

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, Literal, TypedDict, Unpack, get_args
 
 import msgspec
@@ -79,6 +79,11 @@ _OLD_SERVER: Final = SETTINGS_ROW.column(
 _APPEARANCE: Final = SETTINGS_ROW.column(
     "appearance", json_of(Appearance), "the organisation's name and colour"
 )
+_PARTS: Final = SETTINGS_ROW.column(
+    "parts",
+    json_of(dict[str, bool]),
+    "whether parts are on, where the console differs from `disabled_parts`",
+)
 _LOGO: Final = SETTINGS_ROW.column(
     "logo", json_of(Logo), "the organisation's logo in several sizes"
 )
@@ -124,6 +129,7 @@ class CloudSettings:
         self._end_guest_logins = end_guest_logins
         self.configured_sign_up, self.configured_quota_bytes = configured
         self.appearance = STANDARD  # according to the last `refresh`
+        self.switched_parts: Mapping[str, bool] = {}  # likewise
         self._logo: tuple[str, Logo] = "", {}  # with its id
         self._kept: Settings | None = None
         self._old_server = ""
@@ -170,6 +176,10 @@ class CloudSettings:
         if abs(self._now() - self._read_at) >= KEPT_S:
             await self.refresh()
         return self._old_server
+
+    async def refresh_switches(self) -> None:
+        if abs(self._now() - self._read_at) >= KEPT_S:
+            await self.refresh()
 
     async def set_old_server(self, server: str) -> None:
         await self._read()
@@ -255,11 +265,12 @@ class CloudSettings:
         """Return the settings, and the conditions that they are unchanged."""
         row = self._row.with_deadline(deadline_s)
         found = await row.load(
-            (_SETTINGS, _MEETING_SERVICE, _LANGUAGE, _APPEARANCE, _OLD_SERVER, _GUESTS)
+            (_SETTINGS, _MEETING_SERVICE, _LANGUAGE, _APPEARANCE, _OLD_SERVER, _GUESTS, _PARTS)
         )
         slot, service, language = found[_SETTINGS], found[_MEETING_SERVICE], found[_LANGUAGE]
         self._old_server = found[_OLD_SERVER].value_or("")
         self.appearance = found[_APPEARANCE].value_or(STANDARD)
+        self.switched_parts = found[_PARTS].value_or({})
         accounts = slot.value_or(_AccountSettings())
         self._kept = Settings(
             accounts.sign_up,

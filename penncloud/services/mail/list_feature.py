@@ -11,6 +11,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
+from penncloud.services.base.parts import Part
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import SYSTEM, Actor, NotAllowed
 from penncloud.services.common import Common
@@ -39,6 +40,13 @@ class ListsFeature(Feature):
     """The subscribers and waiting posts of groups that are mailing lists."""
 
     name = "lists"
+    parts = (
+        Part(
+            name,
+            tr("Mailing lists"),
+            tr("Mail to a list is refused, and its sender is told. Other groups still get mail."),
+        ),
+    )
     rows = (LIST_ROWS,)
 
     def __init__(self, common: Common) -> None:

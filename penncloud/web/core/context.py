@@ -125,7 +125,7 @@ class WebContext:
     _templates: dict[str, Templates] = field(init=False)
 
     def __attrs_post_init__(self) -> None:
-        self._templates = {ENGLISH: create_templates(self.static_url)}
+        self._templates = {ENGLISH: create_templates(self.static_url, self.cloud.parts)}
         icons: Any = self.templates.get_template("icons.html").module
         self.navigation = Navigation(icons.shapes)
 

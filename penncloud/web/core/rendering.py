@@ -20,6 +20,7 @@ from penncloud.platform.cache import Cache, memoized
 from penncloud.platform.i18n import Locale, Size, reader_locale, speaking, translate
 from penncloud.platform.i18n.catalogues import ENGLISH
 from penncloud.platform.i18n.formats import date_text, number_text
+from penncloud.services.base.parts import Parts
 from penncloud.services.formats.links import linked_html
 from penncloud.services.formats.times import local_message, local_text
 from penncloud.web.core.jinja2_internals import DirectContext
@@ -33,16 +34,23 @@ MAX_FRAGMENT_BYTES: Final = 16 * 1024 * 1024
 class Fragments:
     """Templates have it as `cached`: `{{ cached(rows.message, entry, can_edit) }}`."""
 
-    def __init__(self, max_bytes: int = MAX_FRAGMENT_BYTES) -> None:
+    def __init__(self, max_bytes: int = MAX_FRAGMENT_BYTES, parts: Parts | None = None) -> None:
+        self._parts = parts
         self._rendered: Cache[Hashable, str] = Cache("page_fragments", max_bytes)
 
     def get(self, render: Callable[..., str], *arguments: Hashable) -> str:
-        """Return `render(*arguments)`, which may depend only on them and the reader's zone and locale.
+        """Return `render(*arguments)`, which may depend only on them, the reader's zone and locale, and `is_on`.
 
         A macro has to be imported without context. Otherwise each page has a new one. An argument that can
         hold much more than is shown needs `memory_bytes`.
         """
-        key = render, reader_zone.get(), reader_locale.get(), arguments
+        key = (
+            render,
+            reader_zone.get(),
+            reader_locale.get(),
+            self._parts and self._parts.off,
+            arguments,
+        )
         text = self._rendered.get(key)
         if text is None:
             text = render(*arguments)
@@ -84,8 +92,11 @@ class _ConstantIncludes(Extension):
         return re.sub(r'\{% include "([\w/.-]+)" without context %\}', constant, source)
 
 
-def create_templates(static_url: Callable[[str], str]) -> Templates:
-    """Return the templates. They escape all values, and can use the macro `icon` of `icons.html`."""
+def create_templates(static_url: Callable[[str], str], parts: Parts | None = None) -> Templates:
+    """Return the templates. They escape all values, and can use the macro `icon` of `icons.html`.
+
+    `is_on("chat")` tells whether a part is on. Without `parts`, all are.
+    """
     templates = _Templates(
         loader=FunctionLoader(_read_template),
         autoescape=True,
@@ -111,7 +122,8 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         initials=initials,
         tone=tone,
     )
-    templates.globals["cached"] = Fragments().get
+    templates.globals["cached"] = Fragments(parts=parts).get
+    templates.globals["is_on"] = parts.is_on if parts else lambda _: True
     templates.globals.update(
         tr=tr, trc=trc, trn=trn, locale=reader_locale.get, catalogue_url=catalogue_url
     )
