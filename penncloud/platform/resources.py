@@ -1,4 +1,4 @@
-"""Static files and version of the installation, and resources of the machine."""
+"""Static files, manual and version of the installation, and resources of the machine."""
 
 from __future__ import annotations
 
@@ -14,28 +14,35 @@ from penncloud.platform.errors import ConfigurationError
 MAX_WORKERS: Final = 64
 _WORKER_BYTES: Final = 512 * 1024 * 1024
 
-# A file that is always in `static/`.
-_STATIC_FILE: Final = "css/penncloud.css"
-
 
 def static_dir() -> Path:
-    """Return the directory with style sheets, scripts and images. Raises ConfigurationError.
+    """Return the directory with style sheets, scripts and images. Raises ConfigurationError."""
+    return _data_dir("static", "css/penncloud.css")
+
+
+def manual_dir() -> Path:
+    """Return the directory with the manual and its pictures. Raises ConfigurationError."""
+    return _data_dir("docs", "using/account.md")
+
+
+def _data_dir(name: str, known_file: str) -> Path:
+    """Find a directory by a file in one of its subdirectories.
 
     In a checkout it is next to the package. A wheel installs it with its data files, which are
     listed in RECORD.
     """
-    checkout = Path(__file__).resolve().parents[2] / "static"
-    if (checkout / _STATIC_FILE).is_file():
+    checkout = Path(__file__).resolve().parents[2] / name
+    if (checkout / known_file).is_file():
         return checkout
     try:
         installed = importlib.metadata.files("penncloud") or []
     except importlib.metadata.PackageNotFoundError:
         installed = []
     for path in installed:
-        if path.as_posix().endswith("/penncloud/static/" + _STATIC_FILE):
+        if path.as_posix().endswith(f"/penncloud/{name}/{known_file}"):
             return Path(str(path.locate())).resolve().parents[1]
     raise ConfigurationError(
-        f"static files are missing: neither {checkout} nor the installation has {_STATIC_FILE};"
+        f"{name} files are missing: neither {checkout} nor the installation has {known_file};"
         " reinstall penncloud"
     )
 

@@ -5,7 +5,11 @@ mkdir ~/old
 cp -a twisted pyproject.toml README.md LICENSE ~/old
 tar -xf ~/tests/processes/penncloud-0.4.0.tar.xz -C ~/old penncloud static
 sed -i 's/^version = .*/version = "0.4.0"/' ~/old/pyproject.toml
-sed -i '/^\[tool.setuptools.data-files]/a "share/penncloud/static/js" = ["static/js/*.js"]' ~/old/pyproject.toml
+(
+    cd ~/old
+    echo '[tool.setuptools.data-files]'
+    find static -type d -printf '"share/penncloud/%p" = ["%p/*.*"]\n'
+) >>~/old/pyproject.toml
 start_release ~/old
 
 python3 -m venv ~/upgrader
@@ -16,7 +20,7 @@ chown root setup.py
 goes_back ~/upgrader/bin/penncloud
 
 git init -q
-git add -f penncloud static twisted ./*.* LICENSE ':!*.pyc'
+git add -f docs penncloud static twisted ./*.* LICENSE ':!*.pyc'
 git -c user.name=a -c user.email=a@example.org commit -qm release
 git tag new
 

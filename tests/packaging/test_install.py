@@ -1,4 +1,4 @@
-"""Tests that wheels and editable installations provide commands, roles, templates and static files.
+"""Tests that wheels and editable installations provide commands, roles, templates, static files and the manual.
 
 Each is installed, without its dependencies, into an environment of its own that borrows those of the
 environment that runs the tests.
@@ -31,12 +31,13 @@ import json, pathlib, sys
 from twisted.application.service import IServiceMaker
 from twisted.plugin import getPlugins
 import penncloud.web
-from penncloud.platform.resources import static_dir
+from penncloud.platform.resources import manual_dir, static_dir
 web = pathlib.Path(penncloud.web.__file__).parent
 print(json.dumps({
     "package": penncloud.web.__file__,
     "roles": [p.tapname for p in getPlugins(IServiceMaker) if p.tapname.startswith("penncloud-")],
     "static": str(static_dir()),
+    "manual": str(manual_dir()),
     "templates": sorted(str(p.relative_to(web)) for p in web.glob("*/templates/*")),
 }))
 """
@@ -84,6 +85,8 @@ class InstallTests(SynchronousTestCase):
         self.assertEqual(set(found["roles"]), ROLES)
         self.assertTrue(Path(found["static"]).is_relative_to(static), found["static"])
         self.assertEqual(files_below(Path(found["static"])), files_below(ROOT / "static"))
+        self.assertTrue(Path(found["manual"]).is_relative_to(static), found["manual"])
+        self.assertEqual(files_below(Path(found["manual"])), files_below(ROOT / "docs"))
         self.assertEqual(
             set(found["templates"]),
             {name for name in files_below(ROOT / "penncloud" / "web") if "/templates/" in name},

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tomllib
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -10,21 +9,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.resources import static_dir
 from penncloud.web.core.statics import Statics
 
-ROOT = Path(__file__).resolve().parents[3]
-
 
 class StaticsTests(SynchronousTestCase):
-    def test_every_directory_is_installed(self) -> None:
-        """Each directory of static/ has to be listed for the wheel."""
-        pyproject = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
-        patterns = pyproject["tool"]["setuptools"]["data-files"]
-        listed = {path for names in patterns.values() for name in names for path in ROOT.glob(name)}
-        missing = {path for path in (ROOT / "static").rglob("*") if path.is_file()} - listed
-        self.assertEqual(missing, set())
-        for target, names in patterns.items():
-            for name in names:
-                self.assertEqual(target, f"share/penncloud/{Path(name).parent.as_posix()}")
-
     def test_vendored_files_have_licences(self) -> None:
         """Each folder of static/vendor/ has a licence."""
         folders = [path for path in (static_dir() / "vendor").iterdir() if path.is_dir()]
