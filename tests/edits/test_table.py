@@ -18,7 +18,8 @@ class EditCase(TestCase):
         browser = frontend.browser()
         await browser.sign_up("ada")
         if row.is_for_admin:
-            await frontend.context.cloud.accounts.set_admin("ada", True)
+            await frontend.context.cloud.accounts.set_administrator("ada", True)
+            await browser.log_in("ada")
         path = row.page if isinstance(row.page, str) else await row.page(browser)
         name, first, second = row.field
         load = partial(OpenForm.load, browser, path, name, row.selector)

@@ -16,7 +16,7 @@ only make sense together, such as a start and an end, are one field with a tuple
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, TypeVar
 from urllib.parse import quote, unquote
 
@@ -128,12 +128,41 @@ class Base:
         mine = values_of(typed, names)
         return replace(stored, **self.merge(mine, values_of(stored, mine)))
 
+    def merge_members(
+        self, name: str, typed: Collection[str], stored: Collection[str]
+    ) -> list[str]:
+        """Apply the author's additions and removals to a set of names or addresses, see `members_of`."""
+        if name not in self._digests:
+            return list(typed)
+        mine = {_member_field(name, each): each for each in typed}
+        theirs = {_member_field(name, each): each for each in stored}
+        removed = (mine.keys() ^ theirs.keys()) & self._digests.keys()
+        return [each for key, each in (mine | theirs).items() if key not in removed]
+
+    def takes_typed(self, name: str, typed: str, stored: str, *, has_secret: bool) -> bool:
+        """Return whether to store a field with its secret, such as a server. Raises EditConflict.
+
+        A typed secret counts as a change of the field. So it is neither dropped silently, nor given to a
+        server that its author has not seen.
+        """
+        mine = [typed] if has_secret else typed
+        return typed == stored or self.merge({name: mine}, {name: stored})[name] == mine
+
 
 NO_BASE: Final = Base()
 
 
 def values_of(item: object, names: Iterable[str]) -> dict[str, Any]:
     return {name: getattr(item, name) for name in names}
+
+
+def members_of(name: str, members: Iterable[str]) -> dict[str, bool]:
+    """Return the values for `Base.of` that stand for a set. Changes to a set never conflict."""
+    return dict.fromkeys([name, *(_member_field(name, each) for each in members)], True)
+
+
+def _member_field(name: str, member: str) -> str:
+    return f"{name}.{member.lower()}"
 
 
 def _entry(name: str, digest: str) -> str:

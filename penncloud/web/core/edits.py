@@ -46,7 +46,10 @@ class Shown:
 
 
 class ConflictQuestion(WebError):
-    """`resent` has the names and values of the form. Its file cannot be among them."""
+    """`resent` has the names and values of the form. Its file cannot be among them.
+
+    `secrets` has the labels of the fields that have to be typed again, because no page may contain them.
+    """
 
     def __init__(
         self,
@@ -54,11 +57,13 @@ class ConflictQuestion(WebError):
         fields: Sequence[tuple[Shown, FieldConflict]],
         resent: Sequence[tuple[str, str]],
         has_file: bool,
+        secrets: Mapping[str, str],
     ) -> None:
         super().__init__(409, message)
         self.fields = fields
         self.resent = resent
         self.has_file = has_file
+        self.secrets = secrets
 
 
 def read_base(form: Form) -> Base:
@@ -66,9 +71,18 @@ def read_base(form: Form) -> Base:
     return Base.parse(" ".join([*form.all("base"), *choices]))
 
 
+def base_to_show(values: Mapping[str, object], sent: Form, field: str) -> Base:
+    """Return the base for the form with `field`. If that form was `sent` and refused, it keeps its base."""
+    return read_base(sent) if field in sent.fields else Base.of(values)
+
+
 @contextmanager
 def ask_on_conflict(
-    labels: Mapping[str, str | Shown], form: Form | None = None, *, has_file: bool = False
+    labels: Mapping[str, str | Shown],
+    form: Form | None = None,
+    *,
+    has_file: bool = False,
+    secrets: Mapping[str, str] | None = None,
 ) -> Iterator[None]:
     """Turn an EditConflict into the question. Only a request with JSON has no `form`."""
     try:
@@ -76,7 +90,10 @@ def ask_on_conflict(
     except EditConflict as error:
         fields = [(_as_shown(labels[each.name]), each) for each in error.fields]
         resent = [] if form is None else _fields_to_resend(form)
-        raise ConflictQuestion(sentence(error), fields, resent, has_file) from error
+        filled = {name for name, value in resent if value}
+        asked = {name: label for name, label in (secrets or {}).items() if name in filled}
+        public = [(name, value) for name, value in resent if name not in asked]
+        raise ConflictQuestion(sentence(error), fields, public, has_file, asked) from error
 
 
 def _as_shown(label: str | Shown) -> Shown:
