@@ -27,3 +27,22 @@ test("the page of a move updates itself, also after a lost connection", async (t
   await tab.shows("#freshness", []);
   assert.equal(tab.loadCount, loadCount);
 });
+
+test("a correction asks about another one, and keeps its password", async (t) => {
+  const ada = await signUp(t);
+  const tab = await ada.open("/account/moves/new?from=imap");
+  await tab.fill("Old server", "old.test");
+  await tab.fill("Your login there", "ada");
+  await tab.fill("Your password there", "secret");
+  await tab.click("Continue");
+  await tab.shows("#move-state", [/Counting/]);
+  const form = await ada.open(`${tab.path}/change`);
+  await ada.post(form.path, { place: "other.test", login: "ada", old_password: "other" });
+
+  await form.fill("Your password there", "better");
+  await form.click("Save");
+  await form.shows("dialog .version span", ["old.test:993, ada", "other.test:993, ada"]);
+  form.document.querySelector("dialog .version input").click();
+  form.document.querySelector("dialog[open] .primary").click();
+  await form.shows("#move-head", [/old\.test/]);
+});

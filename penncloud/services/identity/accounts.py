@@ -23,6 +23,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.records import (
     Identity,
     Row,
@@ -619,9 +620,9 @@ class Accounts:
             name, version, forget_link, end_sessions=False, recovery_address=address
         )
 
-    async def set_quota(self, name: str, quota: int | None) -> Account:
+    async def set_quota(self, name: str, quota: int | None, base: Base = NO_BASE) -> Account:
         """Set how many bytes a user may store (0: no limit, None: the default). Raises NoSuchAccount."""
-        return await self._change(name, None, end_sessions=False, quota=quota)
+        return await self._change(name, None, end_sessions=False, base=base, quota=quota)
 
     async def set_link(
         self, name: str, link: ProviderLink | None, version: int | None = None
@@ -730,6 +731,7 @@ class Accounts:
         end_sessions: bool,
         reset_token: str = "",
         revocation: Revocation | None = None,
+        base: Base = NO_BASE,
         **changes: str | bool | int | ProviderLink | None,
     ) -> Account:
         """Change fields of an account, and execute `more` operations in the same mutation.
@@ -743,7 +745,7 @@ class Accounts:
                 tr("The account has been changed in the meantime. Please try again.")
             )
         kept = revocation.applied_to(account) if revocation else account
-        changed = msgspec.structs.replace(kept, **changes)
+        changed = msgspec.structs.replace(kept, **base.merge(changes, values_of(kept, changes)))
         operations: list[SubOperation] = [account.if_unchanged, changed.put, *more]
         if reset_token:
             operations.append((await self.check_reset_token(name, reset_token))[1])

@@ -274,8 +274,10 @@ class UserAdministration:
         if not administrator:
             await self._revocations.follow_lost_role(name)
 
-    async def set_quota(self, actor: str, name: str, quota: int | None) -> None:
-        await self._accounts.set_quota(name, quota)
+    async def set_quota(
+        self, actor: str, name: str, quota: int | None, base: Base = NO_BASE
+    ) -> None:
+        await self._accounts.set_quota(name, quota, base)
         await self._audit.record(actor, "change quota", name)
 
     async def turn_off_two_factor(self, actor: str, name: str) -> None:
@@ -324,8 +326,10 @@ class UserAdministration:
         if requester is not SYSTEM:
             await account_for(self._table, requester.name, requester)
 
-    async def set_groups(self, actor: str, user: str, groups: Collection[str]) -> None:
-        await self._groups.set_groups(user, groups)
+    async def set_groups(
+        self, actor: str, user: str, groups: Collection[str], base: Base = NO_BASE
+    ) -> None:
+        await self._groups.set_groups(user, groups, base)
         await self._audit.record(actor, "change groups", user)
 
     async def create_group(
@@ -335,7 +339,9 @@ class UserAdministration:
         await self._audit.record(actor, "create group", name)
         return group
 
-    async def update_group(self, actor: str, name: str, changes: GroupChanges) -> Group:
+    async def update_group(
+        self, actor: str, name: str, changes: GroupChanges, base: Base = NO_BASE
+    ) -> Group:
         """Change some settings of a group. `outside` has results of `user_name`, so no local address."""
         for each in changes.get("outside", ()):
             if "@" not in each:
@@ -343,7 +349,7 @@ class UserAdministration:
                     tr("“{text}” is not a mail address outside this cloud.", text=each[:100])
                 )
         old = await self._groups.get(name)
-        group = await self._groups.update(name, **changes)
+        group = await self._groups.update(name, base, **changes)
         before, after = (msgspec.structs.asdict(public_group(each)) for each in (old, group))
         if changed := [key for key in after if before[key] != after[key]]:
             await self._audit.record(actor, f"change {', '.join(changed)} of group", name)

@@ -14,6 +14,7 @@ from penncloud.platform.i18n import trc
 from penncloud.platform.text.sizes import quota_text, size_text
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.migrations import VERSION_OF_0_5, Migrations
 from penncloud.services.base.records import TEXT, RowKind, current_reading, json_of, valid_until
 from penncloud.services.identity.appearance import (
@@ -208,14 +209,19 @@ class CloudSettings:
             self._is_available = False
 
     @retry_on_conflict
-    async def change(self, actor: str, **changes: Unpack[SettingChanges]) -> Settings:
-        """Change some settings. Raises UpgradePending, BadMeetingService, and BadProfile for a language."""
+    async def change(
+        self, actor: str, base: Base = NO_BASE, /, **changes: Unpack[SettingChanges]
+    ) -> Settings:
+        """Change some settings.
+
+        Raises EditConflict, UpgradePending, BadMeetingService, and BadProfile for a language.
+        """
         if "meeting_service" in changes:
             changes["meeting_service"] = parse_meeting_service(changes["meeting_service"] or "")
         if "language" in changes:
             changes["language"] = check_language(changes["language"] or "")
         old, operations = await self._read()
-        new = msgspec.structs.replace(old, **changes)
+        new = msgspec.structs.replace(old, **base.merge(changes, values_of(old, changes)))
         if new != old:
             if (new.sign_up, new.default_quota_bytes) != (old.sign_up, old.default_quota_bytes):
                 await self._migrations.require_upgrade(
@@ -232,7 +238,7 @@ class CloudSettings:
             await self._row.mutate(operations)
             self._kept = new
             await self._audit.record(actor, "change settings", _describe(old, new))
-        if changes.get("guests") == "off":
+        if "guests" in changes and new.guests == "off":
             # The setting alone refuses them. This makes their open pages notice at once.
             await self._end_guest_logins()
         return new
@@ -246,16 +252,21 @@ class CloudSettings:
 
     @retry_on_conflict
     async def change_appearance(
-        self, actor: str, name: str, colour: str, logo: Logo | None = None
+        self, actor: str, name: str, colour: str, logo: Logo | None = None, base: Base = NO_BASE
     ) -> None:
-        """Without a `logo`, the present one stays. An empty one removes it. Raises BadAppearance."""
+        """Without a `logo`, the present one stays. An empty one removes it.
+
+        Raises BadAppearance, EditConflict.
+        """
         slot = await self._row.read(_APPEARANCE)
         logo_id = slot.value_or(STANDARD).logo_id
         operations: list[SubOperation] = [slot.if_unchanged()]
         if logo is not None:
             logo_id = hashlib.sha256(logo["logo.png"]).hexdigest()[:16] if logo else ""
             operations.append(_LOGO.put(logo))
-        new = Appearance(parse_name(name), parse_colour(colour), logo_id)
+        typed = {"name": parse_name(name), "colour": parse_colour(colour)}
+        merged = base.merge(typed, values_of(slot.value_or(STANDARD), typed))
+        new = Appearance(**merged, logo_id=logo_id)
         await self._row.mutate([*operations, _APPEARANCE.put(new)])
         self.appearance = new
         details = f"name: {new.name}, colour: {new.colour}, logo: {logo_id or 'none'}"
@@ -280,7 +291,7 @@ class CloudSettings:
             _guest_mode(found[_GUESTS].value),
         )
         self._read_at, self._is_available = self._now(), True
-        return self._kept, [slot.if_unchanged(), service.if_unchanged(), language.if_unchanged()]
+        return self._kept, [x.if_unchanged() for x in (slot, service, language, found[_GUESTS])]
 
 
 def _describe(old: Settings, settings: Settings) -> str:

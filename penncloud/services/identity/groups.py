@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from typing import Final, TypedDict, Unpack
+from typing import Any, Final, TypedDict, Unpack, cast
 
 import msgspec
 
@@ -17,6 +17,7 @@ from penncloud.platform.i18n import tr, trc, trn
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import TaskPool, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
+from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.migrations import VERSION_OF_0_5, VERSION_OF_0_6, Migration, Migrations
 from penncloud.services.base.records import MARK, TEXT, RowKind
@@ -52,6 +53,8 @@ FOLLOW_MEMBERS: Final = JobKind(
 )
 INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups and shares of each user.")
 MAX_OUTSIDE_MEMBERS: Final = 500
+# The settings that are sets of names or addresses.
+SET_FIELDS: Final = ("managers", "readers", "outside")
 _LEAVING: Final = "leaving"
 _DELETED: Final = "(deleted)"  # nobody's name
 _MEMBERS_AT_ONCE: Final = 8
@@ -222,9 +225,11 @@ class Groups:
         await self._check_accounts(users)
         return await self._change(name, lambda old: _with_members(old, {*users}))
 
-    async def set_groups(self, user: str, names: Collection[str]) -> None:
+    async def set_groups(self, user: str, names: Collection[str], base: Base = NO_BASE) -> None:
         """Add a user to all groups in `names`, and remove them from all others. Raises NoSuchAccount."""
-        for group in await self.all():
+        groups = await self.all()
+        names = base.merge_members("groups", names, [x.name for x in groups if user in x.members])
+        for group in groups:
             if group.name in names and user not in group.members:
                 await self.add(group.name, user)
             elif group.name not in names and user in group.members:
@@ -238,12 +243,15 @@ class Groups:
                     await self._change(group.name, lambda old: _without_name(old, user))
 
     @retry_on_conflict
-    async def update(self, name: str, **changes: Unpack[GroupChanges]) -> Group:
+    async def update(
+        self, name: str, base: Base = NO_BASE, /, **changes: Unpack[GroupChanges]
+    ) -> Group:
         """Change some fields of a group at once.
 
-        Raises NoSuchGroup, NoSuchAccount, BadAddress, BadGroup, UpgradePending.
+        Raises NoSuchGroup, NoSuchAccount, BadAddress, BadGroup, EditConflict, UpgradePending.
         """
         group, version = await self._read(name)
+        changes = _merged(changes, group, base)
         members = set(changes.get("members", group.members))
         await self._check_accounts(members - {*group.members})
         if strangers := {*changes.get("readers", ()), *changes.get("managers", ())} - members:
@@ -327,6 +335,15 @@ class Groups:
         if slot is None or slot.value is None:
             raise NoSuchGroup(tr("There is no group {name}.", name=name))
         return slot.value, slot.version
+
+
+def _merged(changes: GroupChanges, group: Group, base: Base) -> GroupChanges:
+    """Raises EditConflict."""
+    typed: dict[str, Any] = dict(changes)
+    stored = values_of(group, typed)
+    sets = {x: base.merge_members(x, typed[x], stored[x]) for x in SET_FIELDS if x in typed}
+    others = {name: value for name, value in typed.items() if name not in sets}
+    return cast(GroupChanges, base.merge(others, stored) | sets)
 
 
 def _with_members(group: Group, members: set[str], *, is_delegated: bool = False) -> Group:

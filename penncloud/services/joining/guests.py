@@ -16,6 +16,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.declarations import Reached
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import UNKNOWN, name_of
 from penncloud.services.base.rights import SYSTEM
@@ -98,17 +99,24 @@ class GuestAdministration:
         await self._common.audit.record(actor, "add guest", guest.address)
         return await self._describe(guest)
 
-    async def set_last_day(self, actor: str, who: str, day: date | None) -> GuestInfo:
+    async def set_last_day(
+        self, actor: str, who: str, day: date | None, base: Base = NO_BASE
+    ) -> GuestInfo:
         """Let all access end after a day in UTC, or never. A past day suspends the guest."""
         guest = await self._find(who)
-        expires = end_of_day(min(day, _LATEST_DAY), UTC) if day else None
-        await USER_ROWS.open(self._common.table, guest.name).update(
-            GUEST, lambda old: old and replace(old, expires=expires)
-        )
+
+        def limited(old: Guest) -> Guest:
+            last = base.merge({"last_day": day}, {"last_day": _last_day(old)})["last_day"]
+            return replace(old, expires=end_of_day(min(last, _LATEST_DAY), UTC) if last else None)
+
+        row = USER_ROWS.open(self._common.table, guest.name)
+        new = await row.update(GUEST, lambda old: old and limited(old)) or guest
         now = self._common.environment.now()
-        if guest.has_ended(now) or replace(guest, expires=expires).has_ended(now):
+        if guest.has_ended(now) or new.has_ended(now):
             await end_guest_logins(self._common.table, guest.name)
-        await self._common.audit.record(actor, "limit guest", f"{guest.address}: {day or 'never'}")
+        await self._common.audit.record(
+            actor, "limit guest", f"{guest.address}: {_last_day(new) or 'never'}"
+        )
         return await self.get(guest.name)
 
     async def remove(self, actor: str, who: str) -> None:
@@ -195,9 +203,13 @@ class GuestAdministration:
             former_member(inviter.name) if isinstance(inviter, DeletedPerson) else inviter.name,
             utc_time(guest.created),
             utc_time(login) if login else None,
-            None if guest.expires is None else day_ending_at(guest.expires, UTC),
+            _last_day(guest),
             await common.guests.reached(guest.name),
         )
         if guest.has_ended(common.environment.now()):
             return replace(info, state="leaving" if guest.is_leaving else "expired")
         return info
+
+
+def _last_day(guest: Guest) -> date | None:
+    return None if guest.expires is None else day_ending_at(guest.expires, UTC)

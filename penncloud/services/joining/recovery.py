@@ -11,6 +11,7 @@ from twisted.logger import Logger
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import speaking, tr, translate
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.common import Common
@@ -34,10 +35,10 @@ class Recovery:
     _common: Common
     _mail: MailFeature
 
-    async def set_address(self, account: Account, typed: str) -> None:
+    async def set_address(self, account: Account, typed: str, base: Base = NO_BASE) -> None:
         """Set or remove the recovery address of an account whose password was just verified.
 
-        Raises BadRecoveryAddress, AccountChanged.
+        Raises BadRecoveryAddress, AccountChanged, EditConflict.
         """
         try:
             address = parse_address(plain_signs(typed).strip()) if typed else None
@@ -52,7 +53,8 @@ class Recovery:
                 raise BadRecoveryAddress(
                     tr("You cannot read the mail of this account without your password.")
                 )
-        await self._common.ways_in.set_recovery_address(account, str(address or ""))
+        merged = base.merge({"address": str(address or "")}, {"address": account.recovery_address})
+        await self._common.ways_in.set_recovery_address(account, merged["address"])
 
     async def request_link(self, name: str, client_address: str, cloud_url: str) -> None:
         """Send a link to the recovery address, if there is one. Raises TooManyAttempts."""

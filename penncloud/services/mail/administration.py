@@ -14,6 +14,7 @@ from attrs import frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.audit.log import AuditLog
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.migrations import VERSION_OF_0_5, Migrations
 from penncloud.services.mail.addresses.aliases import Alias, Aliases, BadAlias
 from penncloud.services.mail.queue.items import Item, NotChanged, Queue
@@ -62,6 +63,7 @@ class MailAdministration:
         domains: Collection[str] | None,
         *,
         is_new: bool = False,
+        base: Base = NO_BASE,
     ) -> None:
         """Store an alias, see `Aliases.put`. With `is_new`, do not replace one.
 
@@ -71,7 +73,7 @@ class MailAdministration:
             raise BadAlias(tr("there is already an alias {address}", address=address))
         if any("@" in each for each in targets):
             await self._migrations.require_upgrade(tr("the outside addresses"), VERSION_OF_0_5)
-        await self._aliases.put(address, targets, domains)
+        await self._aliases.put(address, targets, domains, base)
         await self._audit.record(actor, f"{'create' if is_new else 'save'} alias", address)
 
     async def delete_alias(self, actor: str, address: str) -> None:

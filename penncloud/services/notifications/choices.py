@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Iterable
 from datetime import datetime, time, timedelta, tzinfo
 from typing import Final
 
@@ -14,6 +15,7 @@ from msgspec import UNSET, UnsetType
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.notifications import (
     FOLLOW_UP,
     NOTIFICATIONS,
@@ -52,8 +54,10 @@ class Choices:
         return self._complete(await self._common.notifications.settings(user))
 
     @retry_on_conflict
-    async def change(self, user: str, change: SettingsChange, browser_zone: str = "") -> Settings:
-        """Change the settings, and return them like `get`. Raises BadSettings."""
+    async def change(
+        self, user: str, change: SettingsChange, browser_zone: str = "", base: Base = NO_BASE
+    ) -> Settings:
+        """Change the settings, and return them like `get`. Raises BadSettings, EditConflict."""
         row = NOTIFICATIONS.open(self._common.table, user)
         stored = await row.read(SETTINGS)
         old = stored.value_or(Settings())
@@ -68,7 +72,7 @@ class Choices:
                 )
             )
         new = Settings(
-            {kind: level for kind, level in (old.levels | levels).items() if level != "alert"},
+            old.levels | levels,
             old.quiet_from if change.quiet_from is UNSET else _clock_time(change.quiet_from),
             old.quiet_until if change.quiet_until is UNSET else _clock_time(change.quiet_until),
             old.missed_mail if change.missed_mail is UNSET else change.missed_mail,
@@ -78,6 +82,7 @@ class Choices:
             raise BadSettings(tr("quiet hours need both a start and an end"))
         if new.quiet_from and new.quiet_from == new.quiet_until:
             raise BadSettings(tr("quiet hours cannot start and end at the same time"))
+        new = _merged(new, old, base)
         if new.missed_mail == "recovery" != old.missed_mail:
             account = await self._common.accounts.get(user)
             if account is None or not account.recovery_address:
@@ -93,6 +98,22 @@ class Choices:
     def _complete(self, settings: Settings) -> Settings:
         levels = {each.name: settings.level(each.name) for each in self._common.notifications.kinds}
         return msgspec.structs.replace(settings, levels=levels)
+
+
+def edited_values(settings: Settings, kinds: Iterable[str]) -> dict[str, object]:
+    """Return the fields for a `Base`."""
+    return {
+        "quiet_hours": (settings.quiet_from, settings.quiet_until),
+        "missed_mail": settings.missed_mail,
+        **{kind: settings.level(kind) for kind in kinds},
+    }
+
+
+def _merged(typed: Settings, stored: Settings, base: Base) -> Settings:
+    merged = base.merge(edited_values(typed, typed.levels), edited_values(stored, typed.levels))
+    levels = {kind: merged[kind] for kind in typed.levels if merged[kind] != "alert"}
+    start, end = merged["quiet_hours"]
+    return Settings(levels, start, end, merged["missed_mail"], typed.browser_zone)
 
 
 def quiet_end(settings: Settings, zone: tzinfo, now: float) -> float | None:

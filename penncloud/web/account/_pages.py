@@ -8,6 +8,7 @@ from typing import Final
 from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.i18n.locales import names_of
 from penncloud.rpc.registration import SERVING_TARGET
+from penncloud.services.base.edits import Base
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import AccountChanged, BadName, InvalidLink, NameTaken
 from penncloud.services.identity.credentials import ResetLink
@@ -21,6 +22,7 @@ from penncloud.services.joining.recovery import BadRecoveryAddress
 from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import json_response, see_other, send_download
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
 from penncloud.web.core.sections import Section, current_section
@@ -162,6 +164,7 @@ class AccountPages(LoginSteps):
             "account/account.html",
             section=current_section(request, _SECTIONS),
             account=account,
+            recovery_base=Base.of({"address": account.recovery_address}),
             provider=self._provider_name,
             issuer=plain_issuer(self._context.config.oidc_issuer),
             problem=problem,
@@ -217,8 +220,10 @@ class AccountPages(LoginSteps):
         account = await self._verify_password(request, name, form.text("password", ""))
         if account is None:
             return await self.account(request, tr("The current password is incorrect."))
+        secrets = {"password": tr("Current password")}
         try:
-            await self._joining.recovery.set_address(account, typed)
+            with ask_on_conflict({"address": tr("Recovery address")}, form, secrets=secrets):
+                await self._joining.recovery.set_address(account, typed, read_base(form))
         except (AccountChanged, BadRecoveryAddress) as error:
             return await self.account(request, message_of(error))
         return see_other(request, "/account?done=recovery")

@@ -7,16 +7,19 @@ from typing import Final
 from urllib.parse import urlencode
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import Base, members_of, values_of
 from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.calendars.scheduling.rooms import RoomKind
 from penncloud.services.collections.collections import BadCollection, NoSuchCollection
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.services.identity.user_names import AmbiguousNames, bare_address, user_names
 from penncloud.services.leaving.deletions import DeletionRefused, NotConfirmed
-from penncloud.services.mail.addresses.aliases import CATCH_ALL, Alias, BadAlias
+from penncloud.services.mail.addresses.aliases import CATCH_ALL, Alias, AliasDeleted, BadAlias
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
@@ -36,6 +39,11 @@ _REFUSALS: Final = (
     DeletionRefused,
     UpgradePending,
 )
+_ROOM_FIELDS: Final[dict[str, str | Shown]] = {
+    "title": tr("Name"),
+    "description": tr("Description"),
+    "kind": Shown(tr("Kind"), lambda kind: tr("Room") if kind == "room" else tr("Instrument")),
+}
 
 # Groups on a page, and also aliases.
 PER_PAGE: Final = 200
@@ -63,6 +71,7 @@ class AddressPages(AdminPages):
             aliases=sorted(aliases[:PER_PAGE], key=lambda alias: natural_key(str(alias))),
             last_alias=str(aliases[PER_PAGE - 1]) if len(aliases) > PER_PAGE else "",
             targets={str(each): [people[name] for name in each.targets] for each in aliases},
+            bases={str(each): Base.of(members_of("targets", each.targets)) for each in aliases},
             starts=starts,
             title=self._title,
             entered=entered or {},
@@ -92,15 +101,18 @@ class AddressPages(AdminPages):
             raise WebError(404, tr("There is no page at this address."))
         name = self._user_name(name) if kind == "group" else bare_address(name)
         domains = self._context.cluster.domains
+        base = read_base(form)
         try:
             members = [] if action == "delete" else user_names(typed_members, domains)
-            await self._change(request.login.name, f"{action} {kind}", name, members)
+            await self._change(request.login.name, f"{action} {kind}", name, members, base)
         except NotConfirmed:
             return see_other(request, f"/admin/deletions/{name}")
         except _REFUSALS as error:
             # A field of one line would join the lines of a pasted list.
             one_line = typed_members.replace("\n", "; ")
-            entered = {"action": action, "name": name, "members": one_line}
+            entered = {"action": action, "name": name, "members": one_line, "base": str(base)}
+            if isinstance(error, AliasDeleted):
+                entered["action"] = "create"
             show = self.groups if kind == "group" else self.show
             return await show(request, sentence(error), entered)
         if (action, kind) == ("create", "group"):
@@ -111,7 +123,9 @@ class AddressPages(AdminPages):
             request, "/admin/addresses?" + urlencode({"done": action, **_starts(request)})
         )
 
-    async def _change(self, actor: str, action: str, name: str, members: list[str]) -> None:
+    async def _change(
+        self, actor: str, action: str, name: str, members: list[str], base: Base
+    ) -> None:
         cloud, domains = self._cloud, self._context.cluster.domains
         match action:
             case "create group":
@@ -122,7 +136,9 @@ class AddressPages(AdminPages):
                 await cloud.deletions.delete_group(name, actor=actor)
             case "create alias" | "save alias":
                 is_new = action == "create alias"
-                await cloud.mail.admin.put_alias(actor, name, members, domains, is_new=is_new)
+                await cloud.mail.admin.put_alias(
+                    actor, name, members, domains, is_new=is_new, base=base
+                )
             case "delete alias":
                 await cloud.mail.admin.delete_alias(actor, name)
 
@@ -157,7 +173,10 @@ class RoomPages(AdminPages):
         self, request: WebRequest, problem: str = "", entered: Mapping[str, str] | None = None
     ) -> bytes:
         rooms = await self._cloud.scheduling.rooms.all()
-        return self._page(request, "rooms", problem, rooms=rooms, entered=entered or {})
+        bases = {each.name: Base.of(values_of(each, _ROOM_FIELDS)) for each in rooms}
+        return self._page(
+            request, "rooms", problem, bases=bases, rooms=rooms, entered=entered or {}
+        )
 
     async def change(self, request: WebRequest, action: str) -> bytes:
         if action not in self.done:
@@ -165,18 +184,28 @@ class RoomPages(AdminPages):
         form, rooms, actor = request.form(), self._cloud.scheduling.rooms, request.login.name
         entered = {key: form.text(key, "") for key in ("name", "title", "description", "kind")}
         name = entered["name"].strip().lower()
+        kind: RoomKind = "instrument" if entered["kind"] == "instrument" else "room"
         try:
             if action == "delete":
                 await rooms.delete(actor, name)
+            elif base := read_base(form):
+                typed = {key: entered[key] for key in _ROOM_FIELDS} | {"kind": kind}
+                with ask_on_conflict(_ROOM_FIELDS, form):
+                    await rooms.edit(actor, name, typed, base)
             else:
                 await rooms.put(
                     actor,
                     name,
                     entered["title"],
                     entered["description"],
-                    "instrument" if entered["kind"] == "instrument" else "room",
+                    kind,
                     is_new=action == "create",
                 )
         except (BadCollection, NoSuchCollection) as error:
+            if action == "save" and isinstance(error, NoSuchCollection):
+                gone = BadCollection(
+                    tr("“{name}” was deleted while you were editing it", name=name)
+                )
+                return await self.show(request, sentence(gone), entered)
             return await self.show(request, sentence(error), entered if action == "create" else {})
         return see_other(request, f"/admin/rooms?done={action}")

@@ -8,14 +8,17 @@ from typing import Any, Final
 
 import msgspec
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, trc
+from penncloud.services.backups.plan.edits import PlanRemoved, edited_values
 from penncloud.services.backups.plan.plan import HOURS, BadPlan, Plan, checked_plan, is_bucket
 from penncloud.services.backups.plan.plans import NoPlan
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.backups.plan.state import advice_message, unconfirmed_message
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, parse_number
 from penncloud.web.core.request import WebRequest
@@ -30,6 +33,25 @@ _DONE: Final = {
 }
 _TEXTS: Final = ("target", "machine", "at", "zone")
 _NUMBERS: Final = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly", "check_days")
+_INTERVALS: Final = {
+    "hour": tr("Every hour"),
+    "6-hours": tr("Every 6 hours"),
+    "day": tr("Every day"),
+    "week": tr("Every Sunday"),
+}
+_FIELDS: Final[dict[str, str | Shown]] = {
+    "place": tr("Target"),
+    "access_key_id": tr("Access key ID of the bucket"),
+    "every": Shown(tr("How often"), lambda every: _INTERVALS[every]),
+    "at": trc("time of day", "At"),
+    "zone": tr("Time zone"),
+    "keep_latest": tr("Latest backups to keep"),
+    "keep_daily": tr("Daily backups to keep"),
+    "keep_weekly": tr("Weekly backups to keep"),
+    "keep_monthly": tr("Monthly backups to keep"),
+    "check_days": tr("Days between checks"),
+}
+_SECRETS: Final = {"secret_access_key": tr("Secret access key"), "key": tr("Recovery key")}
 
 
 class BackupPages(AdminPages):
@@ -41,7 +63,7 @@ class BackupPages(AdminPages):
         Section("key", tr("Recovery key"), ("test-key",)),
     )
 
-    async def show(self, request: WebRequest, problem: str = "") -> bytes:
+    async def show(self, request: WebRequest, problem: str = "", base: Base = NO_BASE) -> bytes:
         """Show state and plan. After a problem with the plan, the form still has what was entered."""
         plans = self._cloud.backup_plans
         status = await plans.status()
@@ -65,24 +87,30 @@ class BackupPages(AdminPages):
             advice=advice_message(status.advice),
             unconfirmed=unconfirmed_message(status.unconfirmed),
             values=values,
+            base=base or Base.of(edited_values(status.plan, status.access_key_id)),
+            intervals=_INTERVALS,
             is_entered=is_entered,
             machines=sorted({*machines, plan.machine} - {""}),
         )
 
     async def save(self, request: WebRequest) -> bytes:
         form, plans = request.form(), self._cloud.backup_plans
+        base = read_base(form)
         try:
             typed_key, before = form.text("key", "").strip(), await plans.status()
-            credentials = form.text("access_key_id", "").strip(), form.text("secret_access_key", "")
-            key = await plans.set(
-                request.login.name,
-                _read_plan(form, is_paused=before.plan is not None and before.plan.paused),
-                key=RecoveryKey.parse(typed_key) if typed_key else None,
-                is_new_key=bool(form.text("new_key", "")),
-                credentials=None if credentials == (before.access_key_id, "") else credentials,
-            )
-        except (BadPlan, BadKey) as error:
+            with ask_on_conflict(_FIELDS, form, secrets=_SECRETS):
+                key = await plans.set(
+                    request.login.name,
+                    _read_plan(form, is_paused=before.plan is not None and before.plan.paused),
+                    key=RecoveryKey.parse(typed_key) if typed_key else None,
+                    is_new_key=bool(form.text("new_key", "")),
+                    credentials=_read_credentials(form, before.access_key_id, base),
+                    base=base,
+                )
+        except PlanRemoved as error:
             return await self.show(request, sentence(error))
+        except (BadPlan, BadKey) as error:
+            return await self.show(request, sentence(error), base)
         if key is None:
             return see_other(request, "/admin/backups?done=saved")
         # Nothing may fail from here on, so the page is made of the form.
@@ -118,6 +146,13 @@ class BackupPages(AdminPages):
         except (NoPlan, BadKey) as error:
             return await self.show(request, sentence(error))
         return see_other(request, f"/admin/backups?done={action}")
+
+
+def _read_credentials(form: Form, stored_id: str, base: Base) -> tuple[str, str] | None:
+    """Return None if the author has left them alone."""
+    access_id, secret = form.text("access_key_id", "").strip(), form.text("secret_access_key", "")
+    is_same_id = access_id == stored_id or base.has_seen("access_key_id", access_id)
+    return None if is_same_id and not secret else (access_id, secret)
 
 
 def _read_plan(form: Form, *, is_paused: bool) -> Plan:

@@ -13,6 +13,7 @@ from penncloud.services.cluster.dns_report import (
     DEFAULT_TTL_S,
     MAX_TTL_S,
     PROVIDERS,
+    DnsReport,
     Provider,
     parse_includes,
     read_dns_report,
@@ -21,7 +22,9 @@ from penncloud.services.cluster.machine_invitations import MachineInvitations, N
 from penncloud.store.coordinator.machines import machine_of
 from penncloud.web.admin._layout import AdminPages, without_backticks
 from penncloud.web.core.application import see_other
+from penncloud.web.core.edits import ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
@@ -47,13 +50,17 @@ class DnsPages(AdminPages):
         directory = self._context.directory
         report, view = await both(read_dns_report(directory), directory.view())
         form = request.form() if action else None
+        machines = sorted({machine_of(each) for each in view.nodes if each.role == "agent"})
+        addresses = {each: _addresses_of(each, report) for each in machines}
         return self._page(
             request,
             "dns",
             problem,
             problem_status=409,
             report=report,
-            machines=sorted({machine_of(each) for each in view.nodes if each.role == "agent"}),
+            machines=machines,
+            addresses=addresses,
+            base=base_to_show(addresses, request.form(), "addresses"),
             has_password=await self._has_password(),
             providers=PROVIDERS,
             default_ttl_s=DEFAULT_TTL_S,
@@ -68,6 +75,8 @@ class DnsPages(AdminPages):
         context, call = self._context, _read_call(request, action)
         if isinstance(call, calls.ReplaceDns) and not call.ids:
             return await self.show(request, tr("Choose the records to replace."), action)
+        if isinstance(call, calls.SetDnsAddresses) and not await self._takes(call, request.form()):
+            return see_other(request, "/admin/dns?section=provider")
         try:
             answer = await calls.call_dns(context.environment, context.directory, call)
         except calls.DnsCallFailed as error:
@@ -80,12 +89,26 @@ class DnsPages(AdminPages):
         is_done = action == "disconnect" or (report is not None and not report.has_failed)
         return see_other(request, f"/admin/dns?done={action if is_done else 'stored'}")
 
+    async def _takes(self, call: calls.SetDnsAddresses, form: Form) -> bool:
+        """Return whether the typed addresses replace those that the page would show now."""
+        machine, typed = call.machine, ", ".join(call.addresses)
+        present = _addresses_of(machine, await read_dns_report(self._context.directory))
+        secrets = {"password": tr("Password for adding machines")}
+        with ask_on_conflict({machine: tr("Addresses")}, form, secrets=secrets):
+            return read_base(form).takes_typed(machine, typed, present, has_secret=False)
+
     async def _has_password(self) -> bool:
         invitations = MachineInvitations(self._context.environment, self._context.directory)
         try:
             return (await invitations.list()).has_password
         except NotInvited:
             return False
+
+
+def _addresses_of(machine: str, report: DnsReport | None) -> str:
+    if report is None or machine not in report.machines:
+        return ""
+    return ", ".join(report.floating or report.machines[machine].addresses)
 
 
 def _read_call(request: WebRequest, action: str) -> calls.DnsCall:

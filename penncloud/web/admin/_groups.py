@@ -6,13 +6,15 @@ from typing import Final
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
+from penncloud.services.base.edits import members_of, values_of
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.accounts import BadName, NoSuchAccount
-from penncloud.services.identity.groups import BadGroup, GroupChanges
+from penncloud.services.identity.groups import SET_FIELDS, BadGroup, GroupChanges
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
+from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.group_members import DONE, members_page
@@ -29,6 +31,16 @@ _REFUSALS: Final = (
     NoSuchAccount,
     UpgradePending,
 )
+_FIELDS: Final[dict[str, str | Shown]] = {
+    "description": tr("Description"),
+    "has_folder": tr("Team folder"),
+    "has_mailbox": tr("Shared mailbox"),
+    "has_channel": tr("Channel"),
+    "has_calendar": tr("Calendar"),
+    "is_list": tr("Mailing list"),
+    "members_only": tr("Mail from members only"),
+    "quota": Shown(tr("Quota in GB"), quota_message),
+}
 
 
 class GroupPages(AdminPages):
@@ -43,11 +55,15 @@ class GroupPages(AdminPages):
         """Show a group. After a problem, the form still has what was entered."""
         cloud = self._cloud
         group = await cloud.groups.get(self._user_name(name))
+        values = values_of(group, _FIELDS)
+        for field, members in values_of(group, SET_FIELDS).items():
+            values |= members_of(field, members)
         return self._page(
             request,
             "group",
             problem,
             group=group,
+            base=base_to_show(values, request.form(), "quota"),
             members=await members_page(request, cloud.people, group),
             people=await cloud.people.get_many([*group.managers, *group.readers]),
             quota=quota_message(group.quota),
@@ -65,7 +81,8 @@ class GroupPages(AdminPages):
                 case "remove":
                     await admin.remove_members(actor, name, [form.text("member")])
                 case "settings":
-                    await admin.update_group(actor, name, self._settings(form))
+                    with ask_on_conflict(_FIELDS, form):
+                        await admin.update_group(actor, name, self._settings(form), read_base(form))
                 case _:
                     raise WebError(404, tr("There is no page at this address."))
         except _REFUSALS as error:

@@ -6,6 +6,7 @@ from datetime import date
 from typing import Final
 
 from penncloud.platform.i18n import message_of, tr
+from penncloud.services.base.edits import Base
 from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.identity.cloud_settings import GUEST_MODES
 from penncloud.services.identity.guests.guests import CannotInvite
@@ -14,11 +15,21 @@ from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.guests import GuestAdministration
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
 PER_PAGE: Final = 25
+_MODES: Final = {
+    "users": tr("All users"),
+    "administrators": tr("Only administrators"),
+    "off": tr("Nobody, and no guest can log in"),
+}
+_FIELDS: Final[dict[str, str | Shown]] = {
+    "guests": Shown(tr("Who can add guests?"), lambda mode: _MODES[mode]),
+    "last_day": tr("Last day"),
+}
 
 
 class GuestAdminPages(AdminPages):
@@ -36,6 +47,7 @@ class GuestAdminPages(AdminPages):
     async def show_all(self, request: WebRequest, problem: str = "", address: str = "") -> bytes:
         search = request.query.text("q", "")
         guests = await self._admin.following(request.query.text("after", ""), PER_PAGE + 1, search)
+        mode = (await self._cloud.settings.stored()).guests
         return self._page(
             request,
             "guests",
@@ -45,14 +57,18 @@ class GuestAdminPages(AdminPages):
             name_message=name_message,
             search=search,
             address=address,
-            mode=(await self._cloud.settings.stored()).guests,
+            mode=mode,
+            modes=_MODES,
+            base=Base.of({"guests": mode}),
         )
 
     async def set_mode(self, request: WebRequest) -> bytes:
-        mode = next((each for each in GUEST_MODES if each == request.form().text("guests")), None)
+        form = request.form()
+        mode = next((each for each in GUEST_MODES if each == form.text("guests")), None)
         if mode is None:
             raise WebError(400, tr("Choose one of the offered values."))
-        await self._cloud.settings.change(request.login.name, guests=mode)
+        with ask_on_conflict(_FIELDS, form):
+            await self._cloud.settings.change(request.login.name, read_base(form), guests=mode)
         return see_other(request, "/admin/guests?done=mode")
 
     async def add(self, request: WebRequest) -> bytes:
@@ -67,15 +83,20 @@ class GuestAdminPages(AdminPages):
         self, request: WebRequest, name: str, problem: str = "", username: str = ""
     ) -> bytes:
         guest = await self._admin.get(name)
-        return self._page(request, "guest", problem, guest=guest, username=username, sections=())
+        base = Base.of({"last_day": guest.last_day})
+        return self._page(
+            request, "guest", problem, base=base, guest=guest, username=username, sections=()
+        )
 
     async def limit(self, request: WebRequest, name: str) -> bytes:
-        typed = request.form().text("last_day").strip()
+        form = request.form()
+        typed = form.text("last_day").strip()
         try:
             day = date.fromisoformat(typed) if typed else None
         except ValueError:
             return await self.show(request, name, tr("Enter a day such as 2030-12-31."))
-        guest = await self._admin.set_last_day(request.login.name, name, day)
+        with ask_on_conflict(_FIELDS, form):
+            guest = await self._admin.set_last_day(request.login.name, name, day, read_base(form))
         return see_other(request, f"/admin/guests/{guest.name}?done=saved")
 
     async def promote(self, request: WebRequest, name: str) -> bytes:

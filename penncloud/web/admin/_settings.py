@@ -3,24 +3,38 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Final
+from functools import partial
+from typing import Final, Unpack
 
 from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.i18n.catalogues import ENGLISH, languages
 from penncloud.platform.i18n.locales import names_of
 from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
+from penncloud.services.base.edits import values_of
 from penncloud.services.cluster.feature import ClusterFeature
-from penncloud.services.identity.cloud_settings import SIGN_UP_MODES
+from penncloud.services.identity.cloud_settings import SIGN_UP_MODES, SettingChanges
 from penncloud.services.identity.meeting_address import BadMeetingService
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
+from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
 _DONE: Final = {"saved": tr("Settings saved.")}
+_MODES: Final = {
+    "open": tr("Everyone who can open the pages"),
+    "invitation": tr("People with an invitation link"),
+    "closed": tr("Nobody"),
+}
+_FIELDS: Final[dict[str, str | Shown]] = {
+    "sign_up": Shown(tr("Who can sign up?"), lambda mode: _MODES.get(mode, tr("As configured"))),
+    "default_quota_bytes": Shown(tr("Default quota in GB"), quota_message),
+    "language": Shown(tr("Default language"), lambda tag: names_of(tag or ENGLISH)[0]),
+    "meeting_service": tr("Meeting service"),
+}
 
 
 class SettingsPages(AdminPages):
@@ -51,6 +65,8 @@ class SettingsPages(AdminPages):
             problem,
             settings=settings,
             report=report,
+            modes=_MODES,
+            base_for=partial(base_to_show, values_of(stored, _FIELDS), request.form()),
             default_language=stored.language or ENGLISH,
             language_names={each: names_of(each)[0] for each in languages()},
             **values,
@@ -65,15 +81,18 @@ class SettingsPages(AdminPages):
             quota = parse_quota(form.text("quota").strip() or "default")
         except BadSize as error:
             return await self.show(request, sentence(error))
-        await self._cloud.settings.change(
-            request.login.name, sign_up=mode, default_quota_bytes=quota
-        )
+        await self._change(request, sign_up=mode, default_quota_bytes=quota)
         return see_other(request, "/admin/settings?done=saved")
+
+    async def _change(self, request: WebRequest, **changes: Unpack[SettingChanges]) -> None:
+        form = request.form()
+        with ask_on_conflict(_FIELDS, form):
+            await self._cloud.settings.change(request.login.name, read_base(form), **changes)
 
     async def save_language(self, request: WebRequest) -> bytes:
         language = request.form().text("language")
         try:
-            await self._cloud.settings.change(request.login.name, language=language)
+            await self._change(request, language=language)
         except BadProfile as error:
             return await self.show(request, sentence(error))
         return see_other(request, "/admin/settings?done=saved")
@@ -81,7 +100,7 @@ class SettingsPages(AdminPages):
     async def save_meeting_service(self, request: WebRequest) -> bytes:
         typed = request.form().text("meeting_service")
         try:
-            await self._cloud.settings.change(request.login.name, meeting_service=typed)
+            await self._change(request, meeting_service=typed)
         except BadMeetingService as error:
             return await self.show(request, message_of(error))
         return see_other(request, "/admin/settings?done=saved")

@@ -7,6 +7,7 @@ from typing import Final
 
 from penncloud.platform.i18n import Listed, message_of, tr
 from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
+from penncloud.services.base.edits import Base, members_of, values_of
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.identity.passwords import (
@@ -19,6 +20,7 @@ from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.joining.imports import users_as_csv
 from penncloud.web.admin._layout import CSV, AdminPages
 from penncloud.web.core.application import see_other, send_download
+from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
@@ -41,6 +43,7 @@ _DONE: Final = {
     "reset-two-factor": tr("Two-factor authentication is off for this user."),
     "revoked": tr("Invitation deleted."),
 }
+_FIELDS: Final = {"quota": Shown(tr("Quota in GB"), quota_message)}
 
 
 class UserPages(AdminPages):
@@ -145,6 +148,8 @@ class UserPages(AdminPages):
             problem,
             link=link,
             quota=request.form().text("quota") if problem else quota_message(user.account.quota),
+            quota_base=base_to_show(values_of(user.account, _FIELDS), request.form(), "quota"),
+            groups_base=Base.of(members_of("groups", user.groups)),
             account=user.account,
             who=user.person,
             last_login=user.last_login,
@@ -158,6 +163,7 @@ class UserPages(AdminPages):
 
     async def change(self, request: WebRequest, name: str, action: str) -> bytes:
         admin, actor, name = self._cloud.user_admin, request.login.name, self._user_name(name)
+        form = request.form()
         try:
             match action:
                 case "disable" | "enable":
@@ -165,9 +171,11 @@ class UserPages(AdminPages):
                 case "promote" | "demote":
                     await admin.set_administrator(actor, name, action == "promote")
                 case "quota":
-                    await admin.set_quota(actor, name, parse_quota(request.form().text("quota")))
+                    quota = parse_quota(form.text("quota"))
+                    with ask_on_conflict(_FIELDS, form):
+                        await admin.set_quota(actor, name, quota, read_base(form))
                 case "groups":
-                    await admin.set_groups(actor, name, request.form().all("group"))
+                    await admin.set_groups(actor, name, form.all("group"), read_base(form))
                 case "reset-two-factor":
                     await admin.turn_off_two_factor(actor, name)
                 case "revoke":

@@ -8,6 +8,7 @@ from urllib.parse import quote, unquote
 from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.locales import names_of
+from penncloud.services.base.edits import Base, values_of
 from penncloud.services.identity.guests.guests import CannotInvite
 from penncloud.services.identity.logins.device_labels import describe_device
 from penncloud.services.identity.profiles import (
@@ -22,6 +23,7 @@ from penncloud.services.notifications.choices import SettingsChange
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
 from penncloud.web.core.security import local_path
@@ -29,6 +31,10 @@ from penncloud.web.core.security import local_path
 # The page to open after the login. It is not in the mail, because a stranger can choose it.
 _TARGET_COOKIE: Final = "penncloud_guest_next"
 _TARGET_S: Final = 3600.0
+_FIELDS: Final[dict[str, str | Shown]] = {
+    "full_name": tr("Your name"),
+    "language": Shown(tr("Language"), lambda tag: tag and names_of(tag)[0]),
+}
 
 
 class GuestLogin(Pages):
@@ -129,12 +135,14 @@ class GuestPages(Pages):
     async def account(self, request: WebRequest, problem: str = "") -> bytes:
         guest = await self._guest(request)
         settings = await self._cloud.notifications.settings(guest.name)
+        gets_mail = settings.missed_mail != "off"
         return self._context.page(
             request,
             "guests/account.html",
             problem,
             guest=guest,
-            gets_mail=settings.missed_mail != "off",
+            gets_mail=gets_mail,
+            base=Base.of(values_of(request.login.person, _FIELDS) | {"mail": gets_mail}),
             languages={each: names_of(each)[0] for each in languages()},
             max_name_chars=MAX_FULL_NAME_CHARS,
             done=tr("Saved.") if request.query.text("saved", "") else "",
@@ -142,15 +150,19 @@ class GuestPages(Pages):
 
     async def save(self, request: WebRequest) -> bytes:
         guest, form = await self._guest(request), request.form()
+        base = read_base(form)
         try:
             change = ProfileChange(
                 _own_name(form.text("full_name")), language=form.text("language", "")
             )
-            await self._cloud.people.change(guest.name, change)
+            with ask_on_conflict(_FIELDS, form):
+                await self._cloud.people.change(guest.name, change, base)
         except BadProfile as error:
             return await self.account(request, sentence(error))
-        mail = SettingsChange(missed_mail="mailbox" if form.text("mail", "") else "off")
-        await self._cloud.feature(NotificationsFeature).choices.change(guest.name, mail)
+        wants_mail = bool(form.text("mail", ""))
+        if not base.has_seen("mail", wants_mail):
+            mail = SettingsChange(missed_mail="mailbox" if wants_mail else "off")
+            await self._cloud.feature(NotificationsFeature).choices.change(guest.name, mail)
         return see_other(request, "/guest/account?saved=1")
 
     async def leave(self, request: WebRequest) -> bytes:

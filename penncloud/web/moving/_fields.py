@@ -35,6 +35,11 @@ from penncloud.web.core.forms import Form
 CHOICES: Final = ("google", "microsoft", "imap", "dav", "takeout", "pst")
 # Only these are sent back in a refused form. The others can have secrets.
 PUBLIC_FIELDS: Final = ("place", "tenant", "client_id", "master", "login", "labels")
+SECRET_FIELDS: Final = {
+    "secret": tr("Password or client secret"),
+    "old_password": tr("Password in the old system"),
+    "key": tr("Key of the service account"),
+}
 _PROVIDERS: Final = {
     ImapServer(GoogleServiceAccount.default_host).place: "google",
     ImapServer(MicrosoftApplication.default_host).place: "microsoft",
@@ -107,6 +112,17 @@ def fields_of(
     provider = _PROVIDERS.get(move.place, move.kind)
     choice = provider if old is None or (is_own and provider == "google") else move.kind
     return choice, {"place": move.place, "master": master, "labels": "on"}
+
+
+def connection_text(system: OldSystem | None, person_login: str) -> str:
+    """Return where a move connects to, and as whom. It has no secret."""
+    parts = [system.place] if system else []
+    login = system.login if isinstance(system, ImapServer) else None
+    if isinstance(login, MicrosoftApplication | MicrosoftUser):
+        parts += [login.tenant, login.client_id]
+    elif isinstance(login, MasterUser):
+        parts.append(login.name)
+    return ", ".join(filter(None, [*parts, person_login]))
 
 
 def list_without_passwords(people: Sequence[MovePerson]) -> str:

@@ -6,6 +6,7 @@ from attrs import define, field
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.formats.csv_tables import decode_table
@@ -18,8 +19,10 @@ from penncloud.services.moving.plans.systems import (
     BadPlace,
     OldSystem,
     is_outlook_file,
+    normalized,
 )
 from penncloud.web.core.application import see_other
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
@@ -41,6 +44,12 @@ class _Shown:
     user: str = ""
     consent: PendingConsent | None = None
     unused_columns: list[str] = field(factory=list)
+    old_login: str = ""
+    base: Base = NO_BASE
+
+    @property
+    def old_connection(self) -> str:
+        return _fields.connection_text(self.old if self.has_system else None, self.old_login)
 
 
 class FormPages(MovePages):
@@ -51,6 +60,7 @@ class FormPages(MovePages):
         form, file = request.form_with_file("file")
         moves, shown = self._moves(request), await self._shown(request, move_id)
         shown.values = {name: form.text(name, "") for name in _fields.PUBLIC_FIELDS}
+        shown.base = read_base(form)
         try:
             people = await self._read_people(shown, form, file)
             shown.values["people"] = _fields.list_without_passwords(people)
@@ -64,7 +74,8 @@ class FormPages(MovePages):
                     return self._form(request, shown)
                 system = _fields.read_system(shown.choice, form, login, shown.old)
             if move_id or system is None:
-                await moves.correct(move_id, system, people, shown.unused_columns)
+                if _is_taken(shown, form, system, people):
+                    await moves.correct(move_id, system, people, shown.unused_columns)
             else:
                 move_id = await moves.create(system, people, unused_columns=shown.unused_columns)
         except (BadField, BadMove, SourceError, TryLater, TooManyAttempts, UpgradePending) as error:
@@ -97,7 +108,9 @@ class FormPages(MovePages):
             logins = {each.user: each.login for each in move.people}
             if shown.user not in logins:
                 raise BadMove(tr("this move does not include {names}", names=shown.user[:100]))
-            shown.values["login"] = logins[shown.user]
+            shown.values["login"] = shown.old_login = logins[shown.user]
+        if not shown.has_list:
+            shown.base = Base.of({"connection": shown.old_connection})
         return shown
 
     async def _read_people(self, shown: _Shown, form: Form, file: bytes) -> list[MovePerson]:
@@ -141,3 +154,18 @@ class FormPages(MovePages):
             return None
         application = required(form, "tenant"), required(form, "client_id")
         return await self._moves(request).consent(*application, form.text("code", ""))
+
+
+def _is_taken(
+    shown: _Shown, form: Form, system: OldSystem | None, people: list[MovePerson]
+) -> bool:
+    """Return whether a correction is stored. Its fields count as one: a password is for one server."""
+    if shown.has_list:
+        return True
+    login = people[0].login if people else ""
+    typed = _fields.connection_text(system and normalized(system), login or shown.old_login)
+    has_secret = any(form.text(each, "") for each in (*_fields.SECRET_FIELDS, "code"))
+    with ask_on_conflict({"connection": tr("Connection")}, form, secrets=_fields.SECRET_FIELDS):
+        return shown.base.takes_typed(
+            "connection", typed, shown.old_connection, has_secret=has_secret
+        )

@@ -6,15 +6,16 @@ from typing import Any, Final
 
 import msgspec
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.notifications import Settings
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account
-from penncloud.services.notifications.choices import BadSettings, SettingsChange
+from penncloud.services.notifications.choices import BadSettings, SettingsChange, edited_values
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section, current_section
@@ -22,6 +23,20 @@ from penncloud.web.core.time_zones import time_zone
 from penncloud.web.notifications._live import state_of
 
 _SECTIONS: Final = Section("general", tr("General")), Section("kinds", tr("Kinds"))
+_LEVELS: Final = {
+    "alert": tr("Alert me"),
+    "silent": tr("Only list and count"),
+    "off": trc("state", "Off"),
+}
+_MISSED_MAIL: Final = {
+    "mailbox": tr("Inbox"),
+    "recovery": tr("Recovery address"),
+    "off": tr("Do not send it"),
+}
+_FIELDS: Final = {
+    "quiet_hours": Shown(tr("Quiet hours"), lambda times: "\u2013".join(filter(None, times))),
+    "missed_mail": Shown(tr("What you missed"), lambda choice: _MISSED_MAIL[choice]),
+}
 
 
 async def list_values(cloud: Cloud, user: str, *, is_home: bool = False) -> dict[str, Any]:
@@ -64,7 +79,10 @@ class NotificationPages(Pages):
 
     async def change_settings(self, request: WebRequest) -> bytes:
         form = request.form()
-        kinds = [each.name for each in self._cloud.notifications.kinds]
+        kinds = {
+            each.name: Shown(each.label, lambda level: _LEVELS[level])
+            for each in self._cloud.notifications.kinds
+        }
         entered = {
             "levels": {kind: form.text(kind) for kind in kinds if form.all(kind)},
             **{name: form.text(name) for name in ("quiet_from", "quiet_until", "missed_mail")},
@@ -74,7 +92,10 @@ class NotificationPages(Pages):
         except msgspec.ValidationError as error:
             raise WebError(400, tr("Choose one of the offered values.")) from error
         try:
-            await self._feature.choices.change(request.login.name, change, str(time_zone(request)))
+            with ask_on_conflict(_FIELDS | kinds, form):
+                await self._feature.choices.change(
+                    request.login.name, change, str(time_zone(request)), read_base(form)
+                )
         except BadSettings as error:
             typed = msgspec.convert(entered, Settings)
             return await self.settings(request, typed, sentence(error))
@@ -97,6 +118,8 @@ class NotificationPages(Pages):
             sections=_SECTIONS,
             section=current_section(request, _SECTIONS),
             settings=typed or stored,
+            base=base_to_show(edited_values(stored, stored.levels), request.form(), "missed_mail"),
+            levels=_LEVELS,
             zone=str(time_zone(request)),
             kinds=self._cloud.notifications.kinds,
             recovery_address=account.recovery_address,

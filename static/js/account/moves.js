@@ -1,5 +1,6 @@
 // The pages "Move in": live progress, choosing an export, and a form that keeps its passwords and files if it is refused.
 
+import { resolveConflict } from "../core/conflicts.js";
 import { fetchWatched } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { leaveTo } from "../core/leaving.js";
@@ -12,12 +13,16 @@ function showProblem(id, text) {
   element.hidden = false;
 }
 
-/** Return whether the server has accepted the form. @param {HTMLFormElement} form */
-async function submit(form) {
-  const response = await fetchWatched(form.action, { method: "POST", body: new FormData(form), headers: { Accept: "text/html" } });
+/** Return whether the server has accepted the form. @param {HTMLFormElement} form @returns {Promise<boolean>} */
+async function submit(form, body = new FormData(form)) {
+  const headers = { Accept: "text/html", "x-csrf-token": String(body.get("csrf")) };
+  const response = await fetchWatched(form.action, { method: "POST", body, headers });
   if (response.redirected) {
     leaveTo(response.url);
     return true;
+  }
+  if (response.status === 409 && response.headers.get("content-type")?.includes("json")) {
+    return await resolveConflict((await response.json()).conflict, { body }) && submit(form, body);
   }
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   if (!page.getElementById(form.id)) {

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
+from penncloud.services.backups.plan.edits import PlanEdit
 from penncloud.services.backups.plan.plan import BadPlan, Plan, checked_plan, is_bucket
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.state import (
@@ -31,6 +32,7 @@ from penncloud.services.backups.plan.state import (
     next_backup,
 )
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.jobs.queue import Job, JobKind
 from penncloud.services.base.migrations import VERSION_OF_0_5
 from penncloud.services.base.restoration import BACKUPS_ROW
@@ -128,24 +130,27 @@ class BackupPlans(BackupSetup):
         is_new_key: bool = False,
         credentials: tuple[str, str] | None = None,
         confirm: Callable[[StoredPlan, bool], Awaitable[StoredPlan]] | None = None,
+        base: Base = NO_BASE,
     ) -> RecoveryKey | None:
         """Store a plan. Return the recovery key if it was made here: nothing shows it again.
 
         Without `key` or `credentials`, those of the present plan stay; two empty texts remove the
         credentials. With another target or key, a backup begins at once. Only commands can pass
-        `Confirmations.confirm`. Raises BadPlan, UpgradePending.
+        `Confirmations.confirm`. Raises BadPlan, EditConflict, UpgradePending.
         """
         plan = await self._with_machine(checked_plan(plan))
         credentials = credentials and _checked_credentials(credentials)
         await self._common.migrations.require_upgrade(tr("automatic backups"), VERSION_OF_0_5)
         fresh = RecoveryKey.generate(self._common.environment.entropy)
+        typed = PlanEdit(plan, key or (fresh if is_new_key else None), credentials)
 
         def merged(cells: _Cells) -> StoredPlan:
             old = cells.stored
-            access = credentials or (old.credentials if old else None)
-            has_access = is_bucket(plan.target) and access != ("", "")
-            secret = (key or fresh).secret if key or old is None or is_new_key else old.secret
-            new = StoredPlan(plan, secret, access if has_access else None)
+            edit = typed.merged(old, base)
+            access = edit.credentials or (old.credentials if old else None)
+            has_access = is_bucket(edit.plan.target) and access != ("", "")
+            secret = (edit.key or old or fresh).secret
+            new = StoredPlan(edit.plan, secret, access if has_access else None)
             if old is not None and new.fingerprint == old.fingerprint:
                 # A confirmed key that is typed into the console stays out of the table.
                 return new if confirm else replace(new, secret=old.secret)
@@ -166,9 +171,9 @@ class BackupPlans(BackupSetup):
                 state = replace(state, wants_backup=True, unconfirmed=())
             return _Cells(stored, replace(state, is_target_known=False))
 
-        stored = (await self._change_and_run(change)).stored
-        await self._common.audit.record(actor, "plan backups", plan.target)
-        return fresh if stored is not None and stored.fingerprint == fresh.fingerprint else None
+        stored = _required((await self._change_and_run(change)).stored)
+        await self._common.audit.record(actor, "plan backups", stored.plan.target)
+        return fresh if stored.fingerprint == fresh.fingerprint else None
 
     async def exchange(self, old: StoredPlan, new: StoredPlan) -> None:
         """Store another form of the plan, unless it has changed."""

@@ -8,7 +8,7 @@ because every user can read it.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, tzinfo
 from itertools import accumulate, islice
@@ -19,6 +19,7 @@ import msgspec
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import Base, values_of
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.calendars import ROOMS, SHOWN_ROOMS, Calendars
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
@@ -126,6 +127,12 @@ class Rooms:
             )
         await self._common.audit.record(actor, "set room", name)
         return self._room(view.collection)
+
+    async def edit(self, actor: str, name: str, typed: Mapping[str, str], base: Base) -> None:
+        """Store those fields that an author has changed. Raises NoSuchCollection and EditConflict too."""
+        stored = values_of(self._room((await self.calendar(name)).collection), typed)
+        merged = base.merge(typed, stored)
+        await self.put(actor, name, **{key: x for key, x in merged.items() if x != stored[key]})
 
     async def delete(self, actor: str, name: str) -> None:
         """Delete a room with its bookings. Raises NoSuchCollection."""

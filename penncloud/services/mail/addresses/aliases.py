@@ -14,6 +14,7 @@ from attrs import frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import MARK, RowKind, digest
 from penncloud.services.formats.addresses import (
     Address,
@@ -39,6 +40,10 @@ CATCH_ALL: Final = "*"
 
 class BadAlias(PennCloudError):
     """The alias is invalid or does not exist. The text tells why."""
+
+
+class AliasDeleted(BadAlias):
+    """The alias was deleted while somebody was editing it."""
 
 
 @frozen
@@ -71,8 +76,13 @@ class Aliases:
         later = ALIASES.after((local, domain) if at else (address, ""))
         return [Alias(*each.key, each.value) for each in await self._row.take(later, limit)]
 
+    @retry_on_conflict
     async def put(
-        self, text: str, targets: Sequence[str], domains: Collection[str] | None = None
+        self,
+        text: str,
+        targets: Sequence[str],
+        domains: Collection[str] | None = None,
+        base: Base = NO_BASE,
     ) -> None:
         """Create or replace an alias. Raises BadAlias.
 
@@ -97,11 +107,18 @@ class Aliases:
             raise BadAlias(
                 tr("the name {name} is reserved, because its owner was deleted", name=local)
             )
+        conditions = []
+        if base:
+            stored = await self._row.read(column)
+            if stored.value is None:
+                raise AliasDeleted(tr("“{name}” was deleted while you were editing it", name=text))
+            targets = base.merge_members("targets", targets, stored.value)
+            conditions.append(stored.if_unchanged())
         if not targets:
             raise BadAlias(tr("an alias needs at least one user, group or address"))
         for target in targets:
             await self._check_target(target)
-        await self._row.put(column, tuple(targets))
+        await self._row.mutate([*conditions, column.put(tuple(targets))])
 
     async def _check_target(self, name: str) -> None:
         if "@" in name:

@@ -1,0 +1,65 @@
+"""Merges an edit of the plan of backups with the stored plan. No I/O."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from attrs import evolve, field, frozen
+from msgspec.structs import replace
+
+from penncloud.platform.i18n import tr
+from penncloud.services.backups.plan.plan import BadPlan, Plan
+from penncloud.services.backups.plan.recovery_key import RecoveryKey
+from penncloud.services.backups.plan.state import StoredPlan
+from penncloud.services.base.edits import Base, values_of
+
+_SCHEDULE: Final = tuple(
+    x for x in Plan.__struct_fields__ if x not in ("target", "machine", "paused")
+)
+
+
+class PlanRemoved(BadPlan):
+    def __init__(self) -> None:
+        super().__init__(
+            tr("Automatic backups were ended while you were editing. To set them up, save again.")
+        )
+
+
+@frozen
+class PlanEdit:
+    """A plan with the secrets that were given for its target."""
+
+    plan: Plan
+    key: RecoveryKey | None = field(default=None, repr=False)
+    credentials: tuple[str, str] | None = field(default=None, repr=False)
+
+    def merged(self, old: StoredPlan | None, base: Base) -> PlanEdit:
+        """Raises EditConflict, PlanRemoved."""
+        if not base:
+            return self
+        if old is None:
+            if not base.has_seen("place", None):
+                raise PlanRemoved
+            return self
+        plan = base.merge_fields(self.plan, old.plan, _SCHEDULE)
+        has_secret = bool(self.key or self.credentials)
+        if not base.takes_typed("place", _place(self.plan), _place(plan), has_secret=has_secret):
+            return PlanEdit(plan)
+        plan = replace(plan, target=self.plan.target, machine=self.plan.machine)
+        stored_id = old.credentials[0] if old.credentials else ""
+        if self.credentials and not base.takes_typed(
+            "access_key_id", self.credentials[0], stored_id, has_secret=True
+        ):
+            return PlanEdit(plan, self.key)
+        return evolve(self, plan=plan)
+
+
+def edited_values(plan: Plan | None, access_key_id: str) -> dict[str, object]:
+    """Return the fields for a `Base`."""
+    if plan is None:
+        return dict.fromkeys(("place", *_SCHEDULE)) | {"access_key_id": ""}
+    return values_of(plan, _SCHEDULE) | {"place": _place(plan), "access_key_id": access_key_id}
+
+
+def _place(plan: Plan) -> str:
+    return f"{plan.target} ({plan.machine})" if plan.machine else plan.target
