@@ -15,8 +15,12 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.formats.addresses import BadAddress, NamedAddress, comparable, parse_address
-from penncloud.services.mail.mailbox.cells import MAX_UID, Revision
-from penncloud.services.mail.mailbox.editor import OutdatedRevision
+from penncloud.services.mail.mailbox.cells import MAX_UID
+from penncloud.services.mail.mailbox.editor import (
+    OutdatedRevision,
+    ReplacedMeanwhile,
+    StoredVersion,
+)
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, TRASH
 from penncloud.services.mail.message import mime, plain_text
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
@@ -35,6 +39,7 @@ from penncloud.web.mail import _prefill as prefill
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._draft import TOKEN, Draft, DraftForm
+from penncloud.web.mail._draft_merging import UNSAVED, Merged
 from penncloud.web.mail._layout import go_to
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage
 from penncloud.web.mail._outgoing import Composer
@@ -42,10 +47,18 @@ from penncloud.web.mail._places import place_of
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
 from penncloud.web.mail._recipients import draft_recipients, read_recipients
 from penncloud.web.mail._replies import subscribed_addresses
+from penncloud.web.mail._saved_drafts import DraftGone, SavedDrafts, draft_id
 
 # Time in which sending a message can be undone.
 UNDO_S: Final = 10.0
 _FOLDER_ID: Final = re.compile(r"[\w-]+")
+_PROBLEMS: Final = (*REFUSALS, ReplacedMeanwhile)
+_NOTICES: Final = {
+    "changes": tr("This draft was changed elsewhere. It now has those changes, too."),
+    "both": tr(
+        "This draft was also changed elsewhere. Both versions are kept: delete what you do not need."
+    ),
+}
 _How = Literal["reply", "reply-all", "forward", "edit", "resume"]
 
 
@@ -57,6 +70,11 @@ class ComposePages(MessagePages):
     @property
     def _composer(self) -> Composer:
         return Composer(self._context, self._messages)
+
+    def _drafts(self, request: WebRequest) -> SavedDrafts:
+        return SavedDrafts(
+            self._context, self._messages, self._editable(request), request.login.id[:16]
+        )
 
     # -- forms -----------------------------------------------------------------------------------
 
@@ -173,6 +191,8 @@ class ComposePages(MessagePages):
         if how == "resume":
             authors = [each.address for each in replies.addresses(original, "from")[:1]]
             draft.sender = await self._usable(request, authors, own) or draft.sender
+            seen = evolve(draft, keep=[each.key for each in attachments])
+            draft.base = await self._drafts(request).base_of(seen, uid)
         draft.folder, draft.uid = folder_id, str(uid)
         is_new = how in ("reply", "reply-all", "forward")
         return await self._form(request, draft, attachments, own=own, adds_signature=is_new)
@@ -189,6 +209,8 @@ class ComposePages(MessagePages):
     ) -> bytes:
         if not draft.token:
             draft.token = self._context.environment.entropy(16).hex()
+            draft.base = UNSAVED
+        draft.window = draft.window or self._context.environment.entropy(16).hex()
         owner, local_addresses = place_of(request).owner, self._cloud.mail.addresses
         settings, signatures = await read_with_signatures(self._mailbox(request))
         if adds_signature:
@@ -221,6 +243,7 @@ class ComposePages(MessagePages):
             attachments=[each for each in attachments if each.content_id not in images],
             images=[each for each in attachments if each.content_id in images],
             problem=problem,
+            notice=_NOTICES.get(request.query.text("merged", ""), ""),
             problem_status=422,
             is_form=True,
             is_inline=is_inline,
@@ -258,12 +281,19 @@ class ComposePages(MessagePages):
         user, place, mail = request.login.name, place_of(request), self._cloud.mail
         now, zone = self._context.environment.now(), time_zone(request)
         stored: list[StoredAttachment] = []
+        drafts = self._drafts(request)
         try:
+            version = await drafts.find(draft)
             recipients = await read_recipients(self._context, [draft.to], [draft.cc], [draft.bcc])
             # If the browser has not received the first response, the draft is already deleted.
             is_repeated = mail.scheduling.complete_earlier if is_later else mail.outbox.was_sent
-            if not await is_repeated(user, draft.send_token):
-                stored = await self._stored_attachments(request, draft)
+            if await is_repeated(user, draft.send_token):
+                uids = version.uids if drafts.has_seen(draft, version) else []
+            elif merged := await drafts.merge_unseen(draft, version):
+                return await self._show_merged(request, draft, merged)
+            else:
+                uids = version.uids
+                stored = await self._stored_attachments(request, draft, version)
                 message = await self._composer.message(user, draft, form, stored)
                 sent = user, draft.send_token, self._sender(request, draft), recipients, message
                 if is_later:
@@ -271,11 +301,11 @@ class ComposePages(MessagePages):
                     await mail.scheduling.schedule(*sent, send_at=send_at, requester=request.login)
                 else:
                     await mail.sending.send(*sent, delay_s=UNDO_S)
-        except REFUSALS as error:
+        except _PROBLEMS as error:
             return await self._error_response(request, draft, stored, error)
         try:
-            uids = await self._saved_drafts(request, draft)
-            await self._editable(request).editor.delete(DRAFTS, uids)
+            await self._editable(request).editor.delete(DRAFTS, {*uids, *draft.opened_uids})
+            await drafts.record_end(draft)
             await self._cloud.mail.suggestions.add(
                 user, (*recipients.to, *recipients.cc, *recipients.bcc)
             )
@@ -300,52 +330,65 @@ class ComposePages(MessagePages):
     async def save(self, request: WebRequest) -> bytes:
         """Save the draft, or delete it if it is empty.
 
-        If files were added, scripts receive the keys of all attachments.
+        Changes from elsewhere are merged. A form that `shows_merged` gets them first, and then saves again.
         """
         form, draft = await self._read(request)
-        user, changed_ms = request.login.name, draft.changed_ms
-        revision = Revision(request.login.id[:16], changed_ms) if changed_ms else None
+        drafts, url = self._drafts(request), place_of(request).url
         stored: list[StoredAttachment] = []
         try:
-            stored = await self._stored_attachments(request, draft)
+            version = await drafts.find(draft)
+            merged = await drafts.merge_unseen(draft, version)
+            if merged and draft.shows_merged:
+                return await self._show_merged(request, draft, merged)
+            if merged:
+                # No open form has seen the result.
+                draft = evolve(merged.draft, window="", changed_ms=None)
+            stored = await self._stored_attachments(request, draft, version)
             has_new_files = bool(draft.cloud) or await form.has_uploads()
-            message = evolve(
-                await self._composer.message(user, draft, form, stored),
-                sender=NamedAddress("", self._sender(request, draft)),
-                to=await draft_recipients(self._context, draft.to),
-                cc=await draft_recipients(self._context, draft.cc),
-                bcc=await draft_recipients(self._context, draft.bcc),
-                message_id=self._draft_id(draft.token),
-            )
-            if await self._is_empty(request, message):
-                uids = await self._saved_drafts(request, draft)
-                editor = self._editable(request).editor
-                await editor.check_revision(self._draft_id(draft.token), revision)
-                await editor.delete(DRAFTS, uids)
-                if request.wants_page:
-                    return see_other(request, f"{place_of(request).url}/compose")
-                return json_response(request, {"is_empty": True})
-            pieces = compose(message, self._context.environment.entropy(12).hex())
-            uid = await self._cloud.mail.drafts.save(self._editable(request), pieces, revision)
+            message = await self._composer.message(request.login.name, draft, form, stored)
+            uid = await self._store(request, draft, message, version)
         except OutdatedRevision as error:
             return json_response(request, {"newer_ms": error.stored.changed_ms})
-        except REFUSALS as error:
+        except _PROBLEMS as error:
             return await self._error_response(request, draft, stored, error)
-        if draft.folder == DRAFTS and draft.uid != str(uid):
-            # The draft of a mail program, which has another Message-ID.
-            await self._editable(request).editor.delete(DRAFTS, [int(draft.uid)])
         if request.wants_page:
-            return see_other(request, f"{place_of(request).url}/drafts/{uid}")
-        if not has_new_files:
-            return json_response(request, {})
-        # New files come after the others. Images in the text have a Content-ID.
-        stored = await self._attachments(
-            await self._messages.open(self._mailbox(request), DRAFTS, uid)
+            query = f"?merged={_notice_key(merged)}" if merged else ""
+            return see_other(request, f"{url}/drafts/{uid}{query}" if uid else f"{url}/compose")
+        answer: dict[str, object] = {} if uid else {"is_empty": True}
+        if uid and has_new_files:
+            stored = await self._attachments(
+                await self._messages.open(self._mailbox(request), DRAFTS, uid)
+            )
+            answer |= _keys_of(stored, message.html)
+        if merged:
+            answer["notice"] = _NOTICES[_notice_key(merged)]
+        elif draft.shows_merged:
+            seen = evolve(draft, keep=[each.key for each in stored])
+            answer["base"] = await drafts.base_of(seen, uid) if uid else UNSAVED
+        return json_response(request, answer)
+
+    async def _store(
+        self, request: WebRequest, draft: Draft, message: OutgoingMessage, version: StoredVersion
+    ) -> int | None:
+        """Replace a version of the draft. Return the new UID, or None if the message is empty."""
+        mailbox, revision = self._editable(request), self._drafts(request).revision_of(draft)
+        message = evolve(
+            message,
+            sender=NamedAddress("", self._sender(request, draft)),
+            to=await draft_recipients(self._context, draft.to),
+            cc=await draft_recipients(self._context, draft.cc),
+            bcc=await draft_recipients(self._context, draft.bcc),
+            message_id=self._draft_id(draft.token),
         )
-        images = embedded_images(message.html)
-        keys = [each.key for each in stored if each.content_id not in images]
-        image_keys = {each.content_id: each.key for each in stored if each.content_id in images}
-        return json_response(request, {"attachments": keys, "images": image_keys})
+        if await self._is_empty(request, message):
+            version.check_revision(revision)
+            await mailbox.editor.delete(DRAFTS, {*version.uids, *draft.opened_uids})
+            return None
+        pieces = compose(message, self._context.environment.entropy(12).hex())
+        expected = version if draft.base else None
+        uid = await self._cloud.mail.drafts.save(mailbox, pieces, revision, expected)
+        await mailbox.editor.delete(DRAFTS, set(draft.opened_uids) - {uid})
+        return uid
 
     async def convert(self, request: WebRequest) -> bytes:
         """Return the message with formatting as plain text, or the other way, and remember the choice."""
@@ -363,9 +406,18 @@ class ComposePages(MessagePages):
     async def discard(self, request: WebRequest) -> bytes:
         """Move the draft to the trash. If it was not saved, return to the original message."""
         _, draft = await self._read(request)
-        uids = await self._saved_drafts(request, draft)
+        drafts = self._drafts(request)
+        try:
+            version = await drafts.find(draft)
+            with suppress(DraftGone):
+                if merged := await drafts.merge_unseen(draft, version):
+                    return await self._show_merged(request, draft, merged)
+        except _PROBLEMS as error:
+            return await self._error_response(request, draft, [], error)
+        uids = {*version.uids, *draft.opened_uids}
         moved = await self._editable(request).editor.move(DRAFTS, uids, TRASH)
         if moved:
+            await drafts.record_end(draft)
             # This page has an undo button.
             new_uids = "-".join(map(str, moved.values()))
             return go_to(request, f"{place_of(request).url}/drafts?to={TRASH}&moved={new_uids}")
@@ -382,6 +434,17 @@ class ComposePages(MessagePages):
     def _sender(self, request: WebRequest, draft: Draft) -> str:
         return draft.sender or f"{place_of(request).owner}@{self._context.cluster.domain}"
 
+    async def _show_merged(self, request: WebRequest, typed: Draft, merged: Merged) -> bytes:
+        """Answer with the changes from elsewhere, instead of doing what the form has asked for."""
+        draft, notice = merged.draft, _NOTICES[_notice_key(merged)]
+        if typed.shows_merged:
+            return json_response(request, {"merged": merged.changes_to(typed) | {"notice": notice}})
+        problem = tr("This draft was changed elsewhere. Check it, and then try again.")
+        if not request.wants_page:
+            raise WebError(409, problem)
+        kept = [each for each in merged.attachments if each.key in draft.keep]
+        return await self._form(request, draft, kept, problem)
+
     async def _error_response(
         self,
         request: WebRequest,
@@ -390,7 +453,15 @@ class ComposePages(MessagePages):
         problem: Exception,
     ) -> bytes:
         if not request.wants_page:
-            raise WebError(422, sentence(problem))
+            # Scripts repeat a request after 503.
+            statuses: dict[type, int] = {DraftGone: 410, ReplacedMeanwhile: 503}
+            raise WebError(statuses.get(type(problem), 422), sentence(problem))
+        if isinstance(problem, DraftGone):
+            draft = evolve(draft, token="")  # The author can go on with it as a new message.
+        elif draft.keep and not stored:
+            # A form without the files would remove them from the draft.
+            with suppress(InvalidMessage):
+                stored = await self._stored_attachments(request, draft)
         return await self._form(request, draft, stored, sentence(problem))
 
     async def _is_empty(self, request: WebRequest, message: OutgoingMessage) -> bool:
@@ -407,24 +478,34 @@ class ComposePages(MessagePages):
     # -- saved drafts ----------------------------------------------------------------------------
 
     def _draft_id(self, token: str) -> str:
-        """Return the Message-ID of a draft."""
-        return f"<{token}@{self._context.cluster.domain}>"
+        return draft_id(token, self._context.cluster.domain)
 
     async def _find_draft(self, request: WebRequest, token: str) -> int | None:
         if not TOKEN.fullmatch(token):
             return None
         return max(await self._mailbox(request).find(DRAFTS, self._draft_id(token)), default=None)
 
-    async def _saved_drafts(self, request: WebRequest, draft: Draft) -> list[int]:
-        """Return the UIDs of the saved draft, and of the opened draft if a mail program has written it."""
-        uids = await self._mailbox(request).find(DRAFTS, self._draft_id(draft.token))
-        return [*uids, int(draft.uid)] if draft.folder == DRAFTS and draft.uid else uids
-
     async def _stored_attachments(
-        self, request: WebRequest, draft: Draft
+        self, request: WebRequest, draft: Draft, version: StoredVersion | None = None
     ) -> list[StoredAttachment]:
-        saved = await self._find_draft(request, draft.token) if draft.keep else None
+        if version:
+            saved = max(version.uids, default=None)
+        else:
+            saved = await self._find_draft(request, draft.token)
         return await self._composer.stored_attachments(self._mailbox(request), draft, saved)
 
     async def _attachments(self, message: ParsedMessage) -> list[StoredAttachment]:
         return await self._context.environment.run_in_thread(stored_attachments, message)
+
+
+def _notice_key(merged: Merged) -> str:
+    return "both" if merged.has_both else "changes"
+
+
+def _keys_of(stored: Sequence[StoredAttachment], html: str) -> dict[str, object]:
+    """Return the keys of a draft's files, the new ones last, and those of its images by Content-ID."""
+    images = embedded_images(html)
+    return {
+        "attachments": [each.key for each in stored if each.content_id not in images],
+        "images": {each.content_id: each.key for each in stored if each.content_id in images},
+    }

@@ -14,6 +14,7 @@ from attrs import define, field, frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.mail.mailbox.cells import MAX_UID
+from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.message.typed_addresses import one_line
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import (
@@ -66,6 +67,16 @@ class Draft:
     changed_ms: int | None = None  # see `Revision`
     keep: list[str] = field(factory=list)  # keys of stored attachments, see `StoredAttachment`
     cloud: list[str] = field(factory=list)  # files of the user's cloud to attach, as FOLDER/NAME
+    base: str = ""  # the version that the form has seen, see `_saved_drafts`
+    window: str = ""  # random id of this open form
+    continues: dict[str, int] = field(factory=dict)  # `changed_ms` by `window`, before reloads
+    opened_id: str = ""  # the Message-ID of the draft that was opened
+    shows_merged: bool = False  # whether a script puts changes from elsewhere into the form
+
+    @property
+    def opened_uids(self) -> list[int]:
+        """The UID of the draft that was opened, if any. That of a mail program has another Message-ID."""
+        return [int(self.uid)] if self.folder == DRAFTS and self.uid else []
 
     @property
     def send_token(self) -> str:
@@ -194,10 +205,19 @@ def _put(draft: Draft, name: str, value: bytes) -> None:
             getattr(draft, name).append(text)
         case "changed_ms":
             draft.changed_ms = parse_number(text)
+        case "window":
+            draft.window = text if TOKEN.fullmatch(text) else ""
+        case "continues":
+            entries = (each.partition(":") for each in text.split()[-_MAX_FIELDS:])
+            draft.continues = {window: parse_number(ms) or 0 for window, _, ms in entries}
+        case "shows_merged":
+            draft.shows_merged = bool(text)
         case "text" | "html":
             setattr(draft, name, text.replace("\r\n", "\n").replace("\x00", ""))
         case (
             "csrf"
+            | "base"
+            | "opened_id"
             | "kind"
             | "token"
             | "folder"

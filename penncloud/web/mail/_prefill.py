@@ -147,6 +147,7 @@ def resume(saved: ParsedMessage, text: OriginalText, own_addresses: Sequence[str
     if not TOKEN.fullmatch(token):
         token = hashlib.sha256((entry.message_id or entry.id).encode()).hexdigest()[:32]
     draft.token = token
+    draft.opened_id = entry.message_id
     # Entries without an address are usernames, or text that the user has not corrected yet.
     draft.to, draft.cc, draft.bcc = (
         as_typed(headers.addresses(name)) for name in ("to", "cc", "bcc")

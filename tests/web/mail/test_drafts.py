@@ -64,7 +64,7 @@ class DraftTests(MailCase):
         self.assertEqual(self.fields(page)["subject"], "Ü")
 
     async def test_late_save_replaces_only_that_of_another_browser(self) -> None:
-        form, other = await self.new_form(), self.frontend.browser()
+        form, other = await self.new_form(base="", window=""), self.frontend.browser()
         await other.log_in("alice")
 
         async def save(browser, subject, changed_ms):

@@ -84,11 +84,12 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     former_places: tuple[tuple[str, int], ...] = ()  # folders and UIDs, see `former_places`
 
 
-class Revision(msgspec.Struct, frozen=True):
+class Revision(msgspec.Struct, frozen=True, omit_defaults=True):
     """When a draft was last changed, by the clock of the browser with this session."""
 
     session: str
     changed_ms: int
+    window: str = ""  # the open form that has saved it; servers of 0.6 do not tell
 
 
 class ThreadedMessage(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -9,8 +9,10 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.idempotency import day_of
+from penncloud.services.base.records import Slot
 from penncloud.services.base.rights import Edit
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail.mailbox.additions import Additions, NewEntry
@@ -18,6 +20,7 @@ from penncloud.services.mail.mailbox.cells import (
     ALL_COUNTERS,
     BY_MESSAGE_ID,
     CHANGES,
+    DELETED,
     MESSAGES,
     SEEN,
     UNDO,
@@ -55,6 +58,7 @@ from penncloud.store.table import AppendCell, Conflict, SubOperation
 # Messages that one mutation changes. Moving so many out of Junk can take all of its operations.
 FLAGS_PER_MUTATION: Final = 80
 ENTRIES_PER_MUTATION: Final = 19
+_LOOKUPS: Final = 10
 
 _Rewrite = Callable[[frozenset[str], Entry], StoredMessage]
 
@@ -67,6 +71,44 @@ class OutdatedRevision(PennCloudError):
         self.stored = stored
 
 
+class ReplacedMeanwhile(PennCloudError):
+    """The version of a draft that has just been read is no longer the stored one."""
+
+    def __init__(self) -> None:
+        super().__init__(tr("this draft has just been saved elsewhere; please try again"))
+
+
+@frozen
+class StoredVersion:
+    """The copies in a folder of the latest message with a Message-ID. There may be none."""
+
+    threaded: Slot[ThreadedMessage]
+    messages: Sequence[ReadMessage]
+
+    @property
+    def uids(self) -> list[int]:
+        return [uid for uid, _, _ in self.messages]
+
+    @property
+    def uid(self) -> int | None:
+        """The newest copy that no mail program has marked as deleted."""
+        return max(
+            (uid for uid, (flags, _), _ in self.messages if DELETED not in flags), default=None
+        )
+
+    @property
+    def revision(self) -> Revision | None:
+        return self.threaded.value.revision if self.threaded.value else None
+
+    def check_revision(self, new: Revision | None) -> None:
+        """Raise OutdatedRevision if the same form has saved a later version."""
+        old = self.revision
+        if old is None or new is None or (old.session, old.window) != (new.session, new.window):
+            return
+        if 0 < new.changed_ms < old.changed_ms:
+            raise OutdatedRevision(old)
+
+
 @frozen
 class Editor:
     """The changes of one mailbox. Each mutation also changes the counters and appends to the log."""
@@ -76,25 +118,47 @@ class Editor:
     _references: References
     _additions: Additions
 
+    async def find_version(
+        self, folder_id: str, message_id: str, kind: ReferenceKind = "inbox"
+    ) -> StoredVersion:
+        """Raises ReplacedMeanwhile."""
+        threaded = await self._row.read(BY_MESSAGE_ID[message_id])
+        for _ in range(_LOOKUPS):
+            uids = await uids_of(self._row, threaded.value, folder_id, kind)
+            messages = await self._row.select(MESSAGES.under(folder_id), uids)
+            if messages or threaded.value is None:
+                return StoredVersion(threaded, messages)
+            # A message that is replaced between the reads must not appear to be gone.
+            before, threaded = threaded, await self._row.read(BY_MESSAGE_ID[message_id])
+            if threaded.version == before.version:
+                return StoredVersion(threaded, ())
+        raise ReplacedMeanwhile
+
     @retry_on_conflict
     async def replace(
-        self, folder_id: str, new_entry: NewEntry, kind: ReferenceKind = "inbox"
+        self,
+        folder_id: str,
+        new_entry: NewEntry,
+        kind: ReferenceKind = "inbox",
+        expected: StoredVersion | None = None,
     ) -> int:
         """Add a message to a folder and delete the previous one with this Message-ID. Return the new UID.
 
         Both happen in one mutation. `kind` is the reference of the previous one.
-        Raises OutdatedRevision and the errors of `Additions`.
+        Raises OutdatedRevision, the errors of `Additions`, and ReplacedMeanwhile if the previous one is not
+        the `expected` one.
         """
-        threaded = await self._row.read(BY_MESSAGE_ID[new_entry.summary.message_id])
-        _check_revision(threaded.value, new_entry.revision)
-        uids = await uids_of(self._row, threaded.value, folder_id, kind)
-        messages = await self._row.select(MESSAGES.under(folder_id), uids)
+        previous = expected or await self.find_version(
+            folder_id, new_entry.summary.message_id, kind
+        )
+        previous.check_revision(new_entry.revision)
+        messages = previous.messages
         deleted, operations = self._delete_operations(folder_id, messages)
         freed = sum(entry.size for entry in deleted.values())
         threads = await Threads.of(self._row, [new_entry.summary])
         operations = [
             *await self._folder_list.conditions(folder_id),
-            threaded.if_unchanged(),
+            previous.threaded.if_unchanged(),
             *self._additions.operations(folder_id, new_entry, threads),
             *operations,
             *change_counters(folder_id, [new_entry.flags], _flags(messages)),
@@ -106,14 +170,11 @@ class Editor:
             result = await self._row.change(operations)
         except Conflict:
             await self._additions.check_not_expired([new_entry])
+            if expected:
+                raise ReplacedMeanwhile from None
             raise
         await self._references.release_deleted(deleted.values())
         return result.sums[0]
-
-    async def check_revision(self, message_id: str, revision: Revision | None) -> None:
-        """Raise OutdatedRevision if `replace` would."""
-        if revision is not None:
-            _check_revision(await self._row.get(BY_MESSAGE_ID[message_id]), revision)
 
     async def change_flags(
         self,
@@ -341,12 +402,6 @@ class Editor:
 
 def _log(change: Change) -> AppendCell:
     return CHANGES.entries.append(change)
-
-
-def _check_revision(message: ThreadedMessage | None, new: Revision | None) -> None:
-    old = message.revision if message else None
-    if old and new and old.session == new.session and old.changed_ms > new.changed_ms:
-        raise OutdatedRevision(old)
 
 
 def _flags(messages: Iterable[ReadMessage]) -> list[frozenset[str]]:

@@ -18,6 +18,7 @@ from penncloud.services.base.rights import Edit
 from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.mailbox.cells import DRAFT, SEEN, Revision
+from penncloud.services.mail.mailbox.editor import StoredVersion
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.message.compose import address_field
@@ -46,15 +47,18 @@ class Drafts:
         mailbox: Mailbox[Edit],
         content: AsyncIterator[bytes],
         revision: Revision | None = None,
+        expected: StoredVersion | None = None,
     ) -> int:
         """Store a draft and delete its previous version. Return its UID.
 
         `content` is a message with a Message-ID. Raises TooLarge, QuotaExceeded, OutdatedRevision,
-        Unavailable; then the previous version still exists.
+        ReplacedMeanwhile, Unavailable; then the previous version still exists.
         """
         async with mailbox.storing(self.limited(mailbox.name, content)) as new_entry:
             return await mailbox.editor.replace(
-                DRAFTS, evolve(new_entry, flags=frozenset({DRAFT, SEEN}), revision=revision)
+                DRAFTS,
+                evolve(new_entry, flags=frozenset({DRAFT, SEEN}), revision=revision),
+                expected=expected,
             )
 
     async def limited(self, user: str, content: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

@@ -58,16 +58,31 @@ export class Attachments {
   /** Return the new items. @param {Iterable<Attached>} files */
   add(files) {
     return [...files].map((file) => {
-      const item = this.#list.appendChild(copyOf("#attachment"));
-      item.dataset.size = String(file.size);
-      find("bdi", item).textContent = file.name;
-      find("span", item).textContent = sizeText(file.size);
-      find("button", item).setAttribute("aria-label", tr("Remove {name}", { name: file.name }));
+      const item = this.#append(file);
       Object.assign(find("input", item), { name: "cloud", value: file.path, checked: true, disabled: !file.path });
       this.unsaved.set(item, file);
       this.onChange();
       return item;
     });
+  }
+
+  /** Follow a change of the stored draft. @param {string[]} removed keys @param {import("./merging.js").StoredFile[]} added */
+  exchangeStored(removed, added) {
+    const inputs = /** @type {HTMLInputElement[]} */ (findAll("[name=keep]", this.#list));
+    inputs.filter(({ value }) => removed.includes(value)).forEach((input) => input.closest("li")?.remove());
+    for (const file of added) {
+      Object.assign(find("input", this.#append(file)), { value: file.key, checked: true, disabled: false });
+    }
+  }
+
+  /** @param {Attached} file */
+  #append({ name, size }) {
+    const item = this.#list.appendChild(copyOf("#attachment"));
+    item.dataset.size = String(size);
+    find("bdi", item).textContent = name;
+    find("span", item).textContent = sizeText(size);
+    find("button", item).setAttribute("aria-label", tr("Remove {name}", { name }));
+    return item;
   }
 
   /** @param {HTMLElement} item */

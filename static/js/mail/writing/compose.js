@@ -1,18 +1,21 @@
 // The form of a message. It is saved while it is written, and sent without leaving the page, to show progress and errors.
 
-import { repeating } from "../../core/http.js";
+import { RequestFailed, repeating } from "../../core/http.js";
 import { isComposing, tr } from "../../core/i18n.js";
+import { newId } from "../../core/ids.js";
 import { clickedLink } from "../../core/leaving.js";
 import "../../core/people-field.js";
 import { persisting, upload } from "../../core/upload.js";
 import { Attachments } from "./attachments.js";
 import { Autosave } from "./autosave.js";
 import { fieldsOf, find, findAll, targetOf } from "./elements.js";
+import { applyMerged } from "./merging.js";
 import { MessageText } from "./message-text.js";
 import { forgetUnsaved, keepUnsaved, restoreUnsaved } from "./unsaved-message.js";
 
 // Browsers send at most 64 KiB while a page is closed. A character can have three bytes.
 const MAX_FINAL_CHARS = 18_000;
+const GONE = 410;
 const HEADER_FIELDS = ["to", "cc", "bcc", "subject"];
 
 /** Tell the FormFrame in which this page is, if any. @param {string} name @param {unknown} [detail] */
@@ -41,6 +44,8 @@ export class ComposeForm {
   /** Whether this form has put the message into Drafts. An empty one is not saved. */
   isStored = false;
   #isSubmitted = false;
+  /** Whether changes from elsewhere have arrived since the user has last asked to send or to leave. */
+  #hasNews = false;
   #autosave = new Autosave(() => this.#store(), () => this.#saveWhenPossible());
   #attempts = new AbortController();
   #progress = /** @type {HTMLProgressElement} */ (find("#progress"));
@@ -49,6 +54,7 @@ export class ComposeForm {
   constructor(form) {
     const restored = restoreUnsaved(form);
     const fields = (this.fields = fieldsOf(form));
+    fields.window.value = newId(); // Two tabs can have the same page.
     this.form = form;
     this.url = form.dataset.url;
     this.attachments = new Attachments(form, () => {
@@ -72,7 +78,7 @@ export class ComposeForm {
 
   /** Whether nothing is lost if the form goes away. */
   get isSettled() {
-    return this.#autosave.isSaved && !this.#isSubmitted && !this.attachments.unsaved.size;
+    return this.#autosave.isSaved && !this.#isSubmitted && !this.#hasNews && !this.attachments.unsaved.size;
   }
 
   /** @param {string} [name] of a field; by default, where the user has to begin */
@@ -87,6 +93,7 @@ export class ComposeForm {
 
   /** Save now. If that fails, it is tried again later. */
   save() {
+    this.#hasNews = false;
     this.#saveWhenPossible();
     return this.#autosave.running?.catch(() => {});
   }
@@ -103,6 +110,11 @@ export class ComposeForm {
     // A key after Ctrl+Enter, which is meant for the list, must not become part of the message.
     form.addEventListener("beforeinput", (event) => this.#isSubmitted && event.preventDefault(), true);
     form.addEventListener("keydown", (event) => isComposing(event) || this.#press(event));
+    find("#merged button").onclick = () => {
+      find("#merged").hidden = true;
+      this.text.focus();
+    };
+    find("#gone button").onclick = () => this.#keepAsNew();
     find("#add-copies").onclick = () => {
       showCopies();
       fields.cc.focus();
@@ -141,12 +153,14 @@ export class ComposeForm {
       if (link && !link.isContentEditable && (this.#isUnsaved() || frameElement)) {
         event.preventDefault();
         await this.save();
-        parent.location.assign(link.href);
+        if (!this.#hasNews) {
+          parent.location.assign(link.href);
+        }
       }
     });
     // A reload can be faster than the last request, also if that is answered before the new page appears.
     let wasUnsaved = false;
-    const keep = () => (this.#isUnsaved() || (wasUnsaved && !this.#isSubmitted)) && keepUnsaved(this.form, [...this.attachments.unsaved.values()]);
+    const keep = () => (this.#isUnsaved() || (wasUnsaved && !this.#isSubmitted)) && keepUnsaved(this.form, [...this.attachments.unsaved.values()], this.#autosave.changedMs);
     addEventListener("pagehide", keep);
     document.addEventListener("visibilitychange", () => {
       keep();
@@ -191,9 +205,23 @@ export class ComposeForm {
         this.#autosave.change(); // An open form never gives up.
       } else if (!signal.aborted) {
         showStatus(tr("Draft not saved"));
-        showProblem(error.message);
+        showProblem(error.status === GONE ? "" : error.message);
       }
     }
+  }
+
+  #keepAsNew() {
+    forgetUnsaved(this.form);
+    this.fields.token.value = newId();
+    this.fields.base.value = "";
+    this.text.exchangeImages(new FormData(this.form).getAll("keep").map(String), []);
+    const url = new URL(location.href);
+    url.searchParams.delete("draft");
+    history.replaceState(null, "", url);
+    find("#gone").hidden = true;
+    this.text.focus();
+    this.#change();
+    this.save();
   }
 
   #draft() {
@@ -204,7 +232,32 @@ export class ComposeForm {
 
   /** @param {string} url @param {FormData} data */
   async #post(url, data) {
-    return (await upload(url, data, { onProgress: (sent, total) => (this.#progress.value = total && sent / total) })).json();
+    data.set("shows_merged", "1");
+    try {
+      const response = await upload(url, data, { onProgress: (sent, total) => (this.#progress.value = total && sent / total) });
+      find("#gone").hidden = true;
+      return await response.json();
+    } catch (/** @type {any} */ error) {
+      if (error.status === GONE) {
+        find("#gone").hidden = false;
+        find("#merged").hidden = true;
+      }
+      throw error;
+    }
+  }
+
+  /** Show the changes from elsewhere. The result still has to be saved. @param {FormData} sent @param {import("./merging.js").Merged} merged */
+  #merge(sent, merged) {
+    if (!applyMerged(this, sent, merged)) {
+      throw new RequestFailed(503, tr("Not saved yet. Trying again…"));
+    }
+    if (merged.fields.cc || merged.fields.bcc) {
+      showCopies();
+    }
+    this.#hasNews = true;
+    find("#merged span").textContent = merged.notice;
+    find("#merged").hidden = false;
+    this.#change();
   }
 
   /** @returns {Promise<number | void>} see Autosave */
@@ -217,6 +270,10 @@ export class ComposeForm {
     if (answer.newer_ms) {
       return answer.newer_ms;
     }
+    if (answer.merged) {
+      return this.#merge(data, answer.merged);
+    }
+    this.fields.base.value = answer.base ?? ""; // A server of 0.6 names none.
     this.isStored = !answer.is_empty;
     this.text.setStored(answer.images);
     this.attachments.setStored(added, answer.attachments);
@@ -241,6 +298,7 @@ export class ComposeForm {
       return;
     }
     this.#setSubmitted(true);
+    this.#hasNews = false;
     this.#attempts.abort();
     try {
       await this.#autosave.running?.catch(() => {}); // A draft that is saved later would stay.
@@ -250,8 +308,10 @@ export class ComposeForm {
         this.#autosave.change(); // Files are stored with the draft, so that sending again is cheap.
         await repeating(() => this.#autosave.save());
       }
-      const data = new FormData(this.form);
-      const { location: next } = await repeating(() => this.#post(button.getAttribute("formaction") ?? `${this.url}/send`, data));
+      const next = await this.#finish(button.getAttribute("formaction") ?? `${this.url}/send`);
+      if (!next) {
+        throw new RequestFailed(409, button.id === "discard" ? tr("The draft was not discarded. Check it first.") : tr("The message was not sent. Check it first."));
+      }
       forgetUnsaved(this.form);
       frameElement ? tellFrame("done", { next, notice: button.dataset.noticeText }) : location.replace(next);
     } catch (/** @type {any} */ error) {
@@ -261,9 +321,22 @@ export class ComposeForm {
     }
   }
 
+  /** Return the address of the next page, or nothing if the user has to see changes first. @param {string} url @returns {Promise<string | void>} */
+  async #finish(url) {
+    if (!this.#hasNews) {
+      const data = new FormData(this.form);
+      const answer = await repeating(() => this.#post(url, data));
+      return answer.merged ? this.#merge(data, answer.merged) : answer.location;
+    }
+  }
+
   /** @param {{ status: number, message: string }} error */
   async #showFailure({ status, message }) {
     tellFrame("failed");
+    if (status === GONE) {
+      this.#change(); // The window has the only copy now.
+      return;
+    }
     if (status === 422) {
       await checkRecipients();
     }

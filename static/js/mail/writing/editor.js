@@ -72,6 +72,25 @@ export class Editor extends Squire {
     this.root.classList.toggle("light", this.root.querySelector('[color], [bgcolor], [style*="color"]') !== null);
   }
 
+  /** Load another version of the text. The cursor keeps its paragraph and its place in it. @param {string} html */
+  reload(html) {
+    const before = this.getSelection().cloneRange();
+    const index = Math.max(0, [...this.root.children].findIndex((block) => block.contains(before.endContainer)));
+    before.setStart(this.root, index);
+    let offset = before.toString().length;
+    this.load(html);
+    const block = this.root.children[Math.min(index, this.root.children.length - 1)];
+    const texts = document.createTreeWalker(block, NodeFilter.SHOW_TEXT);
+    const cursor = new Range();
+    cursor.setStart(block, 0);
+    while (offset > 0 && texts.nextNode()) {
+      const { length } = /** @type {Text} */ (texts.currentNode);
+      cursor.setStart(texts.currentNode, Math.min(offset, length));
+      offset -= length;
+    }
+    this.setSelection(cursor);
+  }
+
   /** Return the HTML to send. */
   value() {
     // In a document without a window, so that browsers do not load the images.

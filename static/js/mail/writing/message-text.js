@@ -3,6 +3,7 @@
 import { postForm, request } from "../../core/http.js";
 import { Editor, IMAGE_TYPE } from "./editor.js";
 import { fieldsOf, find, findAll, targetOf } from "./elements.js";
+import { setKeepingCursor } from "./merging.js";
 import { swapInEditor, swapInText } from "./signature.js";
 import { connectToolbar } from "./toolbar.js";
 
@@ -49,6 +50,34 @@ export class MessageText {
   /** @param {Record<string, string>} keys of the images in the draft, by name */
   setStored(keys = {}) {
     this.editor.images.forEach((image, name) => (image.key = keys[name] ?? image.key));
+  }
+
+  /** Follow a change of the stored draft. @param {string[]} removed keys @param {import("./merging.js").StoredFile[]} added */
+  exchangeImages(removed, added) {
+    for (const image of this.editor.images.values()) {
+      if (image.key && removed.includes(image.key)) {
+        image.key = ""; // It is sent again if the text still has it.
+      }
+    }
+    const { token, folder, uid } = fieldsOf(this.form);
+    for (const { key, content_id: name } of added) {
+      const query = new URLSearchParams({ token: token.value, folder: folder.value, uid: uid.value, key });
+      this.#loadImage({ name, key, url: `${this.form.dataset.url}/compose/image?${query}` }).catch(() => {});
+    }
+  }
+
+  /** Show another version. @param {string} text @param {string} html is empty for a text without formatting */
+  replace(text, html) {
+    const hadFocus = document.hasFocus() && document.activeElement?.matches("#text, #editor");
+    find("#convert").setAttribute("aria-pressed", String(this.form.classList.toggle("plain", !html)));
+    if (html) {
+      this.editor.reload(html);
+    } else {
+      setKeepingCursor(this.#area, text);
+    }
+    if (hadFocus) {
+      this.focus();
+    }
   }
 
   focus() {

@@ -9,17 +9,21 @@ import { fieldsOf, find, findAll } from "./elements.js";
 
 // Within this time, a form in a frame follows the user to the next page.
 const FOLLOWING_MS = 30_000;
+// So many reloads in a row are remembered.
+const MAX_CONTINUED = 10;
 
 const messages = new Drafts(`unsaved-message:${userName}`, { isPerTab: true });
 // The form changes its address, and a reload at that moment can still load the earlier one.
 const firstUrl = location.href;
 
-/** @param {HTMLFormElement} form @param {Attached[]} unsaved */
-export function keepUnsaved(form, unsaved) {
+/** @param {HTMLFormElement} form @param {Attached[]} unsaved @param {number} changedMs */
+export function keepUnsaved(form, unsaved, changedMs) {
   const data = new FormData(form);
   const cloud = unsaved.filter(({ path }) => path);
   const uploading = unsaved.filter(({ path }) => !path).map(({ name }) => name);
-  const fields = { ...Object.fromEntries(data), csrf: "", keep: data.getAll("keep") };
+  // The next page has seen what this one has saved up to now, although its base may be older.
+  const continues = `${data.get("continues")} ${data.get("window")}:${changedMs}`.split(" ").slice(-MAX_CONTINUED).join(" ");
+  const fields = { ...Object.fromEntries(data), continues, csrf: "", keep: data.getAll("keep") };
   messages.save(`:${fieldsOf(form).token.value}`, { ...fields, cloud, uploading, url: location.href, firstUrl, until: Date.now() + FOLLOWING_MS });
 }
 
@@ -42,7 +46,7 @@ export function restoreUnsaved(form) {
   if (!message) {
     return null;
   }
-  for (const name of ["token", "to", "cc", "bcc", "subject", "text", "html"].filter((each) => each in message)) {
+  for (const name of ["token", "base", "continues", "to", "cc", "bcc", "subject", "text", "html"].filter((each) => each in message)) {
     fieldsOf(form)[name].value = message[name];
   }
   findAll("#sender option").forEach((option) => option.toggleAttribute("selected", option.textContent === message.sender));

@@ -1,0 +1,164 @@
+"""Merges a form with the version of its draft that was saved elsewhere.
+
+Drafts are saved while their author types, so there is no question as for other edits: both texts stay.
+The base names each recipient and each file, so that additions and removals of both sides count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from attrs import evolve, frozen
+
+from penncloud.services.base.edits import Base, values_of
+from penncloud.services.formats.addresses import comparable
+from penncloud.services.mail.message import html, plain_text
+from penncloud.services.mail.message.text_versions import Appearance, join_html, join_texts
+from penncloud.services.mail.message.typed_addresses import as_typed, read_typed
+from penncloud.web.mail._draft import Draft
+from penncloud.web.mail._prefill import StoredAttachment
+
+# The base of a form whose draft is not stored.
+UNSAVED: Final = str(Base.of({"uid": None}))
+_RECIPIENTS: Final = ("to", "cc", "bcc")
+
+
+@frozen
+class Merged:
+    """`has_both`: the subject or the text has both versions. `attachments` are those of the stored draft."""
+
+    draft: Draft
+    has_both: bool
+    attachments: Sequence[StoredAttachment]
+
+    def changes_to(self, typed: Draft) -> dict[str, object]:
+        """Return what merging.js has to change in the form."""
+        draft = self.draft
+        fields = {
+            name: getattr(draft, name)
+            for name in ("sender", *_RECIPIENTS, "subject")
+            if getattr(draft, name) != getattr(typed, name)
+        }
+        if (draft.text, draft.html) != (typed.text, typed.html):
+            fields |= {"text": draft.text, "html": draft.html}
+        images = html.embedded_images(draft.html)
+        added = [
+            values_of(each, ("key", "name", "size", "content_id"))
+            | {"is_in_text": each.content_id in images}
+            for each in self.attachments
+            if each.key in draft.keep and each.key not in typed.keep
+        ]
+        removed = [key for key in typed.keep if key not in draft.keep]
+        return {
+            "fields": fields,
+            "added": added,
+            "removed": removed,
+            "base": draft.base,
+            "uid": draft.uid,
+        }
+
+
+@frozen
+class Merger:
+    """For the drafts of one mailbox. The methods parse whole texts, so call them in a thread."""
+
+    _owner: str
+    _domain: str
+
+    def base_of(self, draft: Draft, uid: int) -> str:
+        """Return the base of a form that shows the draft with this UID."""
+        text = _appearance(draft)
+        values: dict[str, object] = {
+            "uid": uid,
+            "sender": self._sender(draft),
+            "subject": draft.subject.split(),
+            "text": text,
+            "words": text.words,
+        }
+        values |= {f"keep-{key}": True for key in draft.keep}
+        for name in _RECIPIENTS:
+            values |= {f"{name}-{key}": True for key in self._recipients(getattr(draft, name))}
+        return str(Base.of(values))
+
+    def merge(
+        self, base: Base, typed: Draft, stored: Draft, attachments: Sequence[StoredAttachment]
+    ) -> Merged:
+        """Return the form with the changes of `stored`. Fields to which that adds nothing stay as typed."""
+        merged = evolve(typed)
+        sender = self._sender(typed)
+        if base.has_seen("sender", sender) and sender != self._sender(stored):
+            merged.sender = stored.sender or self._sender(stored)
+        for name in _RECIPIENTS:
+            mine = self._recipients(getattr(typed, name))
+            theirs = self._recipients(getattr(stored, name))
+            keys = _merge_keys(base, name, mine, theirs)
+            if keys != list(mine):
+                setattr(merged, name, ", ".join(mine.get(key) or theirs[key] for key in keys))
+        merged.subject = _merge_subject(base, typed.subject, stored.subject)
+        merged.text, merged.html = _merge_text(base, typed, stored)
+        merged.keep = _merge_keys(base, "keep", typed.keep, stored.keep)
+        shown = html.embedded_images(merged.html)
+        merged.keep += [
+            each.key
+            for each in attachments
+            if each.content_id in shown and each.key not in merged.keep
+        ]
+        has_both_subjects = merged.subject not in (typed.subject, stored.subject)
+        has_both_texts = _appearance(merged) not in (_appearance(typed), _appearance(stored))
+        return Merged(merged, has_both_subjects or has_both_texts, attachments)
+
+    def _sender(self, draft: Draft) -> str:
+        return comparable(draft.sender or f"{self._owner}@{self._domain}")
+
+    def _recipients(self, text: str) -> dict[str, str]:
+        """Return the entries of a field by address. A text that is not clear yet is one entry."""
+        typed = read_typed(text)
+        if any(not each.word for each in typed.questions):
+            return {text.strip(): text}
+        return {
+            comparable(each.address).removesuffix(f"@{self._domain}"): as_typed([each])
+            for each in typed.entries
+        }
+
+
+def _merge_keys(base: Base, name: str, mine: Collection[str], theirs: Collection[str]) -> list[str]:
+    """The author's entries come last, because the last one may be half typed."""
+
+    def is_new(key: str) -> bool:
+        return not base.has_seen(f"{name}-{key}", True)
+
+    added = [key for key in theirs if key not in mine and is_new(key)]
+    return added + [key for key in mine if key in theirs or is_new(key)]
+
+
+def _merge_subject(base: Base, mine: str, theirs: str) -> str:
+    if base.has_seen("subject", theirs.split()) or mine.split() == theirs.split():
+        return mine
+    if base.has_seen("subject", mine.split()) or theirs.startswith(mine):
+        return theirs
+    return mine if mine.startswith(theirs) else f"{mine} / {theirs}"
+
+
+def _merge_text(base: Base, typed: Draft, stored: Draft) -> tuple[str, str]:
+    """Return the fields `text` and `html`."""
+    mine, theirs = _appearance(typed), _appearance(stored)
+    if base.has_seen("text", theirs) or mine == theirs:
+        return typed.text, typed.html
+    # A browser without scripts sends a text without its formatting.
+    if base.has_seen("text", mine) or (not typed.html and base.has_seen("words", mine.words)):
+        return stored.text, stored.html
+    if not (typed.html or stored.html):
+        return join_texts(typed.text, stored.text), ""
+    joined = join_html(_as_html(typed), _as_html(stored))
+    if joined == _as_html(typed):
+        return typed.text, typed.html
+    return plain_text.from_html(joined), joined
+
+
+def _as_html(draft: Draft) -> str:
+    return html.clean([draft.html])[0] if draft.html else plain_text.to_html(draft.text)
+
+
+def _appearance(draft: Draft) -> Appearance:
+    return Appearance.of_html(_as_html(draft)) if draft.html else Appearance.of_text(draft.text)

@@ -1,0 +1,139 @@
+"""Finds the stored draft of a form, and what its author has not seen of it.
+
+A form has seen the version whose UID is in its base, and those that it has saved itself: their responses may
+have been lost. Messages never change, so whoever deletes only these UIDs destroys nothing unseen.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from attrs import evolve, frozen
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.rights import Edit
+from penncloud.services.mail.mailbox.cells import DELETED, Revision
+from penncloud.services.mail.mailbox.editor import ReplacedMeanwhile, StoredVersion
+from penncloud.services.mail.mailbox.folders import DRAFTS
+from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.sending.sending import InvalidMessage
+from penncloud.store.table import Conflict
+from penncloud.web.core.context import WebContext
+from penncloud.web.mail import _prefill as prefill
+from penncloud.web.mail import _replies as replies
+from penncloud.web.mail._draft import Draft
+from penncloud.web.mail._draft_merging import UNSAVED, Merged, Merger
+from penncloud.web.mail._messages import MessageNotFound, Messages
+
+
+class DraftGone(InvalidMessage):
+    def __init__(self) -> None:
+        super().__init__(tr("this draft was sent, deleted or replaced elsewhere"))
+
+
+@frozen
+class SavedDrafts:
+    """The drafts in one mailbox, for the browser with `_session`."""
+
+    _context: WebContext
+    _messages: Messages
+    _mailbox: Mailbox[Edit]
+    _session: str
+
+    @property
+    def _merger(self) -> Merger:
+        return Merger(self._mailbox.name, self._context.cluster.domain)
+
+    async def base_of(self, draft: Draft, uid: int) -> str:
+        return await self._context.environment.run_in_thread(self._merger.base_of, draft, uid)
+
+    def revision_of(self, draft: Draft) -> Revision | None:
+        if not (draft.changed_ms or draft.window):
+            return None
+        return Revision(self._session, draft.changed_ms or 0, draft.window)
+
+    async def find(self, draft: Draft) -> StoredVersion:
+        message_id = draft_id(draft.token, self._context.cluster.domain)
+        return await self._mailbox.editor.find_version(DRAFTS, message_id)
+
+    def has_seen(self, draft: Draft, version: StoredVersion) -> bool:
+        """Return whether a form may replace a version. One without a base always may."""
+        if not draft.base or Base.parse(draft.base).has_seen("uid", version.uid):
+            return True
+        saved = version.revision
+        if saved is None or not saved.window or saved.session != self._session:
+            return False
+        continued_ms = draft.continues.get(saved.window, -1)
+        return saved.window == draft.window or saved.changed_ms <= continued_ms
+
+    async def merge_unseen(self, draft: Draft, version: StoredVersion) -> Merged | None:
+        """Return the form with the changes that were saved elsewhere, or None if it lacks none.
+
+        If a mail program has replaced its own draft, `draft.uid` becomes that of the new one.
+        Raises DraftGone, InvalidMessage and ReplacedMeanwhile.
+        """
+        if not draft.base or (version.uid and self.has_seen(draft, version)):
+            return None
+        base, uid = Base.parse(draft.base), version.uid
+        if await self._is_opened_one_stored(draft, base):
+            if uid is None:
+                return None
+            base = NO_BASE  # Two drafts have one Message-ID, and neither follows from the other.
+        elif uid is None and draft.base == UNSAVED:
+            if await self._mailbox.additions.delivered.find(_end_mark(draft)):
+                raise DraftGone
+            return None
+        elif uid is None:
+            uid = await self._find_successor(draft)
+            draft.uid = str(uid)
+        return await self._merge(base, draft, uid)
+
+    async def record_end(self, draft: Draft) -> None:
+        """Note that an opened draft was sent or discarded.
+
+        The form that has begun it may still repeat its first save, which would bring it back.
+        """
+        if draft.opened_uids:
+            marks = self._mailbox.additions.delivered
+            with suppress(Conflict):
+                await self._mailbox.row.change(marks.put(_end_mark(draft), ""))
+
+    async def _is_opened_one_stored(self, draft: Draft, base: Base) -> bool:
+        uids = [each for each in draft.opened_uids if base.has_seen("uid", each)]
+        return any(DELETED not in x.flags for x in await self._mailbox.flags_of(DRAFTS, uids))
+
+    async def _find_successor(self, draft: Draft) -> int:
+        if draft.opened_id and draft.opened_uids:
+            version = await self._mailbox.editor.find_version(DRAFTS, draft.opened_id)
+            if version.uid:
+                return version.uid
+        raise DraftGone
+
+    async def _merge(self, base: Base, draft: Draft, uid: int) -> Merged | None:
+        in_thread = self._context.environment.run_in_thread
+        try:
+            message = await self._messages.open(self._mailbox, DRAFTS, uid)
+        except MessageNotFound as error:
+            raise ReplacedMeanwhile from error
+        text, is_cut = await self._messages.text(message)
+        if is_cut:
+            raise InvalidMessage(tr("This message is too long to be edited here."))
+        html = await self._messages.editable_html(message) if message.contents.has_html else ""
+        attachments = await in_thread(prefill.stored_attachments, message)
+        stored = prefill.resume(message, prefill.OriginalText(text, html), ())
+        stored.sender = "".join(each.address for each in replies.addresses(message, "from")[:1])
+        stored.keep = [each.key for each in attachments]
+        merged = await in_thread(self._merger.merge, base, draft, stored, attachments)
+        if merged.draft == draft:
+            return None
+        return evolve(merged, draft=evolve(merged.draft, base=await self.base_of(stored, uid)))
+
+
+def draft_id(token: str, domain: str) -> str:
+    """Return the Message-ID of a draft."""
+    return f"<{token}@{domain}>"
+
+
+def _end_mark(draft: Draft) -> str:
+    return f"draft-{draft.token}"

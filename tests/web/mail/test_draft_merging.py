@@ -1,0 +1,185 @@
+"""One draft in two windows, or in a window and a mail program."""
+
+import json
+import re
+
+from penncloud.services.mail.mailbox.editor import ReplacedMeanwhile
+from tests.web.mail.test_mail import MailCase, multipart
+
+
+class Window:
+    """An open form. With `shows_merged`, it acts as its script does, and otherwise as a page that closes."""
+
+    def __init__(self, browser, url, fields, keep):
+        self.browser, self.url, self.fields, self.keep = browser, url, fields, keep
+
+    async def post(self, action="save", file="", accept="application/json", **typed):
+        self.fields |= typed
+        fields = [*self.fields.items(), *(("keep", key) for key in self.keep)]
+        body, headers = multipart(fields, [(file, "text/plain", b"x")] if file else [])
+        return await self.browser.send(
+            "POST", f"{self.url}/{action}", body, headers | {"accept": accept}
+        )
+
+    async def save(self, file="", **typed):
+        answer = json.loads((await self.post(file=file, shows_merged="1", **typed)).text)
+        if merged := answer.get("merged"):
+            self.fields |= merged["fields"] | {"base": merged["base"], "uid": merged["uid"]}
+            self.keep = [key for key in self.keep if key not in merged["removed"]]
+            self.keep += [each["key"] for each in merged["added"]]
+            await self.save(file)
+            return merged["notice"]
+        self.fields["base"] = answer["base"]
+        self.keep = answer.get("attachments", self.keep)
+        return ""
+
+
+class MergingTests(MailCase):
+    url, owner = "/mail", "bob"
+
+    @property
+    def mailbox(self):
+        return self.frontend.context.cloud.mail.mailbox(self.owner)
+
+    async def uids(self, folder="drafts"):
+        return [each.uid async for each in self.mailbox.flags(folder)]
+
+    async def open(self, path="", browser=None):
+        browser = browser or self.bob
+        if not path:
+            (uid,) = await self.uids()
+            path = f"drafts/{uid}"
+        page = (await browser.get(f"{self.url}/{path}")).text
+        return Window(
+            browser, self.url, self.fields(page), re.findall(r'name="keep" value="(\w+)"', page)
+        )
+
+    async def begin(self, **typed):
+        computer = await self.open("compose")
+        await computer.save(**{"to": "alice", "subject": "Trip", "text": "Hi"} | typed)
+        return computer, await self.open()
+
+    async def assert_stored(self, **expected):
+        fields = (await self.open()).fields
+        self.assertEqual({name: fields[name] for name in expected}, expected)
+
+    async def append(self, message_id, text):
+        raw = f"Message-ID: {message_id}\r\nTo: alice\r\nSubject: Trip\r\n\r\n{text}"
+        await self.deliver_only(raw.encode(), "drafts")
+
+    async def test_changes_to_different_fields_merge(self):
+        computer, phone = await self.begin(to="alice, a@x.org", file="old.txt")
+        phone.keep = []
+        await phone.save(text="Hi. At six?", to="alice@penncloud, p@x.org", file="phone.txt")
+        notice = await computer.save(subject="Hike", to="alice, a@x.org, c@x.org", file="pc.txt")
+        self.assertIn("those changes", notice)
+        await self.assert_stored(subject="Hike", text="Hi. At six?", to="p@x.org, alice, c@x.org")
+        page = await self.bob.get(f"/mail/compose?draft={phone.fields['token']}")
+        self.assertEqual(re.findall(r"<bdi>(\w+)\.txt", page.text), ["phone", "pc"])
+
+    async def test_both_texts_stay_with_one_quote(self):
+        html = '<div>Hi</div><div>{}</div><blockquote type="cite">When?</blockquote>'.format
+        computer, phone = await self.begin(html=html("At"))
+        await phone.save(html=html("At &lt;six&gt;"), subject="Walk")
+        self.assertIn("Both", await computer.save(html=html("At <b>ten</b>"), subject="Hike"))
+        await self.assert_stored(text="Hi\nAt ten\nAt <six>\n> When?", subject="Hike / Walk")
+        self.assertIn("<b>ten</b>", computer.fields["html"])
+
+    async def test_formatting_is_a_change_and_other_markup_is_not(self):
+        computer, phone = await self.begin(html="<p><strong>Hi</strong> you</p>")
+        await computer.save(html="<p><strong>Hi</strong> <i>you</i></p>")
+        await phone.save(html="<div><b>Hi</b> you<br></div>", subject="Hike")
+        self.assertEqual(phone.fields["html"], computer.fields["html"])
+
+    async def test_closing_page_stores_both_texts_once(self):
+        computer, phone = await self.begin()
+        await phone.save(text="Hi\nsix")
+        for _ in range(2):
+            await computer.post(text="Hi\nten", shows_merged="")
+            await self.assert_stored(text="Hi\nten\nsix")
+
+    async def test_own_save_is_no_conflict_after_a_lost_response_or_a_reload(self):
+        computer, _ = await self.begin()
+        await computer.post(text="one", changed_ms="1")
+        await computer.post(text="two", changed_ms="2")
+        old = computer.fields["window"]
+        copied_tab = await computer.post(text="three", window="a" * 32, continues=f"{old}:1")
+        self.assertIn("merged", json.loads(copied_tab.text))
+        self.assertEqual(await computer.save(continues=f"{old}:2"), "")
+        await self.assert_stored(text="three")
+
+    async def test_stale_window_neither_sends_nor_deletes_unseen_text(self):
+        computer, phone = await self.begin()
+        await phone.save(text="At six?")
+        for action in ("send", "schedule", "discard"):
+            answer = json.loads((await computer.post(action)).text)
+            self.assertEqual(answer["merged"]["fields"]["text"], "At six?")
+        page = await computer.post("send", accept="text/html", shows_merged="")
+        self.assertEqual(self.fields(page.text)["text"], "At six?")
+        await computer.save(to="", subject="", text="")
+        await self.assert_stored(text="At six?")
+        await self.process_queue()
+        self.assertEqual(await self.uids("sent"), [])
+
+    async def test_ended_draft_is_neither_revived_nor_sent(self):
+        for ending in ("send", "discard"):
+            for is_answered in (True, False):
+                computer = await self.open("compose")
+                await (computer.save if is_answered else computer.post)(to="alice", text="Hi")
+                await (await self.open()).post(ending)
+                for action in ("save", "send", "schedule"):
+                    self.assertEqual((await computer.post(action, text="More")).status, 410)
+                self.assertEqual(await self.uids(), [])
+        page = await computer.post(accept="text/html")
+        await computer.save(**self.fields(page.text))
+        await self.assert_stored(text="More")
+
+    async def test_mail_program_replaces_its_draft_and_ours(self):
+        await self.append("<odd@phone>", "Hi")
+        computer = await self.open()
+        for message_id in ("<odd@phone>", f"<{computer.fields['token']}@penncloud>"):
+            old = await self.uids()
+            await self.append(message_id, message_id)
+            await self.mailbox.editor.delete("drafts", old)
+            await computer.save(cc=f"c{old[0]}@x.org")
+            await self.assert_stored(text=message_id, cc=f"c{old[0]}@x.org")
+        await self.mailbox.editor.change_flags(
+            "drafts", await self.uids(), frozenset({"\\Deleted"}).union
+        )
+        await self.append("<other@phone>", "New")
+        self.assertEqual((await computer.post()).status, 410)
+
+    async def test_second_draft_with_the_same_message_id_loses_neither_text(self):
+        await self.append("<odd@phone>", "Hi")
+        await (await self.open()).save(text="ten")
+        await self.append("<odd@phone>", "six")
+        await (await self.open("drafts/3")).save(subject="Trip!")
+        await self.assert_stored(text="six\nten")
+
+    async def test_members_of_a_shared_mailbox(self):
+        groups = self.frontend.context.cloud.groups
+        await groups.create("info", members=["alice", "bob"])
+        await groups.update("info", has_mailbox=True)
+        self.url, self.owner = "/mail/@info", "info"
+        bob, _ = await self.begin()
+        alice = await self.open(browser=self.alice)
+        await alice.save(text="At six?")
+        await bob.save(subject="Hike")
+        await self.assert_stored(subject="Hike", text="At six?")
+        await bob.post("send")
+        self.assertEqual((await alice.post("send")).status, 410)
+
+    async def test_save_during_an_upload_is_not_overwritten(self):
+        _, phone = await self.begin()
+        message_id = phone.fields["opened_id"]
+        version = await self.mailbox.editor.find_version("drafts", message_id)
+
+        async def upload():
+            yield f"Message-ID: {message_id}\r\n\r\nLate".encode()
+            await phone.save(text="At six?")
+
+        with self.assertRaises(ReplacedMeanwhile):
+            await self.frontend.context.cloud.mail.drafts.save(
+                self.mailbox, upload(), None, version
+            )
+        await self.assert_stored(text="At six?")
