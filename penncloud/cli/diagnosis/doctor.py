@@ -22,13 +22,15 @@ from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import SECTIONS, Cluster, read_file, section
 from penncloud.platform.disks.disk_encryption import DiskEncryption
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.resources import manual_dir
 from penncloud.rpc.endpoints import address_text, client_endpoint, connect
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.findings import Finding
 from penncloud.services.cloud import Cloud
 from penncloud.services.health import server_findings, thefts
 from penncloud.services.health.checks import Checks
+from penncloud.services.health.help_sections import with_help
 from penncloud.services.health.reports import TIMEOUT_S, is_running
 from penncloud.services.health.status import Health, Status
 from penncloud.store.client.directory import NodeInfo
@@ -81,7 +83,7 @@ def run(arguments: argparse.Namespace) -> int:
             await _check_thefts(arguments, cloud)
             status = await health.status()
         status = status.including([*ports, *own])
-        _print(arguments, status)
+        _print(arguments, status, http.lb_url if http else "")
         return FAILED if status.level == "bad" else DONE
 
     return with_cloud(arguments, examine, needs_directory=True, checks_version=False)
@@ -94,7 +96,7 @@ async def _check_thefts(arguments: argparse.Namespace, cloud: Cloud) -> None:
         await thefts_of(arguments, cloud).check()
 
 
-def _print(arguments: argparse.Namespace, status: Status) -> None:
+def _print(arguments: argparse.Namespace, status: Status, origin: str) -> None:
     rows: list[tuple[str, str, str]] = []
     for finding in status.findings:
         rows.append(
@@ -102,8 +104,21 @@ def _print(arguments: argparse.Namespace, status: Status) -> None:
         )
         if finding.advice and not finding.accepted:
             rows.append(("", "", f"-> {finding.advice}"))
+        if finding.is_problem:
+            rows.append(("", "", f"   see {_help_location(finding.help, status, origin)}"))
     document = {"findings": status.findings, "level": status.level, "summary": status.summary}
     print_list(arguments, ("LEVEL", "SUBJECT", "FINDING"), rows, **document)
+
+
+def _help_location(path: str, status: Status, origin: str) -> str:
+    """Return the address of a section of the manual, or its file if the cloud's pages may not open."""
+    if origin and status.level != "bad":
+        return origin.rstrip("/") + path
+    page, mark, anchor = path.removeprefix("/help/").partition("#")
+    try:
+        return f"{manual_dir() / page}.md{mark}{anchor}"
+    except ConfigurationError:  # An incomplete installation must not hide the findings.
+        return path
 
 
 # -- this host ---------------------------------------------------------------------------------------
@@ -116,7 +131,7 @@ async def _check_ports(environment: Environment, checks: Checks) -> list[Finding
     except Unavailable:
         return []  # The other findings say so.
     found = await gather(_check_port(environment, node) for node in nodes if is_running(node))
-    return [each for each in found if each is not None]
+    return with_help("ports", (each for each in found if each is not None))
 
 
 async def _check_port(environment: Environment, node: NodeInfo) -> Finding | None:
@@ -145,7 +160,8 @@ def _check_host(
     findings = [_check_disk(environment, path) for path in dict.fromkeys(directories)]
     findings += map(_check_encryption, dict.fromkeys(directories))
     certificates = sorted(Path(cluster.tls_dir).glob("*.pem")) if cluster.tls_dir else []
-    return findings + [_check_certificate(path, environment.now()) for path in certificates]
+    validities = [_check_certificate(path, environment.now()) for path in certificates]
+    return with_help("disks", findings) + with_help("certificates", validities)
 
 
 def _check_disk(environment: Environment, path: str) -> Finding:
@@ -161,7 +177,8 @@ def _check_disk(environment: Environment, path: str) -> Finding:
             sync_s = (clock.seconds() - began) / _SYNC_COUNT
     except OSError as error:
         text = f"not writable: {error.strerror or error}"
-        return Finding("bad", path, text, "check the directory's permissions and the disk")
+        advice = "check the directory's permissions and the disk"
+        return Finding("bad", path, text, advice, help="/help/running/repair#permission-denied")
     return server_findings.check_disk(path, usage.free, usage.total, sync_s)
 
 

@@ -19,6 +19,7 @@ class Finding(msgspec.Struct, frozen=True):
     key: tells the problems of a subject apart. Unlike the text, it stays the same while a problem lasts.
     url: the path of the page of the admin console that helps, if there is one.
     wordings: by field, those of the texts that were given as messages. The fields are plain English.
+    help: the path of its section of the manual. `health/help_sections.py` fills it in.
     """
 
     level: Level
@@ -28,6 +29,7 @@ class Finding(msgspec.Struct, frozen=True):
     key: str = ""
     url: str = ""
     wordings: dict[str, Wording] = {}
+    help: str = ""
 
     def __post_init__(self) -> None:
         for name in ("subject", "text", "advice"):

@@ -74,7 +74,7 @@ async def announce(common: Common, news: Announcement) -> bool:
     )
     if begun or ended:
         subject = Listed.of((f"[{domain}]", _title(begun, ended)), " ")
-        body = _body(begun, ended, common.http.lb_url.rstrip("/") + _PAGE)
+        body = _body(begun, ended, common.http.lb_url.rstrip("/"))
         users = {x.recovery_address.lower(): x.name for x in administrators if x.recovery_address}
         users |= {f"{each.name}@{domain}": each.name for each in administrators}
 
@@ -114,9 +114,17 @@ def _line(finding: Finding) -> str:
     return Listed.of((finding.message("subject"), finding.message("text")), ": ")
 
 
-def _item(text: str, advice: str = "") -> str:
-    item = Listed.of(("*", text), " ")
-    return Listed.of((item, tr("What to do: {advice}", advice=advice)), "\n  ") if advice else item
+def _item(text: str) -> str:
+    return Listed.of(("*", text), " ")
+
+
+def _problem(finding: Finding, origin: str) -> str:
+    lines = [_item(_line(finding))]
+    if finding.advice:
+        lines.append(tr("What to do: {advice}", advice=finding.message("advice")))
+    if finding.help:
+        lines.append(tr("Help: {url}", url=origin + finding.help))
+    return Listed.of(lines, "\n  ")
 
 
 def _subjects(findings: Sequence[Finding]) -> str:
@@ -130,11 +138,11 @@ def _subjects(findings: Sequence[Finding]) -> str:
     )
 
 
-def _body(begun: Sequence[Finding], ended: Sequence[Finding], url: str) -> str:
+def _body(begun: Sequence[Finding], ended: Sequence[Finding], origin: str) -> str:
     parts: list[str] = []
     if begun:
         parts.append(tr("PennCloud has found this:"))
-        parts += [_item(_line(x), x.message("advice")) for x in begun]
+        parts += [_problem(each, origin) for each in begun]
         parts.append(tr("You get no reminder, but a message when it is over."))
     if ended:
         parts.append(tr("This is over:"))
@@ -148,5 +156,6 @@ def _body(begun: Sequence[Finding], ended: Sequence[Finding], url: str) -> str:
             )
             for each in ended
         ]
+    url = origin + _PAGE
     parts.append(tr('{url} and the command "penncloud doctor" show the present state.', url=url))
     return Listed.of(parts, "\n\n")

@@ -26,6 +26,7 @@ from penncloud.platform.i18n import Listed, message_of, tr, trc
 from penncloud.platform.releases import Release
 from penncloud.platform.resources import version
 from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.declarations import Feature
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.migrations import DataTooNew
 from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
@@ -41,6 +42,7 @@ from penncloud.services.health import (
     scanner_findings,
     server_findings,
 )
+from penncloud.services.health.help_sections import with_help
 from penncloud.services.health.latest import CALL_TIMEOUT_S, Latest
 from penncloud.services.health.reports import ServerReport, machine_releases, read_reports
 from penncloud.services.mail.authentication.dns_records import RecordChecker
@@ -162,7 +164,8 @@ class Checks:
                 failed.append((check, outcome.value))
             elif outcome is not None:
                 results[check.name] = outcome
-        return Checkup(results | {FAILURES: Result(self._explain(failed))}, running)
+        results[FAILURES] = Result(with_help(FAILURES, self._explain(failed)))
+        return Checkup(results, running)
 
     async def view(self) -> ClusterView:
         """Return the state of the cluster that the checks use. Raises Unavailable."""
@@ -259,16 +262,18 @@ class Checks:
 
     async def _check_hosts(self) -> Result:
         (nodes, reports), history = await both(self.reports(), self._disk_history())
-        found: dict[str, Finding | None] = {}
+        found: dict[str, list[Finding]] = {}
         for machine in by_machine(nodes):
             own = [reports[node.id] for node in machine.nodes if node.id in reports]
             disk = tr("disk of {name}", name=machine.name)
             certificates = tr("certificates of {name}", name=machine.name)
-            found[disk] = server_findings.check_disks(disk, own, history)
-            found[certificates] = server_findings.check_certificates(certificates, own, self._now())
+            space = server_findings.check_disks(disk, own, history)
+            validity = server_findings.check_certificates(certificates, own, self._now())
+            found[disk] = with_help("disks", [space] if space else [])
+            found[certificates] = with_help("certificates", [validity] if validity else [])
         return Result(
-            [each for each in found.values() if each is not None],
-            [subject for subject, each in found.items() if each is None],
+            [each for findings in found.values() for each in findings],
+            [subject for subject, findings in found.items() if not findings],
         )
 
     async def _disk_history(self) -> Mapping[str, Sequence[DiskUse]]:
@@ -279,7 +284,10 @@ class Checks:
             return {}
 
     async def _check_features(self) -> Result:
-        found = await gather(feature.findings() for feature in self._common.features)
+        async def check(feature: Feature) -> list[Finding]:
+            return with_help(feature.name, await feature.findings())
+
+        found = await gather(map(check, self._common.features))
         return Result([each for findings in found for each in findings])
 
     async def _check_certificate(self) -> Result:
@@ -429,7 +437,8 @@ class Checks:
 
 async def _logged(check: Check) -> Result:
     try:
-        return await check.run()
+        result = await check.run()
+        return Result(with_help(check.name, result.findings), result.unknown)
     except (PennCloudError, CancelledError, DeferredTimeout):
         raise
     except Exception:

@@ -43,7 +43,8 @@ class NoSuchWarning(PennCloudError):
 class Entry(msgspec.Struct, frozen=True):
     """The result of a check. `level` is bad, warn or ok, and `advice` says what to do.
 
-    `id` names the problem. `url` is the path of a page that helps, or empty.
+    `id` names the problem. `url` is the path of a page that helps, or empty. `help` is the path of its
+    section of the manual.
     """
 
     level: Level
@@ -53,6 +54,7 @@ class Entry(msgspec.Struct, frozen=True):
     id: str
     url: str
     accepted: bool
+    help: str = ""
 
     @property
     def is_problem(self) -> bool:
@@ -96,6 +98,7 @@ def _entry(finding: Finding, accepted: Collection[str] = ()) -> Entry:
         finding.id,
         finding.url,
         is_accepted(finding, accepted),
+        finding.help,
     )
 
 
