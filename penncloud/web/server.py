@@ -52,6 +52,7 @@ from penncloud.web import (
     search,
     trash,
 )
+from penncloud.web import help as help_pages
 from penncloud.web.app import mount as mount_app
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
@@ -71,6 +72,7 @@ _PACKAGES: Final = (
     people,
     meetings,
     search,
+    help_pages,
     trash,
     admin,
     moving,

@@ -37,6 +37,7 @@ AREAS: Final = {
     "guest": _pages("", "login signup forgot guest/login"),
     "account": [
         Stop("/"),
+        *_pages("", "help help/using/forms help?q=share"),
         *_pages("", "search?q=Thursday notifications notifications/settings account trash"),
         *_pages("/account", "profile groups groups/lab mail-apps calendar-apps file-apps phone"),
         *(Stop(f"/account?section={name}") for name in ("security", "apps", "devices")),

@@ -1,4 +1,4 @@
-"""Tests that wheels and editable installations provide commands, roles, templates, static files and the manual.
+"""Wheels and editable installations provide commands, roles, templates, static files and the manual.
 
 Each is installed, without its dependencies, into an environment of its own that borrows those of the
 environment that runs the tests.

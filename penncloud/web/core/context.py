@@ -26,6 +26,7 @@ from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web.core.endpoints import Endpoint
 from penncloud.web.core.events import Events
+from penncloud.web.core.help_links import help_url, role_of
 from penncloud.web.core.languages import locale_of, note_browser
 from penncloud.web.core.rendering import create_templates, in_language
 from penncloud.web.core.request import WebRequest
@@ -178,11 +179,11 @@ class WebContext:
         `problem` tells why the user's input was refused. With one, the response has `problem_status`.
 
         Besides `values`, templates can use `problem`, `session` (or none), `csrf`, `path`,
-        `navigation`, `appearance`, `lb_url`, `is_redirected` and `domain`.
+        `navigation`, `help_url`, `appearance`, `lb_url`, `is_redirected` and `domain`.
         """
         if problem:
             request.setResponseCode(problem_status)
-        common = self._begin_page(request, problem)
+        common = self._begin_page(request, template, problem)
         return self.templates.get_template(template).render(common | values).encode()
 
     def part(self, template: str, **values: Any) -> Markup:
@@ -191,12 +192,12 @@ class WebContext:
 
     async def long_page(self, request: WebRequest, template: str, **values: Any) -> bytes:
         """Render a template with hundreds of rows like `page`, and give way meanwhile."""
-        common = self._begin_page(request, "")
+        common = self._begin_page(request, template, "")
         pieces = self.templates.get_template(template).generate(common | values)
         parts = paced(self.environment, chunks(pieces, _PIECES_PER_STEP))
         return "".join(["".join(part) async for part in parts]).encode()
 
-    def _begin_page(self, request: WebRequest, problem: str) -> dict[str, Any]:
+    def _begin_page(self, request: WebRequest, template: str, problem: str) -> dict[str, Any]:
         """Set the content type, and return the values that all templates can use."""
         request.setHeader(b"content-type", b"text/html; charset=utf-8")
         return {
@@ -205,6 +206,7 @@ class WebContext:
             "csrf": request.csrf,
             "path": request.path.decode("utf-8", "replace"),
             "navigation": self.navigation,
+            "help_url": help_url(template, role_of(request.session), self.cloud.parts.off),
             "appearance": self.cloud.settings.appearance,
             "lb_url": self.config.lb_url,
             # If False, the load balancer has the same address as the page.

@@ -4,10 +4,12 @@ from functools import partial
 
 from tests.rights.table import (
     ADMIN,
+    ADMINS,
     ANYBODY,
     NOBODY,
     USERS,
     VISITORS,
+    WITH_GUEST,
     Section,
     Thing,
     changes,
@@ -37,6 +39,10 @@ FILES = [
     public(
         "GET /(service-worker.js|clear-cache|healthz|.well-known/mta-sts.txt|api/v1/openapi.json)"
     ),
+    public("GET /help(|?q=form|/using/forms|/images/form.png)"),
+    does("GET /help/using/chat", WITH_GUEST, status=200),
+    does("GET /help/using/mail", USERS, status=200),
+    does("GET /help/running/backup", ADMINS, status=200),
     public("GET /colours/990000.css"),
     public("GET /static/0/languages/de.js"),
     public("POST /share"),

@@ -1,0 +1,174 @@
+"""Who gets which pages of the manual, and where the frame's link "Help" leads.
+
+A target is the path of a page in docs/ without `.md`, and can have an anchor: `using/forms#make-a-form`.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from attrs import frozen
+
+from penncloud.platform.cache import memoized
+from penncloud.services.identity.logins.sessions import Session
+
+Role = Literal["visitor", "guest", "member", "admin"]
+
+# Each role also gets the pages of those before it. Members get all of using/ and reference/.
+FOR_VISITORS: Final = (
+    "faq",
+    "using/visitors",
+    "using/account",
+    "using/guests",
+    "using/viewer",
+    "using/documents",
+    "using/document-formatting",
+    "using/spreadsheets",
+    "using/spreadsheet-parts",
+    "using/forms",
+    "using/polls",
+    "using/mailing-lists",
+)
+FOR_GUESTS: Final = (
+    *FOR_VISITORS,
+    "using/files",
+    "using/calendar",
+    "using/chat",
+    "using/chat-writing",
+    "using/search",
+    "using/notifications",
+    "using/languages",
+)
+FOR_MEMBERS: Final = (*FOR_GUESTS, "running/security")
+SECTIONS_FOR_ADMINS: Final = ("faq#running-the-cloud",)
+
+# What nobody gets while a part is off. Administrators keep all pages on running, because the data stays.
+BY_PART: Final = {
+    "calendars": (
+        "using/calendar",
+        "using/calendar-sharing",
+        "using/invitations",
+        "using/tasks",
+        "using/search#find-an-event",
+        "using/visitors#follow-a-calendar",
+    ),
+    "chat": (
+        "using/chat",
+        "using/chat-writing",
+        "using/bots",
+        "using/polls#ask-in-chat",
+        "using/search#find-a-chat-message",
+    ),
+    "contacts": ("using/contacts",),
+    "forms": (
+        "using/forms",
+        "using/polls",
+        "using/chat#ask-for-votes",
+        "using/visitors#answer-a-form",
+    ),
+    "lists": ("using/mailing-lists",),
+    "spreadsheets": (
+        "using/spreadsheets",
+        "using/spreadsheet-parts",
+        "reference/cells",
+        "reference/spreadsheet-files",
+    ),
+}
+
+# By the beginning of a template's name. The longest one counts whose target the reader gets.
+BY_TEMPLATE: Final = {
+    "account/": "using/account",
+    "account/calendar_apps": "using/apps#connect-calendars-and-contacts",
+    "account/file_apps": "using/webdav",
+    "account/forgot": "using/account#reset-a-forgotten-password",
+    "account/login": "faq",
+    "account/phone": "using/phone",
+    "account/two_factor": "using/account#turn-on-two-factor-authentication",
+    "admin/": "running/configure#the-admin-console",
+    "admin/add_machine": "running/machines#add-a-machine",
+    "admin/addresses": "running/mail#addresses",
+    "admin/appearance": "running/appearance",
+    "admin/audit": "running/joining#see-who-has-done-what",
+    "admin/backups": "running/backup",
+    "admin/delete_owner": "running/accounts#delete-an-account",
+    "admin/dns": "running/dns",
+    "admin/group": "running/joining#create-a-group",
+    "admin/guest": "running/guests",
+    "admin/import": "running/joining#invite-people",
+    "admin/jobs": "running/monitor#jobs",
+    "admin/links": "using/team-folders#for-administrators",
+    "admin/mail_queue": "running/mail#the-queue",
+    "admin/mail_reports": "running/mail-reports",
+    "admin/overview": "running/monitor",
+    "admin/recovery_key": "running/backup#the-recovery-key",
+    "admin/rooms": "using/invitations#book-a-room",
+    "admin/servers": "running/machines",
+    "admin/tablets": "running/repair#a-tablet-has-a-problem",
+    "admin/user": "running/accounts",
+    "app/": "using/phone#share-from-other-apps",
+    "calendars/": "using/calendar",
+    "calendars/public": "using/visitors#follow-a-calendar",
+    "calendars/rooms": "using/invitations#book-a-room",
+    "calendars/sharing": "using/calendar-sharing",
+    "calendars/subscriptions": "using/calendar-sharing#subscribe-to-an-outside-calendar",
+    "calendars/task": "using/tasks",
+    "chat/": "using/chat",
+    "chat/webhooks": "using/bots",
+    "contacts/": "using/contacts",
+    "files/": "using/files",
+    "files/document": "using/documents",
+    "files/preview": "using/viewer",
+    "files/share": "using/sharing",
+    "files/sheet": "using/spreadsheets",
+    "forms/": "using/forms",
+    "forms/answer": "using/forms#answer-change-and-withdraw",
+    "forms/date": "using/polls#find-a-date",
+    "guests/": "using/guests#if-you-are-a-guest",
+    "mail/": "using/mail",
+    "mail/apps": "using/apps#connect-a-mail-app",
+    "mail/filter": "using/organizing-mail#sort-mail-with-filters",
+    "mail/list_": "using/mailing-lists",
+    "mail/search": "using/search#find-mail",
+    "moving/": "using/move-in",
+    "notifications/": "using/notifications",
+    "people/": "using/account#change-your-profile",
+    "push/": "using/phone#turn-on-push-messages",
+    "search/": "using/search",
+    "trash/": "using/trash",
+}
+
+
+@frozen
+class Reader:
+    role: Role
+    parts_off: frozenset[str] = frozenset()
+
+    def gets(self, target: str) -> bool:
+        page = target.partition("#")[0]
+        hidden = [each for part in self.parts_off for each in BY_PART.get(part, ())]
+        if page in hidden or target in hidden:
+            return False
+        if self.role == "admin":
+            return True
+        if target in SECTIONS_FOR_ADMINS:
+            return False
+        if self.role == "member":
+            return page.startswith(("using/", "reference/")) or page in FOR_MEMBERS
+        return page in (FOR_GUESTS if self.role == "guest" else FOR_VISITORS)
+
+
+def role_of(session: Session | None) -> Role:
+    if session is None:
+        return "visitor"
+    if session.is_guest:
+        return "guest"
+    return "admin" if session.is_admin else "member"
+
+
+@memoized(1024)
+def help_url(template: str, role: Role, parts_off: frozenset[str]) -> str:
+    """Return the address of the help for the pages of a template."""
+    for start in sorted(filter(template.startswith, BY_TEMPLATE), key=len, reverse=True):
+        if Reader(role, parts_off).gets(BY_TEMPLATE[start]):
+            return f"/help/{BY_TEMPLATE[start]}"
+    return "/help/using/visitors" if role == "visitor" else "/help"

@@ -1,0 +1,102 @@
+"""The pages of the manual, divided into sections, and its table of contents. No I/O.
+
+This reads only headings and lines, so that a search does not have to render the whole manual.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.formats.folding import fold
+from penncloud.web.core.help_links import Reader
+
+_CODE_OR_HEADING: Final = re.compile(
+    r"(?ms)^ *(`{3,})[^`\n]*\n.*?^ *\1$|^(?P<marks>#{1,6}) (?P<title>[^\n]+)"
+)
+_LINK: Final = re.compile(r"!?\[([^\[\]]*)\]\([^)\s]*\)")
+_MARKS: Final = re.compile(r"(?m)^ *```\w*$|^\|[-|: ]+$|^\||^- |`|\*\*")
+_LISTED_PAGE: Final = re.compile(r"(?m)^\| \[(.+?)\]\(([\w/-]+)\.md\) \| (.*) \|$")
+
+
+@frozen
+class Section:
+    """A heading and what follows it, up to the next heading. `folded` has the title and the text."""
+
+    level: int
+    title: str
+    anchor: str
+    markdown: str
+    text: str
+    folded: str
+
+
+@frozen
+class Page:
+    """`name` is the path in docs/ without `.md`. The first section has the title."""
+
+    name: str
+    sections: Sequence[Section]
+
+    @property
+    def title(self) -> str:
+        return self.sections[0].title
+
+    def sections_for(self, reader: Reader) -> Iterator[Section]:
+        """Leave out the sections that the reader does not get, with their subsections."""
+        hidden: Section | None = None
+        for section in self.sections:
+            if hidden and section.level > hidden.level:
+                continue
+            hidden = None if reader.gets(f"{self.name}#{section.anchor}") else section
+            if hidden is None:
+                yield section
+
+
+@frozen
+class ListedPage:
+    name: str
+    title: str
+    topic: str
+
+
+def parse_page(name: str, source: str) -> Page:
+    """The anchors are those of GitHub, so that a link works in both places."""
+    headings = [each for each in _CODE_OR_HEADING.finditer(source) if each["marks"]]
+    ends = [*(each.start() for each in headings[1:]), len(source)]
+    sections = []
+    seen = Counter[str]()
+    for heading, end in zip(headings, ends, strict=True):
+        title = _plain(heading["title"])
+        slug = re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
+        anchor = f"{slug}-{seen[slug]}" if seen[slug] else slug
+        seen[slug] += 1
+        markdown = source[heading.end() : end]
+        text = _plain(markdown)
+        folded = fold(f"{title}\n{text}")
+        sections.append(Section(len(heading["marks"]), title, anchor, markdown, text, folded))
+    return Page(name, sections)
+
+
+def table_of_contents(index: Page, reader: Reader) -> dict[str, list[ListedPage]]:
+    """Return the reader's pages in the tables of docs/README.md, by the headings of these."""
+    groups: dict[str, list[ListedPage]] = {}
+    chapter = ""
+    for section in index.sections:
+        if section.level <= 2:
+            chapter = heading = section.title
+        else:
+            heading = f"{chapter}: {section.title}"
+        for title, name, topic in _LISTED_PAGE.findall(section.markdown):
+            if reader.gets(name):
+                groups.setdefault(heading, []).append(ListedPage(name, title, _plain(topic)))
+    return groups
+
+
+def _plain(markdown: str) -> str:
+    text = _MARKS.sub("", _LINK.sub(r"\1", markdown))
+    return " ".join(text.replace(" |", " ·").split())

@@ -1,0 +1,74 @@
+"""/help for each kind of reader."""
+
+import re
+
+from penncloud.platform.config import Cluster
+from tests.harness.guests import guest_browser
+from tests.web.api.case import ApiCase
+
+
+class HelpTests(ApiCase):
+    cluster = Cluster(disabled_parts=["contacts"])
+
+    async def browser_of(self, name):
+        browser = self.frontend.browser()
+        await browser.log_in(name)
+        return browser
+
+    async def links(self, browser, path):
+        answer = await browser.get(path)
+        self.assertEqual(answer.status, 200, path)
+        return re.findall(r'href="/help/([^"]+)"', answer.text)
+
+    async def test_each_reader_lists_and_opens_only_their_pages(self):
+        pages = ("using/forms", "using/chat", "using/mail", "running/backup", "using/contacts")
+        for browser, statuses in (
+            (self.frontend.browser(), [200, 303, 303, 303, 404]),
+            (await guest_browser(self.frontend), [200, 200, 403, 403, 404]),
+            (await self.browser_of("ada"), [200, 200, 200, 403, 404]),
+            (await self.browser_of("admin"), [200, 200, 200, 200, 404]),
+        ):
+            self.assertEqual([(await browser.get(f"/help/{x}")).status for x in pages], statuses)
+            listed = await self.links(browser, "/help")
+            self.assertEqual([x in listed for x in pages], [x == 200 for x in statuses])
+            page = (await browser.get("/help/faq")).text
+            self.assertEqual(re.findall(r'action="(\S+)" role="search"', page), ["/help"])
+            self.assertEqual(page.count("<h1"), 1)
+            self.assertEqual("Can I run it at home?" in page, "running/backup" in listed)
+
+    async def test_a_page_is_english_in_a_translated_frame_and_has_its_picture(self):
+        browser = self.frontend.browser()
+        page = (await browser.get("/help/using/forms", **{"accept-language": "de"})).text
+        self.assertRegex(
+            page, r'(?s)<html lang="de".*<article[^>]* lang="en".*<h2 id="make-a-form">'
+        )
+        picture = await browser.get(re.search(r'<img src="(/help/\S+)" width="\d+"', page)[1])
+        self.assertEqual((picture.status, picture.header("content-type")), (200, "image/png"))
+
+    async def test_the_search_puts_the_best_section_first(self):
+        browser = await self.browser_of("ada")
+        for words, first in {
+            "VACAT": "using/mail#set-a-vacation-reply",
+            "how+do+I+book+rooms%3F": "using/invitations#book-a-room",
+            "snoozing": "using/mail#snooze-a-message",
+            "has:attachment": "using/search#find-mail",
+        }.items():
+            self.assertEqual((await self.links(browser, f"/help?q={words}"))[0], first)
+        for words, hidden in {"backups": "running/backup", "contacts": "using/contacts"}.items():
+            self.assertNotIn(hidden, " ".join(await self.links(browser, f"/help?q={words}")))
+
+    async def test_unusual_searches_and_addresses(self):
+        browser = self.frontend.browser()
+        for words in ("%3Cblink%3E", "-form", "%22", "zzz:"):
+            page = (await browser.get(f"/help?q={words}")).text
+            self.assertIn("Nothing found", page)
+            self.assertNotIn("<blink>", page)
+        self.assertIn("at most 500", (await browser.get("/help?q=" + "a" * 501)).text)
+        for path in ("using", "using/none", "..%2fREADME", "images/none.png", "images/..%2ffaq.md"):
+            self.assertEqual((await browser.get(f"/help/{path}")).status, 404, path)
+
+    async def test_the_frame_leads_to_the_help_of_the_part(self):
+        browser = await self.browser_of("ada")
+        for path in ("/mail/inbox", "/files/", "/tasks", "/calendar", "/forms"):
+            self.assertEqual((await self.links(browser, path))[0], "using/" + path.split("/")[1])
+        self.assertEqual(await self.links(self.frontend.browser(), "/login"), ["faq"])
