@@ -166,7 +166,7 @@ export class ComposeForm {
       keep();
       if (document.visibilityState === "hidden" && this.#isUnsaved() && !this.#hasUploads()) {
         const headers = { accept: "application/json" };
-        fetch(`${this.url}/save`, { method: "POST", body: this.#draft(), headers, keepalive: !this.#isLong() }).catch(() => {});
+        fetch(`${this.url}/save`, { method: "POST", body: this.#draft({ showsMerged: false }), headers, keepalive: !this.#isLong() }).catch(() => {});
       }
     });
     addEventListener("beforeunload", (event) => {
@@ -224,15 +224,16 @@ export class ComposeForm {
     this.save();
   }
 
-  #draft() {
+  /** A page that is being closed cannot show changes from elsewhere, so the server stores the merged draft at once. */
+  #draft({ showsMerged = true } = {}) {
     const data = new FormData(this.form);
+    data.set("shows_merged", showsMerged ? "1" : "");
     data.set("changed_ms", String(this.#autosave.changedMs));
     return data;
   }
 
   /** @param {string} url @param {FormData} data */
   async #post(url, data) {
-    data.set("shows_merged", "1");
     try {
       const response = await upload(url, data, { onProgress: (sent, total) => (this.#progress.value = total && sent / total) });
       find("#gone").hidden = true;
@@ -324,7 +325,7 @@ export class ComposeForm {
   /** Return the address of the next page, or nothing if the user has to see changes first. @param {string} url @returns {Promise<string | void>} */
   async #finish(url) {
     if (!this.#hasNews) {
-      const data = new FormData(this.form);
+      const data = this.#draft();
       const answer = await repeating(() => this.#post(url, data));
       return answer.merged ? this.#merge(data, answer.merged) : answer.location;
     }
