@@ -20,6 +20,7 @@ _CODE_OR_HEADING: Final = re.compile(
 )
 _LINK: Final = re.compile(r"!?\[([^\[\]]*)\]\([^)\s]*\)")
 _MARKS: Final = re.compile(r"(?m)^ *```\w*$|^\|[-|: ]+$|^\||^- |`|\*\*")
+_FIRST_PAGES: Final = {"visitor": "using/visitors", "guest": "using/guests"}
 _LISTED_PAGE: Final = re.compile(r"(?m)^\| \[(.+?)\]\(([\w/-]+)\.md\) \| (.*) \|$")
 
 
@@ -94,6 +95,8 @@ def table_of_contents(index: Page, reader: Reader) -> dict[str, list[ListedPage]
         for title, name, topic in _LISTED_PAGE.findall(section.markdown):
             if reader.gets(name):
                 groups.setdefault(heading, []).append(ListedPage(name, title, _plain(topic)))
+    for pages in groups.values():
+        pages.sort(key=lambda each: each.name != _FIRST_PAGES.get(reader.role))
     return groups
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from string import ascii_letters
 from typing import Final
 
 from attrs import evolve, frozen
@@ -25,11 +26,11 @@ _LATER: Final = {"reference": 1, "developing": 2, "decisions": 2}
 
 @frozen
 class Hit:
-    """The texts are in parts, each with whether it is a word of the search."""
+    """The title and the snippet are in parts, each with whether it is a word of the search."""
 
     url: str
     title: Sequence[tuple[str, bool]]
-    place: Sequence[tuple[str, bool]]
+    place: str
     snippet: Sequence[tuple[str, bool]]
 
 
@@ -79,11 +80,24 @@ def _rank(page: Page, section: Section, query: SearchQuery) -> tuple[int, ...]:
     return _LATER.get(directory, 0), -2 * in_heading - in_title, section.level > 1, -mentions
 
 
+def _marked(text: str, query: SearchQuery) -> list[tuple[str, bool]]:
+    """Like `highlight`, but a stem is marked together with its ending."""
+    parts: list[tuple[str, bool]] = []
+    for part, is_found in highlight(text, query):
+        if parts and not is_found:
+            stem, _ = parts.pop()
+            rest = part.lstrip(ascii_letters)
+            parts += [(stem + part.removesuffix(rest), True), (rest, False)]
+        else:
+            parts.append((part, is_found))
+    return parts
+
+
 def _hit(page: Page, section: Section, query: SearchQuery) -> Hit:
     is_top = section.level == 1
     return Hit(
         f"/help/{page.name}" if is_top else f"/help/{page.name}#{section.anchor}",
-        highlight(section.title, query),
-        highlight("" if is_top else page.title, query),
-        highlight(snippet(section.text, query), query),
+        _marked(section.title, query),
+        "" if is_top else page.title,
+        _marked(snippet(section.text, query), query),
     )

@@ -297,6 +297,11 @@ class CloudTests(StolenCase):
         barred = self.now(invitations.read_invitations(self.directory)).barred
         self.assertEqual((barred, self.listed()), ([], set()))
 
+    def test_doctor_names_the_section_of_the_manual_for_each_finding(self):
+        findings = json.loads(self.penncloud("doctor", "--json", "--data=."))["findings"]
+        self.assertEqual([x["id"] for x in findings if not x["help"].startswith("/help/")], [])
+        self.assertRegex(self.penncloud("doctor"), r"see \S+/running/backup(\.md)?#turn-on")
+
     def test_doctor_tells_of_encryption_without_a_warning(self):
         findings = json.loads(self.penncloud("doctor", "--json", "--data=."))["findings"]
         self.assertEqual([x["level"] for x in findings if x["subject"] == "encryption"], ["ok"])

@@ -54,6 +54,7 @@ class HelpTests(ApiCase):
             "has:attachment": "using/search#find-mail",
         }.items():
             self.assertEqual((await self.links(browser, f"/help?q={words}"))[0], first)
+        self.assertIn("<mark>Snooze</mark> a", (await browser.get("/help?q=snoozing")).text)
         for words, hidden in {"backups": "running/backup", "contacts": "using/contacts"}.items():
             self.assertNotIn(hidden, " ".join(await self.links(browser, f"/help?q={words}")))
 
