@@ -12,6 +12,7 @@ import msgspec
 from twisted.internet.task import deferLater
 
 from penncloud.cli._connector import connector_of
+from penncloud.cli._default_cloud import LOCAL_DATA
 from penncloud.deploy.agent_client import AgentControl
 from penncloud.deploy.cloud_access import CloudClient, read_records_key
 from penncloud.deploy.data_directory import cluster_file
@@ -47,7 +48,17 @@ def add_data_option(parser: argparse._ActionsContainer) -> None:
     """Add `--data`, for commands that need a cluster on this machine."""
     parser.add_argument(
         "--data",
-        default="penncloud-data",
+        default=LOCAL_DATA,
+        metavar="DIR",
+        help="data directory (default: ./%(default)s if it exists, or the cloud that is installed here)",
+    )
+
+
+def add_new_data_option(parser: argparse.ArgumentParser) -> None:
+    """Add `--data`, for commands that can create the directory."""
+    parser.add_argument(
+        "--data",
+        default=str(LOCAL_DATA),
         metavar="DIR",
         help="data directory of a local cluster (default: ./%(default)s)",
     )

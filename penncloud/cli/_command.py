@@ -88,6 +88,7 @@ def add_command(
     )
     if run is not None:
         parser.set_defaults(run=run)
+    parser.set_defaults(command_parser=parser)
     return parser
 
 

@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 
 from penncloud.cli._command import run_command
+from penncloud.cli._default_cloud import SETUP_DATA, installed_clouds
 from penncloud.deploy.agent_client import AgentControl
 from penncloud.deploy.data_directory import cluster_file
 from penncloud.deploy.data_directory.configuration import read_cluster
@@ -20,7 +21,7 @@ from penncloud.rpc.endpoints import address_text
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.table import Unavailable
 
-DATA_HINT: Final = "after `penncloud setup`: --data /var/lib/penncloud"
+DATA_HINT: Final = f"after `penncloud setup`: --data {SETUP_DATA}"
 
 
 class Connector:
@@ -30,6 +31,7 @@ class Connector:
     connect_table = staticmethod(connect_table)
     connect_directory = staticmethod(connect_directory)
     connect_agents = AgentControl
+    installed_clouds = staticmethod(installed_clouds)
 
     def local_cluster(self, layout: Layout) -> Cluster:
         """Raises ConfigurationError, or Unavailable if the data directory has no cluster."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import io
 import re
+import shlex
 import sys
 from collections.abc import Sequence
 from contextlib import redirect_stderr, redirect_stdout
@@ -14,9 +15,11 @@ from typing import TYPE_CHECKING, Final
 
 from penncloud.cli import legacy
 from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE, ArgumentParser
+from penncloud.cli._default_cloud import choose_cloud, installed_clouds
 from penncloud.deploy.agent_client import AgentUnreachable
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.systemd_units import enabled_unit
+from penncloud.platform import container
 from penncloud.platform.disks.disk_problems import (
     explained,
     remedy_for,
@@ -145,6 +148,7 @@ def _run_parser(
     parsed.connector = connector
     try:
         legacy.check(parsed)
+        choose_cloud(parsed, connector.installed_clouds if connector else installed_clouds)
         code: int = parsed.run(parsed)
     except (Unavailable, AgentUnreachable) as error:
         return _fail(_explain_unavailable(error, parsed), UNAVAILABLE)
@@ -174,12 +178,15 @@ def _explain_unavailable(error: Exception, arguments: argparse.Namespace) -> obj
     if not options.get("data") or options.get("coordinators") or options.get("config"):
         return error
     layout = Layout.at(arguments.data)
+    if container.runs(layout.root) and not container.ends_with(layout.root):
+        return f"{error}\nThe cloud does not run in this container. {container.HOW_TO_START}"
     pid = layout.agent_pid()
     if pid is None or Path(f"/proc/{pid}").exists():
         return error
     unit = enabled_unit(layout.root) or "penncloud-single"
+    up = shlex.join(["penncloud", "up", "--data", str(layout.root)])
     return (
-        f"{error}\nThe cloud in {layout.root} is not running. Start it with `penncloud up`, or with"
+        f"{error}\nThe cloud in {layout.root} is not running. Start it with `{up}`, or with"
         f" `systemctl start {unit}` if systemd runs it."
     )
 

@@ -189,6 +189,12 @@ def enabled_units() -> list[Path]:
     ]
 
 
+def enabled_places() -> set[tuple[str, str]]:
+    """Return what systemd runs on this machine, such as ("--data", "/var/lib/penncloud")."""
+    pattern = re.compile(r"(?m)^ExecStart=.* (--data|--config) (\S+)$")
+    return {place for link in enabled_units() for place in pattern.findall(link.read_text())}
+
+
 def enabled_unit(directory: Path) -> str:
     """Return the service that runs a data directory, such as "penncloud-single", or ""."""
     for link in enabled_units():

@@ -33,6 +33,7 @@ class MemoryConnector(Connector):
         self.cluster = cloud.cluster if cloud else Cluster()
         self.directory = directory or MemoryDirectory()
         self.agents = []
+        self.installed = []
         self.control = self.zone = None
         self._finish = finish
 
@@ -45,6 +46,9 @@ class MemoryConnector(Connector):
         """Run a command. Its errors are raised, and do not become exit codes."""
         parsed = self.parse(*words)
         return parsed.run(parsed)
+
+    def installed_clouds(self):
+        return self.installed
 
     def local_cluster(self, layout):
         return self.cluster

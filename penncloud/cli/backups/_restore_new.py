@@ -16,11 +16,13 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
+from penncloud.cli._default_cloud import DefaultData
 from penncloud.cli.running.up import mail_domain
 from penncloud.deploy.data_directory import cloud_configuration as shared
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.deploy.data_directory.topology import PORT_OPTIONS, is_port_free
+from penncloud.platform import container
 from penncloud.platform.addresses import is_loopback, is_wildcard, normal_host
 from penncloud.platform.children.commands import child_environment, python_command
 from penncloud.platform.config import Cluster
@@ -41,15 +43,7 @@ class StepFailed(PennCloudError):
     """Another command has failed."""
 
 
-class _Default(str):
-    """Tells the default of `--data` from the same text on the command line."""
-
-    __slots__ = ()
-
-
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """Call this after the options that select a cluster have been added."""
-    parser.set_defaults(data=_Default(parser.get_default("data")))
     add = parser.add_argument_group(
         "new cloud", "As for `penncloud up`. The defaults are those of the original."
     ).add_argument
@@ -68,7 +62,7 @@ def is_new(arguments: argparse.Namespace) -> bool:
     root = layout.root
     if not (arguments.coordinators or arguments.config):
         # A forgotten option must not start a second cloud, which would send the waiting mail again.
-        is_chosen = not isinstance(arguments.data, _Default)
+        is_chosen = not isinstance(arguments.data, DefaultData)
         is_empty = all(path.name == "lost+found" for path in root.glob("*"))
         if is_empty and not is_chosen:
             raise ConfigurationError(
@@ -108,6 +102,7 @@ def _restore_and_start(
     settings = [f"--set={text}" for text in arguments.set or ()]
     ports = _ports(arguments, setup)
     is_single = setup.single if arguments.single is None else arguments.single
+    is_single = is_single or container.runs(layout.root)
     domain = arguments.domain or setup.cloud.domain
     options = [f"--domain={domain}", "--single" if is_single else "--no-single"]
     options += [
@@ -135,6 +130,12 @@ def _restore_and_start(
         "up", "--detach", data, f"--host={host}", f"--advertise={advertise}", *settings
     )
     shutil.rmtree(layout.restoring)
+    if setup.has_external_store and not any(each.startswith("--set=store.") for each in settings):
+        print("The original used PostgreSQL or a bucket. This cloud has all data in its directory.")
+    if container.runs(layout.root):
+        _penncloud("down", data)
+        print(f"The cloud is restored. {container.HOW_TO_START}")
+        return
     print(*(line for line in output.splitlines() if line.startswith("PennCloud is ready")))
     quoted = shlex.quote(str(layout.root))
     if is_loopback(host):
@@ -142,8 +143,6 @@ def _restore_and_start(
             f"Only this machine can reach it. For others, stop it and run: penncloud up --detach --data"
             f" {quoted} --host ADDRESS"
         )
-    if setup.has_external_store and not any(each.startswith("--set=store.") for each in settings):
-        print("The original used PostgreSQL or a bucket. This cloud has all data in its directory.")
     print(f"It runs in the background. Stop it: penncloud down --data {quoted}")
 
 

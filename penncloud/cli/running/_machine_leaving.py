@@ -38,6 +38,7 @@ from penncloud.deploy.machines import machine_removal as removal
 from penncloud.deploy.machines.directory_lock import lock_directory
 from penncloud.deploy.machines.hand_over import hand_over
 from penncloud.deploy.systemd_units import enabled_unit
+from penncloud.platform import container
 from penncloud.platform.children.commands import child_environment, python_command
 from penncloud.platform.disks.plain_files import as_owner_of
 from penncloud.platform.disks.real_disk import RealDisk
@@ -109,6 +110,8 @@ def add_to(actions: Any) -> None:
 
 def _leave(arguments: argparse.Namespace) -> int:
     layout = Layout.at(arguments.data)
+    if not arguments.undo:
+        _check_container(layout, "leave")
     about_dns = _EDIT_DNS
     if not removal.has_left(layout):
         topology = _topology(layout)
@@ -288,6 +291,7 @@ def _only_copies(count: int, machines: Sequence[str]) -> str:
 
 def _take_over(arguments: argparse.Namespace) -> int:
     layout = Layout.at(arguments.data)
+    _check_container(layout, shlex.join(["take-over", *arguments.lost]))
     topology = _topology(layout)
     lost = {f"machine-{number}": number for number in map(_number, arguments.lost)}
     if topology.machine in lost:
@@ -318,8 +322,7 @@ def _take_over(arguments: argparse.Namespace) -> int:
         return DONE
 
     with_coordinators(arguments, take_over)
-    unit = enabled_unit(layout.root)
-    _run(["systemctl", "start", unit] if unit else _penncloud("up", layout, "--detach"))
+    _start(layout)
     print(
         f"{topology.machine} has taken over. {about_dns} Add new machines with"
         f" `penncloud node invite --data {shlex.quote(str(layout.root))}`."
@@ -420,6 +423,23 @@ def _confirm(arguments: argparse.Namespace, question: str) -> None:
         if input(f"{question} [y/N] ").strip().lower() in ("y", "yes"):
             return
     raise PennCloudError("nothing was changed")
+
+
+def _check_container(layout: Layout, action: str) -> None:
+    if container.ends_with(layout.root):
+        raise ConfigurationError(
+            "this would end the container in the middle of the work. On the host, run `docker compose"
+            f" stop`, and then `docker compose run --rm cloud penncloud node {action}`"
+        )
+
+
+def _start(layout: Layout) -> None:
+    if container.runs(layout.root):
+        print(f"This machine is stopped. {container.HOW_TO_START}")
+    elif unit := enabled_unit(layout.root):
+        _run(["systemctl", "start", unit])
+    else:
+        _run(_penncloud("up", layout, "--detach"))
 
 
 def _stop(layout: Layout, *, disable: bool) -> None:

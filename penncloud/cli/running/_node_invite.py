@@ -17,6 +17,7 @@ from penncloud.cli._command import (
     format_table,
 )
 from penncloud.deploy.data_directory.topology import HOW_TO_OPEN
+from penncloud.platform import container
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.text.typed_text import read_password
@@ -81,9 +82,10 @@ def _invite(arguments: argparse.Namespace) -> int:
         ]
         if made.is_local:
             lines.append(HOW_TO_OPEN)
-        lines.append(
-            "To let systemd run the machine, join as root and add --data /var/lib/penncloud"
-        )
+        if not container.is_inside():
+            lines.append(
+                "To let systemd run the machine, join as root and add --data /var/lib/penncloud"
+            )
         return "\n".join([*lines, "Run this on the new machine:", "", made.command])
 
     return _run(arguments, act)

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from penncloud.cli._cluster import with_directory
+from penncloud.cli._cluster import add_data_option, with_directory
 from penncloud.cli._command import DONE, add_command, add_group, add_json_option, print_list
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.machines.rotation import rotate_everywhere
@@ -30,9 +30,12 @@ def add_to(commands: Any) -> None:
 
     def add(name: str, summary: str, run: Any, **texts: str) -> argparse.ArgumentParser:
         parser = add_command(actions, name, summary, run, **texts)
-        group = parser.add_mutually_exclusive_group(required=True)
+        group = parser.add_mutually_exclusive_group(required=name == "init")
         group.add_argument("--dir", metavar="DIR", help="directory of the certificate authority")
-        group.add_argument("--data", metavar="DIR", help="data directory of a local cluster")
+        if name == "init":
+            group.add_argument("--data", metavar="DIR", help="data directory of a local cluster")
+        else:
+            add_data_option(group)
         return parser
 
     add(
@@ -86,7 +89,7 @@ def add_to(commands: Any) -> None:
 
 def _authority(arguments: argparse.Namespace) -> tuple[CertificateAuthority, Path]:
     """Return the authority and the directory of its certificates."""
-    if arguments.data is not None:
+    if arguments.dir is None:
         layout = Layout.at(arguments.data)
         return CertificateAuthority(layout.authority, time.time), layout.tls
     directory = Path(arguments.dir).absolute()
@@ -128,7 +131,7 @@ def _rotate(arguments: argparse.Namespace) -> int:
     authority, out = _present_authority(arguments)
     if is_grown(authority.directory.parent):
         return _rotate_everywhere(arguments)
-    if arguments.step is None and arguments.data is None:
+    if arguments.step is None and arguments.dir is not None:
         raise ConfigurationError(f"STEP is missing: {', '.join(STEPS)}")
     for step in STEPS if arguments.step is None else (arguments.step,):
         authority.rotate(step, out)
@@ -137,7 +140,7 @@ def _rotate(arguments: argparse.Namespace) -> int:
 
 
 def _rotate_everywhere(arguments: argparse.Namespace) -> int:
-    if arguments.data is None:
+    if arguments.dir is not None:
         raise ConfigurationError(
             "several machines share this authority: use --data instead of --dir"
         )

@@ -13,6 +13,7 @@ from pwd import getpwnam
 from typing import Any
 
 from penncloud.cli._command import DONE, add_command
+from penncloud.cli._default_cloud import LOCAL_DATA, DefaultData
 from penncloud.deploy import systemd_units
 from penncloud.deploy.data_directory.configuration import read_topology
 from penncloud.deploy.data_directory.layout import Layout
@@ -55,8 +56,10 @@ def add_to(commands: Any) -> None:
     add(
         "--data",
         "--single",
+        default=LOCAL_DATA,
         metavar="DIR",
-        help="instead of --config: run the machine that `penncloud up` or `join` has made in DIR",
+        help="instead of --config: run the machine that `penncloud up` or `join` has made in DIR"
+        " (default: ./%(default)s if it exists, or the cloud that is installed here)",
     )
     add_bin_option(parser)
     add("--now", action="store_true", help="start or restart the servers")
@@ -146,7 +149,10 @@ def _write_files(installation: Installation, root: Path) -> None:
 
 
 def _plan(arguments: argparse.Namespace) -> Installation:
-    if arguments.data:
+    has_data = bool(arguments.data)
+    if isinstance(arguments.data, DefaultData):
+        has_data = not arguments.config and os.path.exists(arguments.data)
+    if has_data:
         return plan_directory(Layout.at(arguments.data), arguments.bin)
     bin_ = PurePosixPath(os.path.abspath(arguments.bin))
     roles = [role.strip() for given in arguments.role for role in given.split(",") if role.strip()]

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from twisted.internet.task import deferLater
 
-from penncloud.cli._cluster import add_data_option
+from penncloud.cli._cluster import add_new_data_option
 from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
 from penncloud.cli.running import install
@@ -37,7 +37,8 @@ from penncloud.deploy.machines.joining import (
     clear_directory,
     forget_stopped_machine,
 )
-from penncloud.platform.addresses import is_loopback
+from penncloud.platform import container
+from penncloud.platform.addresses import ALL_ADDRESSES, is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.process import choose_reactor
@@ -63,7 +64,7 @@ def add_to(commands: Any) -> None:
     )
     add = parser.add_argument
     add("token", nargs="+", metavar="TOKEN", help='from `penncloud node invite`; "-" for stdin')
-    add_data_option(parser)
+    add_new_data_option(parser)
     add("--detach", action="store_true", help="run in the background; stop with `penncloud down`")
     add(
         "--host",
@@ -106,6 +107,11 @@ def run(arguments: argparse.Namespace) -> int:
     token = parse_token(sys.stdin.read() if arguments.token == ["-"] else " ".join(arguments.token))
     layout = Layout.at(arguments.data)
     check_directory(layout)
+    if container.runs(layout.root):
+        # As container/start will run the machine.
+        arguments.single = True
+        arguments.host = arguments.host or ALL_ADDRESSES
+        arguments.detach = False
     if arguments.detach and (code := continue_in_background(None)) is not None:
         return code
     choose_reactor("prompt")  # for a single process
@@ -140,7 +146,9 @@ class _Join:
             raise
         try:
             await self._report(url)
-            if self._cluster is not None and not self._stop.called:
+            if container.runs(self._layout.root):
+                print_line(f"This machine stops now. {container.HOW_TO_START}")
+            elif self._cluster is not None and not self._stop.called:
                 if self._arguments.detach:
                     detach_from_terminal()
                 await self._stop
@@ -218,7 +226,7 @@ class _Join:
         print_line(f"{self._topology.machine} has joined. PennCloud is ready at {url}")
         if self._unit:
             print_line(f"systemd runs it as {self._unit}, also after a reboot.")
-        else:
+        elif not container.runs(self._layout.root):
             data = shlex.quote(str(self._layout.root))
             print_line(f"After a stop or a reboot, start it with: penncloud up --data {data}")
         if advice := proxy_advice(self._layout, self._topology.host):

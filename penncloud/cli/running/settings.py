@@ -31,12 +31,12 @@ def add_to(commands: Any) -> None:
         "--sign-up",
         type=str.lower,
         choices=(*SIGN_UP_MODES, "default"),
-        help="replaces sign_up in [http]",
+        help="who can create an account",
     )
     parser.add_argument(
         "--default-quota",
         metavar="GB",
-        help='replaces quota_gb in [cluster]: a number of GB, a size such as "500 MB", "none" or "default"',
+        help='what each account can store: a number of GB, a size such as "500 MB", "none" or "default"',
     )
     parser.add_argument(
         "--meeting-service",

@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from penncloud.cli._cluster import with_table
 from penncloud.cli._command import DONE, FAILED, actor, add_command
+from penncloud.cli._default_cloud import SETUP_DATA
 from penncloud.cli.running import _setup_dns
 from penncloud.cli.running._growth import show_network
 from penncloud.cli.running._questions import ask
@@ -39,6 +40,7 @@ from penncloud.deploy.data_directory.configuration import (
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.topology import Topology, is_port_free
 from penncloud.deploy.systemd_units import SINGLE, enabled_unit, plan_directory
+from penncloud.platform import container
 from penncloud.platform.addresses import (
     ALL_ADDRESSES,
     ALL_IPV4,
@@ -131,7 +133,7 @@ def add_to(commands: Any) -> None:
     add("--email", metavar="ADDRESS", help="address for notices about the certificate (optional)")
     add(
         "--data",
-        default="/var/lib/penncloud",
+        default=SETUP_DATA,
         metavar="DIR",
         help="data directory (default: %(default)s)",
     )
@@ -285,7 +287,7 @@ def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool, has_opt
     assert topology is not None
     print(f"\nThe cloud is at {public_url(layout, topology)}")
     data = _data_option(layout)
-    if not enabled_unit(layout.root):
+    if not (enabled_unit(layout.root) or container.runs(layout.root)):
         print(
             f"It runs in the background as the user {getpass.getuser()}, until the machine is restarted."
             f"\nStart it again: penncloud up --detach {data}\nStop it: penncloud down {data}"
@@ -384,6 +386,11 @@ def _configure(
 
     `first_password` is that of the account `admin` of a new cloud. `has_url`: `lb_url` is set.
     """
+    if container.ends_with(layout.root):
+        raise ConfigurationError(
+            "setup cannot restart a container: change .env on the host, where PENNCLOUD_OPTIONS takes"
+            " options such as --advertise and --set, and run `docker compose up --detach`"
+        )
     if _is_running(layout):
         _penncloud("down", f"--data={layout.root}")
     used = [port for port in _PORTS if not is_port_free(host, port)]

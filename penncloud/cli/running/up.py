@@ -11,9 +11,10 @@ import sys
 from collections.abc import Sequence
 from typing import Any
 
-from penncloud.cli._cluster import add_data_option
+from penncloud.cli._cluster import add_new_data_option
 from penncloud.cli._command import DONE, add_command, print_line
 from penncloud.cli._connector import connector_of
+from penncloud.cli._default_cloud import LOCAL_DATA
 from penncloud.cli.running._running import (
     continue_in_background,
     create_cluster,
@@ -67,7 +68,7 @@ def add_to(commands: Any) -> None:
         example="penncloud up --data /srv/cloud --detach",
     )
     add = parser.add_argument
-    add_data_option(parser)
+    add_new_data_option(parser)
     add("--detach", action="store_true", help="run in the background; stop with `penncloud down`")
     add(
         "--single",
@@ -162,6 +163,9 @@ def run(arguments: argparse.Namespace) -> int:
             f"systemd runs the cloud in {layout.root}: use `systemctl start {unit}`. To run it"
             f" without systemd, first run `systemctl disable --now {unit}`"
         )
+    if arguments.data == LOCAL_DATA and _is_new(layout):
+        for _, path in connector_of(arguments).installed_clouds():
+            print(f"Starting a new cloud in {layout.root}, not that of {path}", file=sys.stderr)
     if arguments.single is None:
         arguments.single = is_single(layout)
     password = admin_password(arguments, layout)

@@ -13,7 +13,7 @@ from typing import Any
 
 from twisted.internet.defer import CancelledError, Deferred
 
-from penncloud.cli._cluster import get_cluster, with_directory
+from penncloud.cli._cluster import add_data_option, get_cluster, with_directory
 from penncloud.cli._command import DONE, actor, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.deploy.cloud_access import CloudAccess
@@ -25,8 +25,9 @@ from penncloud.deploy.upgrade.journal import Journal
 from penncloud.deploy.upgrade.observer import Observer
 from penncloud.deploy.upgrade.procedure import Choices, Upgrade
 from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed
-from penncloud.deploy.upgrade.runners import Runner, find_runner, places_of_systemd
+from penncloud.deploy.upgrade.runners import Runner, find_runner
 from penncloud.deploy.upgrade.sources import Source, parse_source
+from penncloud.platform import container
 from penncloud.platform.config import read_file
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.plain_files import as_owner_of, replace_file
@@ -67,11 +68,7 @@ def add_to(commands: Any) -> None:
         help="time for the servers to start (default: 120)",
     )
     place = parser.add_mutually_exclusive_group()
-    place.add_argument(
-        "--data",
-        metavar="DIR",
-        help="data directory (default: ./penncloud-data if it exists, or what systemd runs)",
-    )
+    add_data_option(place)
     place.add_argument("--config", metavar="FILE", help="file of a host that is configured by hand")
     add(
         "--tls-dir",
@@ -84,6 +81,11 @@ def add_to(commands: Any) -> None:
 def run(arguments: argparse.Namespace) -> int:
     if not 0 < arguments.start_timeout < math.inf:
         raise ConfigurationError("--timeout: expected a number of seconds above 0")
+    if container.is_inside():
+        raise ConfigurationError(
+            "a container needs a new image: update the clone on the host, and run"
+            " `docker compose up --build --detach` there"
+        )
     source = parse_source(arguments.source)
 
     async def connect(directory: CloudAccess, environment: Environment) -> int:
@@ -97,19 +99,14 @@ def run(arguments: argparse.Namespace) -> int:
         return DONE
 
     try:
-        _choose_place(arguments)
+        _check_place(arguments)
         return with_directory(arguments, connect)
     except OSError as error:
         raise UpgradeFailed(str(error)) from error
 
 
-def _choose_place(arguments: argparse.Namespace) -> None:
-    if arguments.data is None and arguments.config is None:
-        arguments.data = "penncloud-data"
-        if not os.path.exists(arguments.data) and len(places := places_of_systemd()) == 1:
-            option, path = places.pop()
-            setattr(arguments, option.removeprefix("--"), path)
-    if not arguments.config and not Layout.at(arguments.data or "").etc.is_dir():
+def _check_place(arguments: argparse.Namespace) -> None:
+    if not arguments.config and not Layout.at(arguments.data).etc.is_dir():
         raise ConfigurationError(f"no cloud in {arguments.data}; use --data or --config")
 
 

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from attrs import evolve, frozen
 
+from penncloud.platform import container
 from penncloud.platform.addresses import (
     internal_host,
     ip_version,
@@ -45,10 +46,17 @@ PORT_OPTIONS: Final = {
 # Coordinators need a majority: an even number tolerates no more failures than one less.
 COORDINATOR_COUNTS: Final = (1, 3, 5, 7)
 
+_OPEN_MACHINE: Final = (
+    "run `penncloud down` and `penncloud up --host ADDRESS --admin-password-stdin` on its machine, or"
+    " `penncloud setup DOMAIN --advertise ADDRESS` if setup has made it"
+)
+_OPEN_CONTAINER: Final = (
+    "write PENNCLOUD_NETWORK=host and PENNCLOUD_OPTIONS=--advertise=ADDRESS into its .env, and run"
+    " `docker compose up --detach`"
+)
 HOW_TO_OPEN: Final = (
-    "The cloud listens on a loopback address, which other computers cannot reach. To open it to them, run"
-    " `penncloud down` and `penncloud up --host ADDRESS --admin-password-stdin` on its machine, or"
-    " `penncloud setup DOMAIN --advertise ADDRESS` if setup has made it. Then invite again."
+    "The cloud listens on a loopback address, which other computers cannot reach. To open it to them,"
+    f" {_OPEN_CONTAINER if container.is_inside() else _OPEN_MACHINE}. Then invite again."
 )
 
 DEFAULT_BASE_PORT: Final = 8080

@@ -17,6 +17,7 @@ from twisted.python.failure import Failure
 from penncloud.deploy.agents.processes import ServerChild
 from penncloud.deploy.floating.orders import Order, Status
 from penncloud.deploy.systemd_units import KEEPER_SOCKET
+from penncloud.platform import container
 from penncloud.platform.children.commands import python_command
 from penncloud.rpc.endpoints import connect
 
@@ -28,6 +29,9 @@ _END_TIMEOUT_S: Final = 5.0
 _NO_RIGHTS: Final = (
     "only root can move an address; run PennCloud as root, or as a service with"
     " `penncloud install --data DIR --now`"
+)
+_NO_SERVICE: Final = (
+    "write COMPOSE_PROFILES=address into .env, and run `docker compose up --build --detach`"
 )
 
 
@@ -45,7 +49,7 @@ class KeeperLink:
             try:
                 self._lines = await self._connect()
             except ConnectError:
-                return Status(_NO_RIGHTS)
+                return Status(_NO_SERVICE if container.is_inside() else _NO_RIGHTS)
         self._lines.transport.write(msgspec.json.encode(order) + b"\n")
         try:
             status = await self._lines.answers.get().addTimeout(timeout_s, self._reactor)

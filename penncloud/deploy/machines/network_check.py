@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
-from pathlib import Path
 from typing import Final
 
 from attrs import evolve
@@ -14,6 +13,7 @@ from penncloud.deploy.data_directory.configuration import read_cluster, read_top
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.topology import Topology
 from penncloud.deploy.systemd_units import enabled_unit
+from penncloud.platform import container
 from penncloud.platform.addresses import (
     default_route_addresses,
     ip_version,
@@ -32,7 +32,6 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.findings import Finding
 from penncloud.services.health.network_findings import SMTP_PORT, NetworkCheck
 
-_CONTAINER_DATA: Final = Path("/srv/penncloud-data")
 _SETUP_PORTS: Final = {
     "lb.port": 443,
     "lb.clear_port": 80,
@@ -68,7 +67,7 @@ async def check_network(
 
 def how_to_open_ipv6(layout: Layout, topology: Topology) -> str:
     """Return the command that lets a machine listen on all addresses, and keeps its ports."""
-    if layout.root == _CONTAINER_DATA and is_loopback(topology.advertise):
+    if container.runs(layout.root):
         return tr("add `--host=::` to the options of the container")
     data = f"--data {shlex.quote(str(layout.root))}"
     if read_cluster(layout).acme_names and read_local(layout).ports.items() >= _SETUP_PORTS.items():

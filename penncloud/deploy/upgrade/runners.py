@@ -130,11 +130,6 @@ def find_runner(place: Path) -> Runner | None:
     return _find_systemd(place) or (_find_detached(Layout(place)) if place.is_dir() else None)
 
 
-def places_of_systemd() -> set[tuple[str, str]]:
-    """Return what systemd runs on this machine, such as ("--data", "/var/lib/penncloud")."""
-    return {(each[2], each[3]) for each in _commands().values()}
-
-
 def _commands() -> dict[str, re.Match[str]]:
     links = (link for link in enabled_units() if link.name in _ROLES)
     return {link.name: found for link in links if (found := _EXEC_START.search(link.read_text()))}

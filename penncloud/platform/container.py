@@ -1,0 +1,26 @@
+"""Tells whether this process runs in the image of the Containerfile."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+DATA: Final = Path("/srv/penncloud-data")
+HOW_TO_START: Final = "Start it on the host: docker compose up --detach"
+# The image sets it to "cloud". In a container for one command, container/start changes it to "command".
+VARIABLE: Final = "PENNCLOUD_CONTAINER"
+
+
+def is_inside() -> bool:
+    return bool(os.environ.get(VARIABLE))
+
+
+def runs(directory: Path) -> bool:
+    """Return whether the container's engine starts and stops the cloud in a data directory."""
+    return is_inside() and directory == DATA
+
+
+def ends_with(directory: Path) -> bool:
+    """Return whether this container, and so this process, ends when the cloud in a directory stops."""
+    return runs(directory) and os.environ[VARIABLE] != "command"
