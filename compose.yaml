@@ -1,4 +1,4 @@
-# PennCloud on one machine, with a certificate from Let's Encrypt. See docs/running/container.md.
+# One machine of PennCloud, with a certificate from Let's Encrypt. See docs/running/container.md.
 name: penncloud
 
 services:
@@ -6,14 +6,16 @@ services:
     build:
       context: .
       dockerfile: Containerfile
-    image: localhost/penncloud
+      args:
+        OFFICE: ${PENNCLOUD_OFFICE:-no}
+    image: ${PENNCLOUD_IMAGE:-localhost/penncloud}
+    environment:
+      PENNCLOUD_HOST: ${PENNCLOUD_HOST:?set it in .env, for example to cloud.example.org}
+      PENNCLOUD_OPTIONS: ${PENNCLOUD_OPTIONS:-}
     # Options of `penncloud up`. The cloud tells its ports to browsers and mail programs, so they are the same
     # inside and outside.
     command:
       - --domain=${PENNCLOUD_DOMAIN:?set it in .env, for example to example.org}
-      - --set=cluster.acme_names=${PENNCLOUD_HOST:?set it in .env, for example to cloud.example.org}
-      - --set=smtp.hostname=${PENNCLOUD_HOST}
-      - --set=http.sign_up=invitation
       - --base-port=443
       - --set=lb.clear_port=80
       - --smtp-port=25
@@ -21,13 +23,15 @@ services:
       - --set=lb.imaps_port=993
       - --submission-port=587
       - --set=lb.submissions_port=465
+    # With "host", the cloud sees the addresses of all clients, and Docker ignores `ports`.
+    network_mode: ${PENNCLOUD_NETWORK:-}
     ports: ["25:25", "80:80", "143:143", "443:443", "465:465", "587:587", "993:993"]
-    # Lets a user other than root listen on these ports, only inside the container.
-    sysctls:
-      - net.ipv4.ip_unprivileged_port_start=0
     volumes:
+      - files:/srv
       - data:/srv/penncloud-data
       - backups:/srv/backups
+      - ${PENNCLOUD_BACKUPS:-backups}:/mnt/backup
+      - address:/run/address:ro
     secrets: [admin_password]
     # Podman's default format of images drops the check of the Containerfile.
     healthcheck:
@@ -39,9 +43,37 @@ services:
     stop_grace_period: 60s
     init: true
     cap_drop: [ALL]
+    # For ports below 1024. The entry point takes this right, and then sets no-new-privileges itself.
+    cap_add: [NET_BIND_SERVICE]
+
+  # Runs keepalived for a floating address. It may change the host's network, but cannot read the cloud's data.
+  address:
+    profiles: [address]
+    build:
+      context: .
+      dockerfile: Containerfile
+      args:
+        FLOATING_ADDRESS: "yes"
+    image: localhost/penncloud-address
+    command:
+      - socat
+      - UNIX-LISTEN:/run/address/socket,unlink-early,mode=660,fork,max-children=4
+      - EXEC:penncloud address keeper,nofork
+    user: "0:10001"
+    network_mode: host
+    volumes:
+      - address:/run/address
+    healthcheck:
+      disable: true
+    restart: unless-stopped
+    init: true
+    cap_drop: [ALL]
+    cap_add: [NET_ADMIN, NET_RAW]
     security_opt: [no-new-privileges]
 
 volumes:
+  address:
+  files:
   data:
   backups:
 

@@ -51,12 +51,16 @@ need_for_second_tier() {
     need iptables iptables "skipping a test with a firewall"
     need patroni patroni "skipping a test of PostgreSQL's failover"
     need etcd etcd-server "skipping a test of PostgreSQL's failover"
+    need mmdebstrap mmdebstrap "skipping the tests of the container"
+    need dnsmasq dnsmasq-base "skipping the tests of the container"
     need pipx pipx "skipping a test of documented commands"
     # These servers would listen on the ports 80, 53 and 25, and Postfix would replace another mail server.
     # So they are only installed where packages may not start services, as in containers.
     if grep -qsx 'exit 101' /usr/sbin/policy-rc.d && [ ! -d /run/systemd/system ]; then
         # ClamAV brings freshclam, which would download signatures.
         need clamd clamav-daemon "skipping tests of the scanner for viruses"
+        # Docker would change the firewall.
+        need dockerd docker.io "skipping the tests of the container"
         need nginx nginx-light "skipping the tests of the benchmarks and of proxies"
         need caddy caddy "skipping the test of proxies"
         need named bind9 "skipping tests with BIND"

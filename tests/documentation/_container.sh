@@ -10,7 +10,7 @@ export PENNCLOUD_TEST_CACHE=$(mktemp -d)
 
 for each in /opt/checkout /opt/packages /opt/python; do mount -o remount,bind,ro $each; done
 rm -rf /opt/penncloud /etc/penncloud /var/lib/penncloud /etc/systemd/system/penncloud* /usr/local/bin/* \
-    /backup /etc/resolv.conf
+    /backup /mnt/backup /etc/resolv.conf
 ip link set lo up
 echo "127.0.0.1 localhost cloud.example.org $(hostname)" >/etc/hosts
 echo "nameserver 127.0.0.1" >/etc/resolv.conf

@@ -82,21 +82,21 @@ slowhttptest -c 1000 -X -r 50 -w 512 -y 1024 -n 5 -z 32 -k 1 -l 28 -u http://loc
 scans+=($!)
 
 # Backups
-penncloud backup /backup
-penncloud backup /backup --list
-penncloud backup /backup --verify all
-rsync -H -a /backup/ ~/copy
+penncloud backup /mnt/backup
+penncloud backup /mnt/backup --list
+penncloud backup /mnt/backup --verify all
+rsync -H -a /mnt/backup/ ~/copy
 for scan in "${scans[@]}"; do wait "$scan"; done
-penncloud restore /backup --stop-frontends --replace
-name=$(ls /backup/backups)
-penncloud backup /backup --remove "$name"
-rm -r /backup/*
-penncloud backup /backup --key-file recovery-key.txt
-penncloud backup /backup --key-file recovery-key.txt --list
-penncloud backup /backup --key-file recovery-key.txt --verify all
-penncloud restore /backup --key-file recovery-key.txt --user ada
-penncloud restore /backup --key-file recovery-key.txt --stop-frontends --replace
-penncloud backup /backup --key-file recovery-key.txt --remove "$(basename /backup/backups/*)"
+penncloud restore /mnt/backup --stop-frontends --replace
+name=$(ls /mnt/backup/backups)
+penncloud backup /mnt/backup --remove "$name"
+rm -r /mnt/backup/*
+penncloud backup /mnt/backup --key-file recovery-key.txt
+penncloud backup /mnt/backup --key-file recovery-key.txt --list
+penncloud backup /mnt/backup --key-file recovery-key.txt --verify all
+penncloud restore /mnt/backup --key-file recovery-key.txt --user ada
+penncloud restore /mnt/backup --key-file recovery-key.txt --stop-frontends --replace
+penncloud backup /mnt/backup --key-file recovery-key.txt --remove "$(basename /mnt/backup/backups/*)"
 
 # Coordinators
 penncloud down

@@ -22,7 +22,8 @@ without_dns penncloud setup example.org <<<"$password"
 penncloud setup example.org --set http.port=1 2>&1 | grep 'The cloud is stopped'
 without_dns penncloud setup example.org --set cluster.other_domains=example.net
 penncloud up --detach --data /var/log/../lib/penncloud 2>&1 | grep 'systemd runs the cloud'
-eventually penncloud status --data /var/lib/penncloud
+eventually penncloud status
+penncloud notification clear admin 2>&1 | grep 'Using the cloud example.org in /var/lib/penncloud'
 
 # Two machines. This one is also the spare: rsync's remote shell only drops the host name.
 export RSYNC_RSH="sh -c 'exec \"\$@\"'"

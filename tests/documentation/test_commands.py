@@ -38,6 +38,7 @@ LONG_RUNNING = re.compile(r"python -m bench\.\w+|scripts/simulate")
 EXECUTED_BY = {
     r"scripts/check-advisories": "tests.packaging.test_advisories.AdvisoryTests",
     r"penncloud user (revoke( NAME)?|passwd NAME --revoke)": "tests.cli.people.test_user_revoke.RevokeTests",
+    r"docker compose .*": "tests.processes.test_container.OneHostTests",
     r"penncloud purge": "tests.processes.test_purge.PurgeTests",
     r"CELLS=.*|curl .*\$CELLS.*": "tests.web.files.documents.test_cells.CellTests",
     r"penncloud note show": "tests.cli.test_control_characters.ControlCharacterTests",
@@ -91,7 +92,7 @@ EXECUTED_BY = {
     r"python -m tests\.processes\.test_mail_failures \d+": (
         "tests.processes.test_mail_failures.MailFailureTests"
     ),
-    r"penncloud (join( TOKEN .*)?|node invite --data \S+|install --data \S+ --now)": (
+    r"penncloud (join( TOKEN.*)?|install --data \S+ --now)": (
         "tests.processes.test_join.JoinTests.test_systemd"
     ),
     r"penncloud up --set cluster\.coordinators=\S+": (
@@ -124,7 +125,7 @@ EXECUTED_BY = {
         "tests.journeys.test_add_machine.AddMachineJourney"
     ),
     r"penncloud address (set \S+|show|remove)": "tests.processes.test_floating_address.MachineTests",
-    r"penncloud ca rotate --data \S+": "tests.store.coordinator.test_admission.RotationTests",
+    r"penncloud ca rotate": "tests.store.coordinator.test_admission.RotationTests",
     r"penncloud backup-plan (set .*|show|pause|resume|remove)|backup-plan set": (
         "tests.cli.backups.test_backup_plan.BackupPlanCommandTests"
     ),
@@ -161,7 +162,7 @@ EXECUTED_BY = {
 }
 NOT_EXECUTED = {
     r"mailman members .*": "needs Mailman",
-    r"docker compose .*|mkdir -m 700 secrets": "needs an engine; see tests.interop.suite_container",
+    r"mkdir -m 700 secrets|ln -s \S+/container/penncloud\S+ \S+": "only prepares files on the host",
     r"python -m tests\.cells\.scenario": "rewrites the record; tests.cells runs the same steps",
     r"python -m bench\.caldav": "needs Radicale, which scripts/interop downloads",
     r"python -m bench\.spreadsheet_files( .*)?": "needs workbooks from the network, or a minute",

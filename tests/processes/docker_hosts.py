@@ -1,0 +1,308 @@
+"""Hosts with a Docker daemon each, in network namespaces that lead nowhere else.
+
+The images are built once per run, on a Debian from mmdebstrap, so no registry of images is needed.
+The variable PENNCLOUD_DOCKER_ROOT can name a directory that keeps them. They are then not built again.
+"""
+
+import fcntl
+import os
+import shutil
+import ssl
+import subprocess
+import sys
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailable
+from tests.packaging.builds import ROOT, unpacked
+from tests.waiting import PATIENCE_S, wait_until
+
+NAME = "cloud.example.org"
+PASSWORD = "a first password"
+LOGIN = ("-u", f"admin:{PASSWORD}")
+IMAGE = "localhost/penncloud"
+OLD_IMAGE = f"{IMAGE}-0.6"
+OFFICE_IMAGE = f"{IMAGE}-office"
+ADDRESS_IMAGE = f"{IMAGE}-address"
+OLD_FILES = Path(__file__).with_name("container-0.6")
+# Nothing listens there, so the cloud keeps its self-signed certificate.
+NO_AUTHORITY = "--set=cluster.acme_url=https://127.0.0.1:9/directory"
+
+_BASE = "localhost/debian"
+_ARGUMENTS = {OFFICE_IMAGE: "OFFICE=yes", ADDRESS_IMAGE: "FLOATING_ADDRESS=yes"}
+_PROGRAMS = ("dockerd", "docker", "mmdebstrap", "dnsmasq", "curl", "iptables")
+_WITHOUT_NETWORK = ("--iptables=false", "--ip-forward=false", "--ip-masq=false", "--bridge=none")
+# The daemon shares no files with another one. $1 becomes its resolv.conf.
+_PRIVATE_FILES = """
+set -e
+for each in /run/containerd /run/docker /etc/docker; do mkdir -p $each; mount -t tmpfs tmpfs $each; done
+mount --bind "$1" /etc/resolv.conf
+shift
+exec "$@"
+"""
+# The code and entry point of 0.6, with the present libraries.
+_OLD_CONTAINERFILE = f"""
+FROM {IMAGE}
+COPY code /opt/earlier
+COPY start /opt/penncloud/bin/
+ENV PYTHONPATH=/opt/earlier
+"""
+
+
+def run(*command, stdin="", check=True, **options):
+    """Return the output. With `check=False`, return the finished process, which may have failed."""
+    options |= {"capture_output": True, "errors": "replace", "timeout": 10 * PATIENCE_S}
+    done = subprocess.run(list(map(str, command)), input=stdin, check=False, **options)
+    if not check:
+        return done
+    assert done.returncode == 0, (command, done.stdout[-3000:], done.stderr[-3000:])
+    return done.stdout
+
+
+def _start(stack, command, log):
+    with log.open("w") as output:
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+    stack.callback(process.wait)
+    stack.callback(process.terminate)
+    return process
+
+
+def _directory(stack, parent=None):
+    directory = Path(tempfile.mkdtemp(prefix="docker-", dir=parent))
+    stack.callback(run, "rm", "-rf", "--one-file-system", directory)
+    return directory
+
+
+def _images_root():
+    default = Path(os.environ["PENNCLOUD_TEST_CACHE"], "docker")
+    return Path(os.environ.get("PENNCLOUD_DOCKER_ROOT", default)).absolute()
+
+
+class _Daemon:
+    """Runs until `stack` is closed. Raises SkipTest if it cannot start."""
+
+    def __init__(self, stack, root, options=(), prefix=(), resolver="/etc/resolv.conf"):
+        place = _directory(stack)
+        socket = f"unix://{place}/socket"
+        self.variables = {"PATH": os.environ["PATH"], "DOCKER_HOST": socket, "DOCKER_CONFIG": place}
+        compose = Path(sys.prefix, "docker-compose/bin/docker-compose")
+        if compose.exists():
+            (place / "cli-plugins").mkdir()
+            (place / "cli-plugins/docker-compose").symlink_to(compose)
+        if self.docker("compose", "version", check=False).returncode:
+            raise SkipTest("Docker Compose 2 or newer is not installed")
+        command = [*prefix, "unshare", "--mount", "sh", "-c", _PRIVATE_FILES, "sh", resolver]
+        command += ["dockerd", f"--data-root={root}", f"--exec-root={place}/exec", *options]
+        command += [f"--pidfile={place}/pid", f"--host={socket}"]
+        process = _start(stack, command, place / "log")
+
+        def answers():
+            if process.poll() is not None:
+                raise SkipTest(f"Docker cannot run here: {(place / 'log').read_text()[-300:]}")
+            return self.docker("version", check=False).returncode == 0
+
+        wait_until(answers, (place / "log").read_text, PATIENCE_S)
+
+    def docker(self, *arguments, **options):
+        return run("docker", *arguments, env=self.variables, **options)
+
+
+def _build_base(daemon, place):
+    # Package mirrors may have certificates that only this machine trusts.
+    trust = f"--customize-hook=upload {ssl.get_default_verify_paths().cafile} /trusted.crt"
+    debian = place / "debian.tar"
+    done = run("mmdebstrap", "--variant=minbase", trust, "bookworm", debian, check=False)
+    if done.returncode:
+        raise SkipTest(f"cannot install Debian for the image: {done.stderr[-300:]}")
+    variables = "PIP_CERT=/trusted.crt"
+    if index := os.environ.get("PIP_INDEX_URL"):
+        variables += f" PIP_INDEX_URL={index}"
+    daemon.docker("import", f"--change=ENV {variables}", debian, _BASE)
+    done = daemon.docker("run", "--rm", "--network=none", _BASE, "true", check=False)
+    if done.returncode:
+        daemon.docker("rmi", _BASE)
+        raise SkipTest(f"Docker cannot run containers here: {done.stderr[-300:]}")
+
+
+def _build(daemon, image, context):
+    options = ["--network=host", f"--tag={image}", f"--file={context}/Containerfile"]
+    if image == OLD_IMAGE:
+        shutil.copytree(unpacked(OLD_FILES.with_name("penncloud-0.6.0.tar.xz")), context / "code")
+        shutil.copy(OLD_FILES / "start", context)
+        (context / "Containerfile").write_text(_OLD_CONTAINERFILE)
+        daemon.docker("build", *options, context)
+        return
+    if not daemon.docker("images", "--quiet", _BASE):
+        _build_base(daemon, context)
+    # With the browser libraries of the checkout, the build needs no npm.
+    rules = (ROOT / ".dockerignore").read_text().replace("static/vendor\n", "")
+    (context / ".dockerignore").write_text(rules)
+    names = [line[1:] for line in rules.splitlines() if line.startswith("!")]
+    run("cp", "-aL", "Containerfile", *names, context, cwd=ROOT)
+    if image in _ARGUMENTS:
+        options.append(f"--build-arg={_ARGUMENTS[image]}")
+    daemon.docker("build", *options, f"--build-arg=BASE={_BASE}", context)
+
+
+def _lock_images(stack):
+    lock = stack.enter_context(Path(f"{_images_root()}.lock").open("w"))  # noqa: SIM115
+    fcntl.flock(lock, fcntl.LOCK_EX)
+
+
+def build_images(*images):
+    """Build those that are missing. That needs the machine's network, and leaves its firewall alone."""
+    if Path("/sys/class/net/docker0").exists():
+        raise SkipTest("another Docker has the bridge docker0, which ours would remove")
+    with ExitStack() as stack:
+        _lock_images(stack)
+        daemon = _Daemon(stack, _images_root(), _WITHOUT_NETWORK)
+        for image in images:
+            if not daemon.docker("images", "--quiet", image):
+                _build(daemon, image, _directory(stack))
+
+
+class DockerHost:
+    """A host with the images, a name server, and the files of a clone that Compose needs."""
+
+    def __init__(self, stack, lan, name):
+        self.address = lan.add(name)
+        self.ipv6 = f"2001:db8::{self.address.rpartition('.')[2]}"
+        self._stack = stack
+        # `ip netns exec` would hide the control groups.
+        self._prefix = ("nsenter", f"--net=/run/netns/{lan.command_prefix(name)[-1]}")
+        run(*self._prefix, "ip", "address", "add", f"{self.ipv6}/64", "dev", "eth0", "nodad")
+        self.clone = _directory(stack, _images_root().parent)
+        shutil.copy(ROOT / "compose.yaml", self.clone)
+        shutil.copytree(ROOT / "container", self.clone / "container")
+        self.secret = self.clone / "secrets/admin_password"
+        self.secret.parent.mkdir(mode=0o700)
+        self.secret.touch()
+        self.secret.chmod(0o644)
+        self.configure()
+        resolver = self._start_name_server()
+        self._daemon = _Daemon(stack, self._link_images(), (), self._prefix, resolver)
+        stack.callback(self.compose, "kill", check=False)
+
+    def _start_name_server(self):
+        options = "--no-daemon --conf-file=/dev/null --no-resolv --no-hosts --local=/#/"
+        self.start_program(
+            "dnsmasq",
+            *options.split(),
+            *("--bind-interfaces", "--listen-address=127.0.0.1"),
+            f"--host-record={NAME},{self.address}",
+            "--txt-record=example.net,v=spf1 ip6:2001:db8::/64 -all",
+        )
+        (self.clone / "resolv.conf").write_text("nameserver 127.0.0.1\n")
+        return self.clone / "resolv.conf"
+
+    def _link_images(self):
+        """Return a directory for the daemon. Hard links are much cheaper than `docker load`."""
+        root = self.clone / "docker"
+        with ExitStack() as stack:
+            _lock_images(stack)
+            shutil.copytree(_images_root() / "image", root / "image")
+            for driver in (root / "image").iterdir():
+                run("cp", "-al", _images_root() / driver.name, root)
+        return root
+
+    def start_program(self, *command):
+        at_home = "env", "-i", "-C", self.clone, f"HOME={self.clone}", f"PATH={os.environ['PATH']}"
+        _start(self._stack, [*self._prefix, *at_home, *command], self.clone / f"{command[0]}.log")
+
+    def configure(self, *options, **variables):
+        """Write .env as the manual has it, with further options and variables."""
+        usual = {
+            "PENNCLOUD_DOMAIN": "example.org",
+            "PENNCLOUD_HOST": NAME,
+            "PENNCLOUD_NETWORK": "host",
+            "PENNCLOUD_OPTIONS": " ".join([NO_AUTHORITY, *options]),
+        }
+        lines = [f"{name}={value}\n" for name, value in (usual | variables).items()]
+        (self.clone / ".env").write_text("".join(lines))
+
+    def run(self, *command, **options):
+        return run(*self._prefix, *command, cwd=self.clone, env=self._daemon.variables, **options)
+
+    def compose(self, *arguments, **options):
+        return self.run("docker", "compose", *arguments, **options)
+
+    def inside(self, *command, **options):
+        return self.compose("exec", "-T", "cloud", *command, **options)
+
+    def penncloud(self, line, **options):
+        return self.run("container/penncloud", *line.split(), **options)
+
+    def up(self):
+        """Start a new container, and wait until it is healthy."""
+        self.compose("up", "--detach", "--pull=never", "--no-build", "--force-recreate")
+        logs = ["docker", "logs", "--follow", "penncloud-cloud-1"]
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+        with subprocess.Popen(logs, env=self._daemon.variables, **pipes) as follower:
+            has_started = any(" at http" in line for line in follower.stdout)
+            follower.terminate()
+        assert has_started, self.compose("logs")
+        wait_until(lambda: not self.health().returncode, lambda: self.health().stderr, PATIENCE_S)
+
+    def create_cloud(self):
+        self.secret.write_text(f"{PASSWORD}\n")
+        self.up()
+        self.secret.write_text("")
+
+    def join(self, member):
+        token = member.penncloud("node invite").split()[-1]
+        self.penncloud(f"join {token}")
+        self.up()
+
+    def wait_for_status(self, text):
+        def status():
+            return self.penncloud("status", check=False).stdout
+
+        wait_until(lambda: text in status(), status, PATIENCE_S)
+
+    def lose_power(self):
+        self.run("ip", "link", "set", "eth0", "down")
+        self.compose("kill")
+
+    def health(self):
+        return self.inside("check-health", check=False)
+
+
+class DockerTestCase(SynchronousTestCase):
+    """Has a network with a client. `images` are those that its hosts need."""
+
+    images = (IMAGE,)
+
+    def setUp(self):
+        if missing := [each for each in _PROGRAMS if not shutil.which(each)]:
+            raise SkipTest(f"Docker cannot run here; not installed: {', '.join(missing)}")
+        try:
+            self.lan = NamespaceNetwork()
+        except NamespacesUnavailable as error:
+            raise SkipTest(f"Docker cannot run here: {error}") from error
+        self.stack = ExitStack()
+        self.addCleanup(self.stack.close)
+        self.stack.callback(self.lan.remove)
+        build_images(*self.images)
+        self.client_address = self.lan.add("client")
+        self.client_ipv6 = "2001:db8::1"
+        self._client = self.lan.command_prefix("client")
+        run(*self._client, "ip", "address", "add", f"{self.client_ipv6}/64", "dev", "eth0", "nodad")
+
+    def host(self, name="first"):
+        return DockerHost(self.stack, self.lan, name)
+
+    def curl(self, address, url, *arguments, **options):
+        """Send a request from the client to an address, whatever the URL names."""
+        command = "curl", "-fsSk", "--noproxy", "*", "--connect-to", f"::{address}:", url
+        return run(*self._client, *command, *arguments, **options)
+
+    def put(self, address, name, text):
+        self.curl(address, f"https://{NAME}/dav/{name}", *LOGIN, "-T", "-", stdin=text)
+
+    def get(self, address, name):
+        """Read a file, and wait for a cloud that is recovering."""
+        patience = "--retry", int(PATIENCE_S), "--retry-delay", 1, "--retry-all-errors"
+        return self.curl(address, f"https://{NAME}/dav/{name}", *LOGIN, *patience)
