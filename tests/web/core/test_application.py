@@ -129,6 +129,10 @@ class AdmissionTests(FrontendTests):
                 "/lists/<name>",
                 "/lists/<name>/subscribe/<code>",
                 "/lists/<name>/unsubscribe/<code>",
+                # The manual, of which visitors get a few pages
+                "/help",
+                "/help/<path:name>",
+                "/help/images/<name>",
                 # Before the login
                 "/guest/code",
                 "/guest/login",
