@@ -26,6 +26,8 @@ _MAIL_URL: Final = explained(
     "an address such as {0}s://HOST or {0}://HOST:PORT",
 )
 _DOMAIN_KEYS: Final = ("domain", "other_domains", "mta_sts_mx", "mta_sts_ignored")
+# The values of `disabled_parts`. A test compares them with the declarations of the features.
+PART_NAMES: Final = ("chat", "calendars", "contacts", "forms", "lists", "spreadsheets")
 _MAX_PORT: Final = 65535
 _TYPES_IN_WORDS: Final[Mapping[Any, str]] = {
     int: "a whole number, without quotes",
@@ -333,7 +335,17 @@ def plain_value(key: str, value: Any, where: str) -> Any:
         raise ConfigurationError(f"{where}: {key}: {error}") from error
     if key == "quota_gb" and isinstance(value, int | float) and not math.isfinite(value):
         raise ConfigurationError(f"{where}: quota_gb must be a number of GB, or 0 for no limit")
+    if key == "disabled_parts" and isinstance(value, list):
+        _check_parts(value, where)
     return value
+
+
+def _check_parts(names: list[Any], where: str) -> None:
+    for name in names:
+        if name not in PART_NAMES:
+            raise ConfigurationError(
+                f"{where}: disabled_parts: “{name}” is not one of: {', '.join(PART_NAMES)}"
+            )
 
 
 def check_value(key: str, value: Any) -> str:

@@ -17,17 +17,13 @@ from penncloud.services.base.records import RowKind
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
-from penncloud.services.common import Common
 from penncloud.services.contacts.feature import ContactsFeature
-from penncloud.services.files.administration import FileAdministration
 from penncloud.services.files.feature import FilesFeature
-from penncloud.services.files.link_administration import FileLinks
-from penncloud.services.files.sharing import Sharing
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.logins.api_tokens import ApiTokens
-from penncloud.services.identity.public_links import LinkAdministration
+from penncloud.services.identity.public_links import LinkAdministration, LinkSource
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.feature import MailFeature
@@ -35,6 +31,7 @@ from penncloud.services.mail.list_feature import ListsFeature
 from penncloud.services.moving.feature import MovingFeature
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.services.push.feature import PushFeature
+from penncloud.services.short_names import ShortNames
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
@@ -65,7 +62,7 @@ def find_row_kind(row: bytes) -> RowKind | None:
     return next((kind for each in DECLARATIONS for kind in each.rows if kind.matches(row)), None)
 
 
-class Cloud(Common):
+class Cloud(ShortNames):
     """All services, each built once. Building them neither reads nor starts anything.
 
     Only a cloud that runs jobs or starts deletions needs the `directory` of servers.
@@ -86,25 +83,7 @@ class Cloud(Common):
             table, environment, cluster, role, hasher=hasher, directory=directory, outside=outside
         )
         for declaration in FEATURES:
-            self.features.append(declaration(self))
-        self.files = self.feature(FilesFeature).files
-        self.documents = self.feature(FilesFeature).documents
-        self.mail = self.feature(MailFeature)
-        self.chat = self.feature(ChatFeature)
-        self.calendars = self.feature(CalendarsFeature).calendars
-        self.scheduling = self.feature(CalendarsFeature).scheduling
-        self.address_books = self.feature(ContactsFeature).books
-        self.contacts = self.feature(ContactsFeature).contacts
-        self.backup_plans = self.feature(BackupPlanFeature).plans
-        self.moving = self.feature(MovingFeature)
-        self.deletions = self.feature(LeavingFeature).deletions
-        self.exports = self.feature(LeavingFeature).exports
-        self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)
-        self.file_admin = FileAdministration(self, self.files, self.sharing)
-        calendar_links = self.feature(CalendarsFeature).links
-        self.link_admin = LinkAdministration(
-            table,
-            self.audit,
-            (FileLinks(self, self.files.trees), calendar_links, self.feature(FormsFeature).links),
-        )
+            if all(map(self.has_feature, declaration.needs)):
+                self.features.append(declaration(self))
+        self.link_admin = LinkAdministration(table, self.audit, tuple(self.all_offered(LinkSource)))
         self.api_tokens = ApiTokens(table, environment, self.audit, self.ways_in, FEATURE_SCOPES)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TypeVar, cast
 
@@ -96,8 +96,26 @@ class Common:
         self.virus_scanner = VirusScanner(environment, cluster.clamd) if cluster.clamd else None
         self.throttle = Throttle(table, environment.now)
         self.stranger_mail = StrangerMail(self.throttle, environment.reactor)
+        configured = self.http.sign_up, cluster.quota_bytes
+        self.settings = CloudSettings(
+            table,
+            environment,
+            self.migrations,
+            self.audit,
+            configured,
+            end_guest_logins=self._end_guest_logins,
+        )
+        self.parts = Parts(
+            cluster.disabled_parts,
+            self.settings,
+            lambda: (part for each in self.features for part in each.parts),
+        )
         self.notifications = Notifications(
-            table, environment, self.jobs, lambda: (x.notification_source() for x in self.features)
+            table,
+            environment,
+            self.jobs,
+            self.parts,
+            lambda: (x.notification_source() for x in self.features),
         )
         self.accounts = Accounts(table, environment, hasher)
         self.people = People(table, self.accounts, self.jobs, self.migrations)
@@ -132,20 +150,6 @@ class Common:
             self.audit,
             self.ways_in,
         )
-        configured = self.http.sign_up, cluster.quota_bytes
-        self.settings = CloudSettings(
-            table,
-            environment,
-            self.migrations,
-            self.audit,
-            configured,
-            end_guest_logins=self._end_guest_logins,
-        )
-        self.parts = Parts(
-            cluster.disabled_parts,
-            self.settings,
-            lambda: (part for each in self.features for part in each.parts),
-        )
         self.locales = Locales(self.people, self.settings)
         self.guests = Guests(
             table,
@@ -154,6 +158,7 @@ class Common:
             self.http.lb_url,
             self.features,
             self.settings,
+            self.parts,
             self.migrations,
             self.people,
             self.locales,
@@ -166,7 +171,7 @@ class Common:
         )
         self.meetings = Meetings(self.settings, environment.entropy)
         self.quotas = Quotas(table, self.features, self.settings)
-        self.search = Search(environment, self.features, self.audit)
+        self.search = Search(environment, self.features, self.parts, self.audit)
         self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)
         self.user_admin = UserAdministration(
             table,
@@ -219,6 +224,7 @@ class Common:
 
     async def stop(self) -> None:
         """Store the audit entries that still wait, within a time limit. Call it before the table stops."""
+        self.settings.stop()
         await both(self.audit.stop(), self.authenticator.logins.stop())
 
     async def _end_guest_logins(self) -> None:
@@ -228,11 +234,22 @@ class Common:
     async def _send_notice(self, address: str, subject: str, text: str, cause: MailCause) -> None:
         await self.offered(NoticeSender).send(address, subject, text, cause=cause)
 
+    def has_feature(self, name: str) -> bool:
+        """Return whether a feature is built. One that is switched off is."""
+        return any(each.name == name for each in self.features)
+
     def feature(self, kind: type[_F]) -> _F:
-        """Return the feature of this class."""
-        return next(each for each in self.features if isinstance(each, kind))
+        """Return the feature of this class. Raises LookupError."""
+        for each in self.features:
+            if isinstance(each, kind):
+                return each
+        raise LookupError(f"the feature {kind.name} is not built")
 
     def offered(self, protocol: Callable[[], _T]) -> _T:
         """Return the object for a protocol of `cooperation`. Ask for that of a later feature on each use."""
+        return next(self.all_offered(protocol))
+
+    def all_offered(self, protocol: Callable[[], _T]) -> Iterator[_T]:
+        """Like `offered`, for a protocol that any number of features offer, or none."""
         offers = (each for feature in self.features for each in feature.offers())
-        return cast("_T", next(each for each in offers if protocol in type(each).__mro__))
+        return (cast("_T", each) for each in offers if protocol in type(each).__mro__)

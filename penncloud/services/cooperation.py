@@ -6,7 +6,7 @@ find it with `Common.offered`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date, tzinfo
 from typing import Final, NamedTuple, Protocol
 
@@ -14,6 +14,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.notifications import News, Notification
 from penncloud.services.formats.addresses import NamedAddress
+from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.rows import Group
 
 
@@ -93,6 +94,11 @@ class ClusterSetup(Protocol):
 class BackupSetup(Protocol):
     async def is_set_up(self) -> bool:
         """Return whether the cloud has a plan for backups, or a backup."""
+
+
+class Checklists(Protocol):
+    async def of(self, user: str) -> tuple[Account | None, Mapping[str, Mapping[str, bool]]]:
+        """Return the account, and for each checklist of its home page whether each step is done."""
 
 
 class BirthdayCalendar(Protocol):

@@ -188,6 +188,8 @@ class InboundDelivery:
             if not found.recipients:
                 raise Refusal(550, "5.1.1", "No such user here")
             raise Refusal(550, "5.2.1", "This mailbox is disabled")
+        if found.has_list_that_is_off:
+            raise Refusal(550, "5.2.1", "This mailing list is switched off")
         if await self.local_delivery.has_space(found, size_bytes):
             return found
         if forwarder := await self.local_delivery.only_forwarding(found, size_bytes):

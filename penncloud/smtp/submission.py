@@ -24,6 +24,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.addresses.destinations import (
     Author,
     Destination,
+    ListsAreOff,
     MembersOnly,
     Resolved,
 )
@@ -57,6 +58,7 @@ _REFUSALS: dict[type[PennCloudError], tuple[int, str]] = {
     TooManyToday: (450, "4.7.1"),
     TooManyRecipients: (452, "4.5.3"),
     UnknownRecipients: (550, "5.1.1"),
+    ListsAreOff: (550, "5.2.1"),
     MembersOnly: (550, "5.7.2"),
     MailboxesFull: (452, "4.2.2"),
     QuotaExceeded: (552, "5.2.2"),
@@ -120,6 +122,8 @@ class UserDelivery:
         found = await addresses.route(self._qualified(recipient), known)
         if not found.is_active:
             raise Refusal(550, "5.1.1", "No such user here")
+        if found.has_list_that_is_off:
+            raise _as_refusal(ListsAreOff(str(recipient)))
         if not found.admits(Author(self.user)):
             raise _as_refusal(MembersOnly([str(recipient)]))
         return found

@@ -166,6 +166,9 @@ class HttpNode:
             await _when_available(self._environment, self.cloud.migrations.check)
         await _when_available(self._environment, self.cloud.set_up_if_new)
         await ensure_admin(self.cloud.accounts, self._environment, self._cluster, self._role)
+        # Jobs have to know which parts are off.
+        self.cloud.settings.follow()
+        await self.cloud.settings.refresh()
         self.cloud.job_runner.start()
         if self._cluster.machine:
             self._machine_poll.start()

@@ -112,6 +112,7 @@ class Feature:
     result_kinds: ClassVar[Sequence[ResultKind]] = ()  # what `search` finds
     is_purged_by_owner: ClassVar[bool] = False  # `purge` takes the name of each owner
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
+    needs: ClassVar[Sequence[str]] = ()  # the earlier features without which it is not built
     parts: ClassVar[Sequence[Part]] = ()  # what an organisation can switch off
 
     def __init__(self, table: Table) -> None:

@@ -22,6 +22,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Wording, translate, wording_of
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
+from penncloud.services.base.parts import Parts
 from penncloud.services.base.records import COUNTER, INTEGER, Codec, Row, RowCache, RowKind, json_of
 from penncloud.services.formats.times import period_message
 from penncloud.store.table import (
@@ -239,11 +240,13 @@ class Notifications:
         table: Table,
         environment: Environment,
         jobs: Jobs,
+        parts: Parts,
         sources: Callable[[], Iterable[Source | None]],
     ) -> None:
         self._table = table
         self._now = environment.now
         self._jobs = jobs
+        self._parts = parts
         self._sources = sources
         self._answers: RowCache[tuple[str, str, bytes], Current] = RowCache(
             "notification_states",
@@ -258,12 +261,19 @@ class Notifications:
         return tuple(filter(None, self._sources()))
 
     @property
+    def shown_sources(self) -> list[Source]:
+        """The sources whose parts are on."""
+        return [each for each in self.sources if self._parts.is_on(each.name)]
+
+    @property
     def kinds(self) -> list[Kind]:
         return [kind for source in self.sources for kind in source.kinds]
 
     @retry_on_conflict
     async def add(self, user: str, notification: Notification) -> None:
-        """Add a notification, unless its key exists or was cleared lately, or its kind is off."""
+        """Add a notification, unless its key exists or was cleared lately, or its kind or part is off."""
+        if not self._parts.is_on(notification.source):
+            return
         row, column = self._row(user), _NEW[notification.key]
         existing, cleared, settings, has_push = await row.read_many(
             (column, _CLEARED, SETTINGS, _HAS_PUSH)
@@ -308,8 +318,8 @@ class Notifications:
             await self._row(user).update(_DISMISSED, lambda old: _remember(old, not_stored))
 
     async def news(self, user: str, only: Sequence[Source] = ()) -> News:
-        """Return what is new in all sources, or `only` in these."""
-        row, sources = self._row(user), only or self.sources
+        """Return what is new in the `shown_sources`, or `only` in these."""
+        row, sources = self._row(user), only or self.shown_sources
         loaded = await row.load([SETTINGS, _HAS_PUSH, _DISMISSED], [_NEW.first(_MAX_READ)])
         settings, stored = loaded[SETTINGS].value or Settings(), loaded.page(_NEW).values()
         wanted = defaultdict(list)
@@ -343,7 +353,7 @@ class Notifications:
         row = self._row(user)
         if not (stored := await row.page(_NEW, _MAX_READ)):
             return
-        news = await self.news(user)
+        news = await self.news(user, self.sources)
         if news.outdated:
             await self.clear(user, "", set(news.outdated).__contains__)
         present = {each.key: each for each in news.notifications}

@@ -8,17 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import Protocol
+from typing import Final, Protocol
 
 from attrs import frozen
 
-from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.config import PART_NAMES
 
-
-class PartIsOff(PennCloudError):
-    def __init__(self) -> None:
-        super().__init__(tr("this part of the cloud is switched off"))
+# A job that waits for its part looks again after this time.
+PAUSE_WHILE_OFF_S: Final = 3600.0
 
 
 @frozen
@@ -53,10 +50,12 @@ class Parts:
         self._configured_off = configured_off
         self._switches = switches
         self._declared = declared
+        self._off: frozenset[str] = frozenset()
+        self._switched: Mapping[str, bool] | None = None  # from which `_off` follows
 
     @cached_property
     def all(self) -> Sequence[Part]:
-        return tuple(self._declared())
+        return sorted(self._declared(), key=lambda each: PART_NAMES.index(each.name))
 
     @property
     def configured(self) -> dict[str, bool]:
@@ -64,26 +63,25 @@ class Parts:
         return {each.name: each.name not in self._configured_off for each in self.all}
 
     @property
+    def states(self) -> dict[str, bool]:
+        return {each.name: self.is_on(each.name) for each in self.all}
+
+    @property
     def off(self) -> frozenset[str]:
         """The names of the parts that are off. A cached result that depends on them has this in its key."""
-        if not (self._configured_off or self._switches.switched_parts):
-            return frozenset()
-        return frozenset(each.name for each in self.all if not self.is_on(each.name))
+        switched = self._switches.switched_parts
+        if switched is not self._switched:
+            states = {name: switched.get(name, is_on) for name, is_on in self.configured.items()}
+            # The parts of a feature that is not built are off, too.
+            self._off = frozenset(name for name in PART_NAMES if not states.get(name))
+            self._switched = switched
+        return self._off
 
-    def is_on(self, name: str) -> bool:
-        """`name` is that of a part or a feature. What cannot be switched off is on."""
-        return self._switches.switched_parts.get(name, name not in self._configured_off)
-
-    async def refresh(self) -> None:
-        """Learn of changes in the console. Code that runs for a web request does not have to call this."""
-        await self._switches.refresh_switches()
+    def is_on(self, *names: str) -> bool:
+        """Return whether all these parts or features are on. What cannot be switched off is on."""
+        return self.off.isdisjoint(names)
 
     async def is_on_now(self, name: str) -> bool:
-        """Like `is_on`, after a `refresh`."""
-        await self.refresh()
+        """Like `is_on`, for mail servers and commands. Unlike frontends, they do not follow the console."""
+        await self._switches.refresh_switches()
         return self.is_on(name)
-
-    async def require(self, name: str) -> None:
-        """Raises PartIsOff."""
-        if not await self.is_on_now(name):
-            raise PartIsOff

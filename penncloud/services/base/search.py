@@ -17,6 +17,7 @@ from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.declarations import Feature
+from penncloud.services.base.parts import Parts
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery
 from penncloud.services.formats.times import utc_time
@@ -89,17 +90,19 @@ def report(sections: Sequence[Section]) -> Report:
 
 class Search:
     def __init__(
-        self, environment: Environment, features: Sequence[Feature], audit: AuditLog
+        self, environment: Environment, features: Sequence[Feature], parts: Parts, audit: AuditLog
     ) -> None:
         self._audit = audit
         self._reactor = environment.reactor
         self._features = features
+        self._parts = parts
 
     def kinds(self, scopes: Collection[str] | None = None) -> dict[ResultKind, Feature]:
         """Return the kinds of results with their features. `scopes` restricts them to those of a token."""
         return {
             kind: feature
             for feature in self._features
+            if self._parts.is_on(feature.name)
             for kind in feature.result_kinds
             if scopes is None or (kind.scope or feature.name) in scopes
         }

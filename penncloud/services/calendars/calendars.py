@@ -108,10 +108,11 @@ class Calendars:
 
     async def of(self, user: str) -> list[CalendarView[BusyTimes]]:
         """Return all that a user sees: the own ones, the default first, and then those of others."""
+        views = await self._seen.get((user, ""), partial(self._read_all, user))
+        if not self._common.parts.is_on("contacts"):
+            views = [each for each in views if not each.has_birthdays]
         # Copies, because a view follows its own writes.
-        return [
-            evolve(each) for each in await self._seen.get((user, ""), partial(self._read_all, user))
-        ]
+        return [evolve(each) for each in views]
 
     async def _read_all(self, user: str) -> list[CalendarView[BusyTimes]]:
         if is_guest(user):

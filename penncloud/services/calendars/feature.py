@@ -65,6 +65,7 @@ class CalendarsFeature(Feature):
             ),
         ),
     )
+    needs = ("files", "mail")
     rows = (CALENDAR_ROWS, PERSONAL_ROWS, LINK_ROW)
     group_switch = "has_calendar"
     has_pages = True
@@ -101,7 +102,13 @@ class CalendarsFeature(Feature):
         return CalendarNotifications(self.calendars, self._common.cluster.domain)
 
     def offers(self) -> Sequence[object]:
-        return self.scheduling.reception, Birthdays(self.calendars), self._audiences, self._planner
+        return (
+            self.scheduling.reception,
+            Birthdays(self.calendars),
+            self._audiences,
+            self._planner,
+            self.links,
+        )
 
     def secrets(self) -> Sequence[Secret]:
         links = StolenLinks(self._table, self._common.ways_in, self.links, "/calendar")

@@ -15,7 +15,7 @@ from penncloud.services.calendars.sharing import LINK_PATH, CalendarSharing, mak
 from penncloud.services.calendars.view import LINK, SEPARATOR, BusyTimes, CalendarView
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.people import People
-from penncloud.services.identity.public_links import LinkInfo
+from penncloud.services.identity.public_links import LinkInfo, LinkSource
 
 _ID_OR_ADDRESS: Final = re.compile(
     rf"(?:\A|{LINK_PATH})([a-z0-9._-]{{1,64}})[/{SEPARATOR}]([0-9a-f]{{32}})\b"
@@ -23,7 +23,7 @@ _ID_OR_ADDRESS: Final = re.compile(
 
 
 @frozen
-class CalendarLinks:
+class CalendarLinks(LinkSource):
     """A `LinkSource`. Every method raises Unavailable."""
 
     _row: Row

@@ -234,6 +234,8 @@ class Reminders:
         # Of the alarms of one occurrence that an outage has delayed, only the last is of use.
         latest = {each.subject: each for each in sorted(search.due, key=lambda x: x.due_s)}
         fresh = sorted((x for x in latest.values() if x.key not in sent), key=lambda x: x.due_s)
+        if not common.parts.is_on("calendars"):
+            fresh = []  # They are noted as sent, so that none arrives when calendars are on again.
         for reminder in fresh[-MAX_REMINDERS_AT_ONCE:]:
             # Mail can be forwarded to somebody who has left the organisation.
             if not (reminder.is_mail and account.has_lapsed(common.environment.now())):

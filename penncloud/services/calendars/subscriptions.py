@@ -21,6 +21,7 @@ from penncloud.platform.i18n import Wording, message_of, tr, translate, trn, wor
 from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.base.parts import PAUSE_WHILE_OFF_S
 from penncloud.services.base.rights import Manage
 from penncloud.services.base.throttle import Limit
 from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Calendars
@@ -129,6 +130,8 @@ class Subscriptions:
         account = await self._common.accounts.get(user) if views else None
         if account is None or account.disabled:
             return None
+        if not self._common.parts.is_on("calendars"):
+            return self._now() + PAUSE_WHILE_OFF_S
         times = []
         for view in views:
             with suppress(NoSuchCollection):

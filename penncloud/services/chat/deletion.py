@@ -88,7 +88,8 @@ class ChannelDeletion:
                 await self._lists.remove_if_listed(user, channel_id)
             async for member in row.scan(MEMBERS):
                 await self._lists.remove_if_listed(member.key, channel_id)
-        await self._common.offered(Polls).delete_all(audience_of(channel_id))
+        for polls in self._common.all_offered(Polls):
+            await polls.delete_all(audience_of(channel_id))
         await delete_row(row, last=_DELETED)
         await self._jobs.schedule(INDEXING, channel_id)  # It deletes the index of the messages.
 

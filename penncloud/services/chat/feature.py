@@ -65,6 +65,7 @@ class ChatFeature(Feature):
             tr("Channels, direct messages and statuses are hidden, and webhooks are refused."),
         ),
     )
+    needs = ("files",)
     rows = (
         CHANNEL_ROWS,
         DIRECTORY,

@@ -45,6 +45,7 @@ class ClusterFeature(Feature):
     """The state of servers, the history of their work, and the public certificate."""
 
     name = "cluster"
+    needs = ("mail",)
     rows = (CERTIFICATE_ROW, HISTORY, STOPPED_ROW, _SERVERS_ROW)
 
     def __init__(self, common: Common) -> None:

@@ -77,7 +77,7 @@ class ContactsFeature(Feature):
         self._job_runner = common.job_runner
         self._locales = common.locales
         self._groups = common.groups
-        self._birthdays = common.offered(BirthdayCalendar)
+        self._birthdays = list(common.all_offered(BirthdayCalendar))
         self._found: RowCache[tuple[str, str], Listing] = RowCache(
             "contact_search", common.table, _KEPT_BYTES, common.environment.now
         )
@@ -93,7 +93,8 @@ class ContactsFeature(Feature):
             entries = book.stored().index(BIRTHDAY_CODEC, BY_BIRTHDAY, f"{BY_BIRTHDAY}~")
             async for _, _, born in entries:
                 found.add((born.label, *split_date(born.date)))
-        await self._birthdays.show(owner, found)
+        for calendar in self._birthdays:
+            await calendar.show(owner, found)
 
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str

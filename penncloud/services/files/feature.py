@@ -86,6 +86,7 @@ class FilesFeature(Feature):
         self._common = common
         self._trees = Trees.create(common)
         self.files = Files(self._trees)
+        self._links = FileLinks(common, self._trees)
         self.documents = Documents(self._trees)
         self.sheets = Sheets(self.documents, Spreadsheets(Renderer(common.environment.reactor)))
         self.sheet_room = partial(SheetRoom, self.sheets)
@@ -98,11 +99,10 @@ class FilesFeature(Feature):
         return FileNotifications(self.files, requests)
 
     def offers(self) -> Sequence[object]:
-        return AudienceDocuments(self._trees), SheetHistoryDeletion(self.documents)
+        return AudienceDocuments(self._trees), SheetHistoryDeletion(self.documents), self._links
 
     def secrets(self) -> Sequence[Secret]:
-        source = FileLinks(self._common, self._trees)
-        links = StolenLinks(self._table, self._common.ways_in, source, "/files")
+        links = StolenLinks(self._table, self._common.ways_in, self._links, "/files")
         effect = "Public links to files are deleted. Users have to make and send new ones."
         return [Secret("file-links", tr("public links to files"), links.find, links.delete, effect)]
 

@@ -25,14 +25,14 @@ from penncloud.services.files.shares.links import (
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import find_account
-from penncloud.services.identity.public_links import LinkInfo
+from penncloud.services.identity.public_links import LinkInfo, LinkSource
 from penncloud.services.identity.rows import next_owners
 
 _ADDRESS: Final = re.compile(r"/s/([\w-]{22})(?![\w-])")
 
 
 @frozen
-class FileLinks:
+class FileLinks(LinkSource):
     """A `LinkSource`. Every method raises Unavailable."""
 
     _common: Common

@@ -112,6 +112,8 @@ class DatePolls:
         self, user: str, times: Sequence[Option], zone: tzinfo
     ) -> dict[Option, list[str]]:
         """Return the titles of the user's own events at each time."""
+        if not self._common.parts.is_on("calendars"):
+            return {each: [] for each in times}
         spans = [span_of(each, zone) for each in times]
         return dict(
             zip(

@@ -58,6 +58,7 @@ class FormsFeature(Feature):
     parts = (
         Part(name, tr("Forms"), tr("Forms and polls take no answers, also through public links.")),
     )
+    needs = ("mail",)
     rows = (FORM_ROWS, LINK_ROW, OWNER_ROWS, POLL_ROW)
     references = FileReferences
     has_pages = True
@@ -72,7 +73,7 @@ class FormsFeature(Feature):
         self._upkeep = Upkeep(common, self.forms, self.answers, self.dates)
 
     def offers(self) -> Sequence[object]:
-        return (AudiencePolls(self._table, self.forms),)
+        return AudiencePolls(self._table, self.forms), self.links
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {UPKEEP: self._upkeep.run}

@@ -13,6 +13,7 @@ from attrs import frozen
 from penncloud.platform.i18n import Listed, tr
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
+from penncloud.services.base.parts import PAUSE_WHILE_OFF_S
 from penncloud.services.base.records import name_of
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.common import Common
@@ -72,6 +73,9 @@ class Upkeep:
         retry_at: float | None = None
         if found and await forms.is_abandoned(found):
             await forms.delete(found)
+        elif found and not self._common.parts.is_on("forms"):
+            await forms.count(found.form)
+            retry_at = self._common.environment.now() + PAUSE_WHILE_OFF_S
         elif found:
             await forms.count(found.form)
             with suppress(CannotPlan, NoSuchForm):

@@ -20,6 +20,7 @@ class HealthFeature(Feature):
     """The problems of the cloud, and what the administrators know of them."""
 
     name = "health"
+    needs = ("mail", "cluster")
     rows = (HEALTH, THEFTS_ROW)
 
     def __init__(self, common: Common) -> None:

@@ -15,7 +15,8 @@ from penncloud.platform.text.sizes import quota_text, size_text
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base, values_of
-from penncloud.services.base.migrations import VERSION_OF_0_5, Migrations
+from penncloud.services.base.follower import Follower
+from penncloud.services.base.migrations import VERSION_OF_0_5, VERSION_OF_0_7, Migrations
 from penncloud.services.base.records import TEXT, RowKind, current_reading, json_of, valid_until
 from penncloud.services.identity.appearance import (
     STANDARD,
@@ -131,6 +132,9 @@ class CloudSettings:
         self.configured_sign_up, self.configured_quota_bytes = configured
         self.appearance = STANDARD  # according to the last `refresh`
         self.switched_parts: Mapping[str, bool] = {}  # likewise
+        self.switch_listeners: list[Callable[[], None]] = []
+        self._follower = Follower(table, environment.reactor, self._read_changed)
+        self._is_following = False
         self._logo: tuple[str, Logo] = "", {}  # with its id
         self._kept: Settings | None = None
         self._old_server = ""
@@ -177,6 +181,51 @@ class CloudSettings:
         if abs(self._now() - self._read_at) >= KEPT_S:
             await self.refresh()
         return self._old_server
+
+    def follow(self) -> None:
+        """Read the settings after each change, until `stop`. So no request has to ask which parts are on."""
+        self._is_following = True
+        self._follower.watch([self._row.name])
+
+    def stop(self) -> None:
+        self._follower.stop()
+
+    @property
+    def is_first_read_due(self) -> bool:
+        return self._is_following and self._is_available and not self.are_known
+
+    async def _read_changed(self) -> None:
+        await self._read()
+
+    @retry_on_conflict
+    async def switch_parts(
+        self, actor: str, wanted: Mapping[str, bool], configured: Mapping[str, bool], base: Base
+    ) -> None:
+        """Switch parts on or off. Raises UpgradePending and EditConflict.
+
+        Only the differences from `configured` are stored, so that the key still decides about the others.
+        """
+        slot = await self._row.read(_PARTS)
+        old = {**configured, **slot.value_or({})}
+        new = old | base.merge(wanted, old)
+        changed = {name: is_on for name, is_on in new.items() if is_on != old[name]}
+        if not changed:
+            return
+        if not all(changed.values()):
+            await self._migrations.require_upgrade(
+                trc("what older servers would ignore", "these settings"), VERSION_OF_0_7
+            )
+        switched = {name: is_on for name, is_on in new.items() if is_on != configured.get(name)}
+        await self._row.mutate(slot.replace(switched))
+        self._note_switches(switched)
+        details = (f"{name}: {'on' if is_on else 'off'}" for name, is_on in changed.items())
+        await self._audit.record(actor, "change settings", ", ".join(details))
+
+    def _note_switches(self, switched: Mapping[str, bool]) -> None:
+        if switched != self.switched_parts:
+            self.switched_parts = switched
+            for listener in self.switch_listeners:
+                listener()
 
     async def refresh_switches(self) -> None:
         if abs(self._now() - self._read_at) >= KEPT_S:
@@ -281,7 +330,7 @@ class CloudSettings:
         slot, service, language = found[_SETTINGS], found[_MEETING_SERVICE], found[_LANGUAGE]
         self._old_server = found[_OLD_SERVER].value_or("")
         self.appearance = found[_APPEARANCE].value_or(STANDARD)
-        self.switched_parts = found[_PARTS].value_or({})
+        self._note_switches(found[_PARTS].value_or({}))
         accounts = slot.value_or(_AccountSettings())
         self._kept = Settings(
             accounts.sign_up,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
@@ -20,6 +20,7 @@ class JoiningFeature(Feature):
     """How people get an account and its password."""
 
     name = "joining"
+    needs = ("mail",)
     rows = (INVITED_ADDRESSES,)
 
     def __init__(self, common: Common) -> None:
@@ -31,6 +32,9 @@ class JoiningFeature(Feature):
         self.recovery = Recovery(common, mail)
         self.first_steps = FirstSteps(common)
         self.guests = GuestAdministration(common, self.imports)
+
+    def offers(self) -> Sequence[object]:
+        return (self.first_steps,)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {END_GUEST: self.guests.finish}

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, Literal, get_args
 
-from penncloud.services.base.concurrency import both
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.records import MARK, valid_until
 from penncloud.services.common import Common
-from penncloud.services.cooperation import BackupSetup, ClusterSetup
+from penncloud.services.cooperation import BackupSetup, Checklists, ClusterSetup
 from penncloud.services.identity.accounts import ACCOUNT, Account, account_in
 from penncloud.services.identity.profiles import PROFILE
 from penncloud.services.identity.rows import USER_ROWS
@@ -28,13 +28,13 @@ _HIDDEN: Final = USER_ROWS.columns(
 )
 
 
-class FirstSteps:
+class FirstSteps(Checklists):
     """The methods raise Unavailable."""
 
     def __init__(self, common: Common) -> None:
         self._common = common
 
-    async def of(self, user: str) -> tuple[Account | None, Mapping[Checklist, Steps]]:
+    async def of(self, user: str) -> tuple[Account | None, Mapping[str, Steps]]:
         """Return the account, and the checklists that its user sees. Without any, this makes one read."""
         row = USER_ROWS.open(self._common.table, user)
         stored, profile, hides_own, hides_cloud = await row.read_many(
@@ -44,7 +44,7 @@ class FirstSteps:
         if account is None or account.created + NEW_S <= self._common.environment.now():
             return account, {}
         valid_until(account.created + NEW_S)
-        found: dict[Checklist, Steps] = {}
+        found: dict[str, Steps] = {}
         if account.is_admin and not hides_cloud:
             found["administrator"] = await self._administrator_steps(account)
         if not hides_own:
@@ -73,14 +73,16 @@ class FirstSteps:
 
     async def _administrator_steps(self, account: Account) -> Steps:
         common = self._common
-        (names, has_backups), (has_dns, has_machines) = await both(
-            both(common.accounts.find_names("", 2), common.offered(BackupSetup).is_set_up()),
-            common.offered(ClusterSetup).progress(),
+        backups = gather(each.is_set_up() for each in common.all_offered(BackupSetup))
+        (names, has_backups), progress = await both(
+            both(common.accounts.find_names("", 2), backups),
+            gather(each.progress() for each in common.all_offered(ClusterSetup)),
         )
+        # A step whose feature is not built leaves nothing to do.
         return {
             "password": not account.default_password,
-            "dns": has_dns,
+            "dns": all(has_dns for has_dns, _ in progress),
             "people": len(names) > 1,
-            "backups": has_backups,
-            "machines": has_machines,
+            "backups": all(has_backups),
+            "machines": all(has_machines for _, has_machines in progress),
         }

@@ -47,6 +47,7 @@ class ListsFeature(Feature):
             tr("Mail to a list is refused, and its sender is told. Other groups still get mail."),
         ),
     )
+    needs = ("mail",)
     rows = (LIST_ROWS,)
 
     def __init__(self, common: Common) -> None:

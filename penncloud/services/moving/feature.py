@@ -37,6 +37,7 @@ class MovingFeature(Feature):
     """The moves from old systems, and what has been imported."""
 
     name = "moving"
+    needs = ("files", "mail", "calendars", "contacts", "cluster")
     rows = (MOVED_ROWS, MOVES_ROW, MOVE_ROWS)
 
     def __init__(self, common: Common, origins: OriginMaker | None = None) -> None:

@@ -26,6 +26,7 @@ class NotificationsFeature(Feature):
     """The notifications of users, and their settings."""
 
     name = "notifications"
+    needs = ("mail",)
     rows = (NOTIFICATIONS,)
     has_pages = True
 
@@ -44,7 +45,8 @@ class NotificationsFeature(Feature):
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if await NOTIFICATIONS.open(self._table, owner).has_any():
-            news = await self._common.notifications.news(owner)
+            notifications = self._common.notifications
+            news = await notifications.news(owner, notifications.sources)
             yield json_file("settings.json", await self.choices.get(owner))
             plain = [replace(x, title_wording=None, text_wording=None) for x in news.notifications]
             yield json_file("notifications.json", plain)

@@ -17,6 +17,7 @@ class PushFeature(Feature):
     """The devices that get notifications while no page is open."""
 
     name = "push"
+    needs = ("notifications",)
     rows = (DEVICES, SIGNING_KEY)
     has_pages = True
 

@@ -49,7 +49,7 @@ class TokenPage(LoginSteps):
             problem,
             status,
             tokens=await tokens.all(request.login.name),
-            scopes={each: self._explain(each) for each in scopes},
+            scopes={each: self._explain(each) for each in scopes if self._cloud.parts.is_on(each)},
             entered=request.form() if problem else Form({}),
             now=context.environment.now(),
             new_token=new_token,

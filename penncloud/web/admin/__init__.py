@@ -111,6 +111,7 @@ def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
     )
     get("/admin/settings")(settings.show)
     post("/admin/settings")(settings.save)
+    post("/admin/settings/parts")(settings.save_parts)
     post("/admin/settings/language")(settings.save_language)
     post("/admin/settings/meetings")(settings.save_meeting_service)
 
@@ -131,8 +132,9 @@ def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
     post("/admin/backups/<action>")(backups.act)
 
     rooms = RoomPages(context)
-    get("/admin/rooms")(rooms.show)
-    post("/admin/rooms/<action>")(rooms.change)
+    with context.gates.of("calendars"):
+        get("/admin/rooms")(rooms.show)
+        post("/admin/rooms/<action>")(rooms.change)
 
     links = LinkPages(context)
     get("/admin/links")(links.show)

@@ -23,6 +23,7 @@ class _Tab:
     key: str
     title: str
     icon: str
+    part: str = ""  # without which it is hidden
 
     @property
     def path(self) -> str:
@@ -45,7 +46,7 @@ def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Tab]]:
             _Tab("groups", tr("Groups"), "people"),
             _Tab("guests", tr("Guests"), "globe"),
             _Tab("addresses", tr("Addresses"), "mail"),
-            _Tab("rooms", tr("Rooms"), "calendar"),
+            _Tab("rooms", tr("Rooms"), "calendar", part="calendars"),
             _Tab("links", tr("Links"), "link"),
             _Tab("moves", tr("Move in"), "download"),
         ],

@@ -123,7 +123,7 @@ def _errors(endpoint: Endpoint, schema: Any) -> dict[str, Any]:
     has_body = "body" in endpoint.types or "file" in endpoint.types
     statuses = (*_COMMON, *(_WITH_BODY if has_body else ()))
     codes = {status: [CODES[status]] for status in statuses}
-    codes[403].append("insufficient_scope")
+    codes[403] += "insufficient_scope", "switched_off"
     for refusal in endpoint.refusals:
         codes.setdefault(refusal.status, []).append(refusal.code)
     described = {

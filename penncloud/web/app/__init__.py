@@ -73,6 +73,8 @@ class AppPages(Pages):
 
     def _manifest(self, locale: Locale) -> bytes:
         description = tr("Mail, files and chat at {domain}", domain=self._context.cluster.domain)
+        if not self._cloud.parts.is_on("chat"):
+            description = tr("Mail and files at {domain}", domain=self._context.cluster.domain)
         appearance = self._cloud.settings.appearance
         query = f"?id={appearance.logo_id}" if appearance.logo_id else ""
         icons = (("192", 192, "any"), ("512", 512, "any"), ("maskable", 512, "maskable"))
@@ -190,6 +192,8 @@ class AppPages(Pages):
 
     async def _channels(self, user: str) -> list[tuple[Channel, str]]:
         """Return the channels in which a user can write, with their labels."""
+        if not self._cloud.parts.is_on("chat"):
+            return []
         listed = await self._cloud.chat.lists.of(user)
         channels = [each.channel for each in listed if not each.channel.is_archived]
         people = await self._cloud.people.get_many(name for x in channels for name in x.people)

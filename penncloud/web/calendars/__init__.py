@@ -23,14 +23,16 @@ from penncloud.web.calendars._typed import reminder_text
 from penncloud.web.calendars._views import CalendarsTopic
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.home_cards import HomeCard
 
-__all__ = ["EventLists", "mount"]
+__all__ = ["mount"]
 
 
 def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     context.navigation.add(tr("Calendar"), "/calendar", icon="calendar", guests=True)
     context.navigation.add(tr("Tasks"), _results.TASKS_PATH, icon="tasks")
+    context.home_cards.add(_today_card(EventLists(context)))
     context.events.add("calendars", CalendarsTopic(context.cloud), guests=True)
     context.templates.globals["days_of_week"] = days_of_week
     context.templates.globals["task_priorities"] = PRIORITIES
@@ -54,3 +56,12 @@ def mount(app: Application, context: WebContext) -> None:
     mount_sharing(app, context)
     mount_subscriptions(app, context)
     mount_public(app, context)
+
+
+def _today_card(events: EventLists) -> HomeCard:
+    return HomeCard(
+        lambda visit: events.today(visit.user, visit.zone, visit.day, visit.csrf),
+        "top",
+        varies_with=lambda visit: (visit.day, visit.csrf),
+        styles=("css/calendar.css",),
+    )

@@ -21,6 +21,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.conditions import has_etag
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.gates import STATUS_FOR_APPS
 from penncloud.web.core.request import WebRequest
 
 MAX_PUBLIC_EVENTS: Final = 500
@@ -41,7 +42,7 @@ def mount_public(app: Application, context: WebContext) -> None:
         app.route, access="public", errors={NoSuchCollection: 404, TooManyRepetitions: 422}
     )
 
-    @route(LINK_PATH + "<owner>/<name>")
+    @route(LINK_PATH + "<owner>/<name>", off_status=STATUS_FOR_APPS)
     async def show(request: WebRequest, owner: str, name: str) -> bytes | None:
         view = await sharing.open_link(owner, name.removesuffix(".ics"))
         request.setHeader("x-robots-tag", "noindex")

@@ -32,7 +32,8 @@ def mount(app: Application, context: WebContext) -> None:
     legacy.mount(app, context)
     _composing.mount(app, context)
     _channels.mount(app, context)
-    _polls.mount(app, context)
+    with context.gates.of("forms"):
+        _polls.mount(app, context)
     _posting.mount(app, context)
     _previews.mount(app, context)
     _statuses.mount(app, context)

@@ -86,7 +86,7 @@ class _ChannelPages(ChatPages):
             # If this moves the read position, it changes a row that it has read, and is not reused.
             return await channel_values(self._context, request, await self._open(request, name))
 
-        key = request.login.name, request.uri, request.data, reader()
+        key = request.login.name, request.uri, request.data, reader(), self._cloud.parts.off
         try:
             values = await self._shown.get(key, read)
         except NoSuchChannel as error:

@@ -33,6 +33,7 @@ from penncloud.web.core.application import FORM_BYTES, Application, json_respons
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Download, Endpoint, FileBody, FileResponse, Refusal
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.gates import SwitchedOff
 from penncloud.web.core.request import WebRequest
 
 ROOT: Final = "/api/v1"
@@ -154,6 +155,7 @@ class Endpoints:
                 ROOT + endpoint.path.replace("{", "<").replace("}", ">"),
                 methods=[endpoint.method],
                 access="program",
+                off_status=403,  # Scripts repeat a request after 503.
                 streamed="file" in endpoint.types,
                 max_body_bytes=limit(context.cluster) if limit else FORM_BYTES,
                 log_in=partial(_log_in, app, context.cloud, endpoint.scope),
@@ -162,6 +164,8 @@ class Endpoints:
 
 def error_body(request: WebRequest, error: WebError) -> bytes:
     code = error.code if isinstance(error, _Refused) else CODES.get(error.status, "failed")
+    if isinstance(error, SwitchedOff):
+        code = "switched_off"
     return json_response(request, Error(Problem(code, error.message)))
 
 

@@ -47,6 +47,7 @@ from penncloud.web.core.errors import (
     sentence,
     wait_text,
 )
+from penncloud.web.core.gates import STATUS_FOR_APPS, Gate, SwitchedOff
 from penncloud.web.core.languages import locale_of, translate_message
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.security import SAFE_METHODS
@@ -84,6 +85,8 @@ class Route:
     log_in: LogIn
     checks_login: bool
     guests: bool
+    gate: Gate
+    off_status: int
 
 
 class Application(Klein):
@@ -118,6 +121,7 @@ class Application(Klein):
         errors: ErrorStatuses | None = None,
         checks_login: bool = False,
         guests: bool = False,
+        off_status: int | None = None,
         **rule: Any,
     ) -> Callable[[_Handler], _Handler]:
         """Register the decorated function, which is called with the request and the variables in `url`.
@@ -132,6 +136,7 @@ class Application(Klein):
         log_in: logs in a program, or raises WebError. By default, it uses HTTP Basic authentication.
         checks_login: the function notices the end of the login itself. Otherwise `request.rights` does.
         guests: the session can be a guest's. Otherwise guests are refused, or are visitors if it is "public".
+        off_status: the response while its part is off. By default 503 for programs, and otherwise 404.
         """
         log_in = log_in or self._log_in_program
         if max_body_bytes is None:
@@ -147,6 +152,8 @@ class Application(Klein):
             log_in,
             checks_login,
             guests,
+            self._context.gates.current,
+            off_status or (STATUS_FOR_APPS if access == "program" else 404),
         )
 
         def register(function: _Handler) -> _Handler:
@@ -191,6 +198,8 @@ class Application(Klein):
                     reader_locale.set(NEUTRAL)
                 else:
                     await self._context.address_reader(request)
+                if route.gate.names:
+                    await self._pass_gate(route)
                 result: Any = execute(endpoint, request, *args, **kwargs)()
                 if isinstance(result, Awaitable):
                     result = await result
@@ -243,6 +252,13 @@ class Application(Klein):
             if token is None and not route.streamed:
                 token = request.form().text("csrf", "")
             request.check_csrf(token or "")
+
+    async def _pass_gate(self, route: Route) -> None:
+        settings = self._context.cloud.settings
+        if settings.is_first_read_due:
+            await settings.refresh()
+        if not route.gate.is_open:
+            raise SwitchedOff(route.off_status)
 
     def _exclude_guest(self, route: Route, request: WebRequest) -> None:
         if route.access != "public":

@@ -26,7 +26,9 @@ from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web.core.endpoints import Endpoint
 from penncloud.web.core.events import Events
+from penncloud.web.core.gates import Gate, Gates
 from penncloud.web.core.help_links import help_url, role_of
+from penncloud.web.core.home_cards import HomeCards
 from penncloud.web.core.languages import locale_of, note_browser
 from penncloud.web.core.rendering import create_templates, in_language
 from penncloud.web.core.request import WebRequest
@@ -50,16 +52,17 @@ Describer = Callable[[WebRequest, SplitResult], Awaitable[LinkPreview | None]]
 class LinkPreviews:
     """Lets one feature preview a link to another. It has their describers by the beginning of their paths."""
 
-    _describers: dict[str, Describer] = field(factory=dict)
+    _gates: Gates
+    _describers: dict[str, tuple[Describer, Gate]] = field(factory=dict)
 
     def add(self, prefix: str, describe: Describer) -> None:
         """`describe` checks the rights of the request's user, and returns None or raises without them."""
-        self._describers[prefix] = describe
+        self._describers[prefix] = describe, self._gates.current
 
     async def describe(self, request: WebRequest, url: SplitResult) -> LinkPreview | None:
         """Return None if the address is unknown, or if the user may not see it."""
-        for prefix, describe in self._describers.items():
-            if url.path.startswith(prefix):
+        for prefix, (describe, gate) in self._describers.items():
+            if url.path.startswith(prefix) and gate.is_open:
                 try:
                     return await describe(request, url)
                 except PennCloudError:
@@ -74,6 +77,7 @@ class NavigationEntry:
     label: str
     path: str
     icon: str  # name of a symbol in templates/icons.html
+    gate: Gate
     admin_only: bool = False
     guests: bool = False
 
@@ -83,6 +87,7 @@ class Navigation:
     """Entries of the navigation bar, in the order of the features."""
 
     _icons: Collection[str]
+    _gates: Gates
     entries: list[NavigationEntry] = field(factory=list)
 
     def add(
@@ -92,12 +97,15 @@ class Navigation:
         if icon not in self._icons:
             known = ", ".join(sorted(self._icons))
             raise ValueError(f"{label}: there is no icon “{icon}”; icons.html has {known}")
-        self.entries.append(NavigationEntry(label, path, icon, admin_only, guests))
+        self.entries.append(
+            NavigationEntry(label, path, icon, self._gates.current, admin_only, guests)
+        )
 
     def visible(self, is_admin: bool, is_guest: bool = False) -> list[NavigationEntry]:
+        entries = [entry for entry in self.entries if entry.gate.is_open]
         if is_guest:
-            return [entry for entry in self.entries if entry.guests]
-        return [entry for entry in self.entries if is_admin or not entry.admin_only]
+            return [entry for entry in entries if entry.guests]
+        return [entry for entry in entries if is_admin or not entry.admin_only]
 
     def section(self, path: str) -> str:
         """Return the path of the entry to which a page belongs, "/" for the home page, or ""."""
@@ -117,18 +125,22 @@ class WebContext:
     administration: Administration
     config: Http
     events: Events
+    gates: Gates
     static_url: Callable[[str], str]
     renderer: Renderer
     dns: DnsClient | None = None
     navigation: Navigation = field(init=False)
     endpoints: list[Endpoint] = field(factory=list)  # of the JSON API
-    link_previews: LinkPreviews = field(factory=LinkPreviews)
+    link_previews: LinkPreviews = field(init=False)
+    home_cards: HomeCards = field(init=False)
     _templates: dict[str, Templates] = field(init=False)
 
     def __attrs_post_init__(self) -> None:
         self._templates = {ENGLISH: create_templates(self.static_url, self.cloud.parts)}
         icons: Any = self.templates.get_template("icons.html").module
-        self.navigation = Navigation(icons.shapes)
+        self.navigation = Navigation(icons.shapes, self.gates)
+        self.link_previews = LinkPreviews(self.gates)
+        self.home_cards = HomeCards(self.gates)
 
     @property
     def templates(self) -> Templates:
@@ -190,6 +202,10 @@ class WebContext:
         """Render a part of a page. It can use only `values`, so it can be kept for other requests."""
         return Markup(self.templates.get_template(template).render(values))
 
+    def macro(self, template: str, name: str) -> Callable[..., str]:
+        macro: Callable[..., str] = getattr(self.templates.get_template(template).module, name)
+        return macro
+
     async def long_page(self, request: WebRequest, template: str, **values: Any) -> bytes:
         """Render a template with hundreds of rows like `page`, and give way meanwhile."""
         common = self._begin_page(request, template, "")
@@ -225,3 +241,9 @@ class Pages:
     def _user_name(self, typed: str) -> str:
         """Return the name of a user or group for a name or mail address as somebody has typed it."""
         return user_name(typed, self._context.cluster.domains)
+
+    async def _chat_bytes(self, user: str) -> int:
+        """Return the size of a user's files in chat, for the macro `storage`."""
+        if not self._cloud.parts.is_on("chat"):
+            return 0
+        return await self._cloud.chat.attachments.used_bytes(user)

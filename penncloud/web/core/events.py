@@ -38,6 +38,7 @@ from penncloud.services.identity.logins.login_watches import LoginWatches, Watch
 from penncloud.services.identity.logins.sessions import Session, Sessions
 from penncloud.store.table import Table, Unavailable
 from penncloud.web.core.errors import ClientGone, WebError
+from penncloud.web.core.gates import Gate, Gates
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import Feed, Feeds, FullyStampedFeed, SharedRead, Topic, WatchedFeed
 
@@ -82,6 +83,17 @@ class _Closed:
         return None
 
 
+@define
+class _Gated:
+    """A topic that is denied while its part is off."""
+
+    _topic: Topic
+    _gate: Gate
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        return await self._topic.feed(session, parameter) if self._gate.is_open else None
+
+
 def set_stream_headers(request: WebRequest) -> None:
     """Declare a stream of events, which proxies must neither collect nor compress."""
     request.setHeader(b"content-type", b"text/event-stream; charset=utf-8")
@@ -98,7 +110,9 @@ class Events:
         environment: Environment,
         sessions: Sessions,
         registry: CollectorRegistry,
+        gates: Gates | None = None,
     ) -> None:
+        self._gates = gates
         self._feeds = Feeds(table)
         self._logins = LoginWatches(table)
         self._environment = environment
@@ -113,6 +127,8 @@ class Events:
 
     def add(self, name: str, topic: Topic, *, guests: bool = False) -> None:
         """Register a topic. `name` has only small letters. Without `guests`, it is denied to them."""
+        if self._gates and self._gates.current.names:
+            topic = _Gated(topic, self._gates.current)
         self._topics[name] = topic
         self._guest_topics[name] = topic if guests else _Closed()
 

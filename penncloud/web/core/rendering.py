@@ -39,7 +39,7 @@ class Fragments:
         self._rendered: Cache[Hashable, str] = Cache("page_fragments", max_bytes)
 
     def get(self, render: Callable[..., str], *arguments: Hashable) -> str:
-        """Return `render(*arguments)`, which may depend only on them, the reader's zone and locale, and `is_on`.
+        """Return `render(*arguments)`, which may depend only on them, `is_on`, and the zone and locale.
 
         A macro has to be imported without context. Otherwise each page has a new one. An argument that can
         hold much more than is shown needs `memory_bytes`.
@@ -123,7 +123,7 @@ def create_templates(static_url: Callable[[str], str], parts: Parts | None = Non
         tone=tone,
     )
     templates.globals["cached"] = Fragments(parts=parts).get
-    templates.globals["is_on"] = parts.is_on if parts else lambda _: True
+    templates.globals["is_on"] = parts.is_on if parts else lambda *_: True
     templates.globals.update(
         tr=tr, trc=trc, trn=trn, locale=reader_locale.get, catalogue_url=catalogue_url
     )

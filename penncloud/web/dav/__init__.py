@@ -27,9 +27,12 @@ _URL: Final = "/dav"
 
 def mount(app: Application, context: WebContext) -> None:
     WebDav(app, context, DavFiles).mount(_URL)
+    # They name the home of a part that is off, too. Otherwise apps would forget its collections.
     mount_principals(app, context)
-    mount_calendars(app, context)
-    mount_address_books(app, context)
+    with context.gates.of("calendars"):
+        mount_calendars(app, context)
+    with context.gates.of("contacts"):
+        mount_address_books(app, context)
     mount_pages(app, context, _URL)
 
     # Windows first asks the root of the server, without a password, and so do some calendar apps.

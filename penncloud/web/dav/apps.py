@@ -72,6 +72,8 @@ def _profile(context: WebContext, user: str, full_name: str) -> bytes:
             }
         accounts.append(payload("com.apple.mail.managed", "Mail", **mail))
     for protocol, title in (("CalDAV", "Calendars"), ("CardDAV", "Contacts")):
+        if not context.cloud.parts.is_on(title.lower()):
+            continue
         settings = {
             f"{protocol}AccountDescription": address,
             f"{protocol}HostName": web.hostname or domain,

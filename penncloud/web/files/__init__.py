@@ -45,6 +45,7 @@ from penncloud.web.files._entries import (
     with_error_responses,
 )
 from penncloud.web.files._folders import FolderPages
+from penncloud.web.files._home_card import home_card
 from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._notes import mount_notes
 from penncloud.web.files._office import ViewedContent
@@ -78,6 +79,7 @@ __all__ = [
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.home_cards.add(home_card(context))
     context.navigation.add(tr("Files"), "/files", icon="files", guests=True)
     # Pages reload the list of files after changes by other tabs and devices.
     context.events.add("files", RowHint(lambda session: FILE_ROWS.row(session.name)), guests=True)
@@ -85,7 +87,8 @@ def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     teams_api.mount(app, context)
     mount_notes(app, context)
-    mount_sheets(app, context)
+    with context.gates.of("spreadsheets"):
+        mount_sheets(app, context)
     mount_documents(app, context)
     _mount_pages(app, context)
     _mount_addresses(app, context)

@@ -116,7 +116,7 @@ class Details(FilePages):
             path="/files",
             use=use,
             shows_hidden=shows_hidden(request),
-            chat_bytes=await self._cloud.chat.attachments.used_bytes(request.login.name),
+            chat_bytes=await self._chat_bytes(request.login.name),
             teams=list(zip(teams, usages, strict=True)),
             deleted=bool(request.query.text("deleted", "")),
         )

@@ -15,6 +15,7 @@ from msgspec import UNSET
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.parts import Parts
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
@@ -158,7 +159,7 @@ class ShareDialog(FilePages):
             "files/share.html" if request.wants_page else "files/share-content.html",
             path="/files",
             entry=entry,
-            is_text=_is_text(entry) or bool(kind_of(entry.name)),
+            is_text=_is_text(entry) or _is_sheet(self._cloud.parts, entry),
             is_xlsx=kind_of(entry.name) == "xlsx",
             folder_url=url_of(folder.names),
             address=origin + await home.address(entry),
@@ -299,7 +300,7 @@ class LinkPages(FilePages):
         self, request: WebRequest, opened: OpenLink[Read], entry: Entry, names: Sequence[str]
     ) -> bytes:
         """Return the editor, a preview or the page of a file. `names` is the path of its folder."""
-        file, folder_url = _describe(opened, entry, names), _url(opened, names)
+        file, folder_url = _describe(self._cloud.parts, opened, entry, names), _url(opened, names)
         opens_editor = "edit" in file and not opened.entry.is_folder
         close_url = f"{folder_url}?edit=0" if opens_editor else folder_url
         edit = request.query.text("edit", "")
@@ -335,7 +336,9 @@ class LinkPages(FilePages):
             opened,
             "folder",
             entry,
-            entries=[_describe(opened, each, folder.names) async for each in entries],
+            entries=[
+                _describe(self._cloud.parts, opened, each, folder.names) async for each in entries
+            ],
             crumbs=[
                 (name, _url(opened, folder.names[: depth + 1]))
                 for depth, name in enumerate(folder.names)
@@ -362,17 +365,23 @@ class LinkPages(FilePages):
         return {"kind": kind, "entry": entry, **link, **defaults, **values}
 
 
-def _describe(opened: OpenLink[Read], entry: Entry, names: Sequence[str]) -> dict[str, Any]:
+def _describe(
+    parts: Parts, opened: OpenLink[Read], entry: Entry, names: Sequence[str]
+) -> dict[str, Any]:
     """Return an entry for the pages of a link. `names` is its path below the shared folder."""
     path = (*names, entry.name) if opened.entry.is_folder else ()
     url = _url(opened, path)
     described = describe(entry, tuple(names), url)
-    if opened.link.lets_edit(entry) and not entry.is_folder and kind_of(entry.name):
+    if opened.link.lets_edit(entry) and not entry.is_folder and _is_sheet(parts, entry):
         return described | {"edit": f"{url}?open=1"}
     if opened.link.can_edit and _is_text(entry):
         return described | {"edit": f"{url}?edit=1"}
     # Visitors who only read need no connection to the editor, and stay unseen.
     return described | {"page": described["preview"] or url, "is_document": False}
+
+
+def _is_sheet(parts: Parts, entry: Entry) -> bool:
+    return parts.is_on("spreadsheets") and bool(kind_of(entry.name))
 
 
 def _is_text(entry: Entry) -> bool:

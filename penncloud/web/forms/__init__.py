@@ -45,7 +45,8 @@ def mount(app: Application, context: WebContext) -> None:
     context.events.add("form", FormTopic(feature.forms), guests=True)
     context.link_previews.add("/forms/", answering.describe)
     api.mount(app, context)
-    calendar_api.mount(app, context)
+    with context.gates.of("calendars"):
+        calendar_api.mount(app, context)
     get = partial(app.route, errors=_ERRORS)
     post = partial(app.route, errors=_ERRORS, methods=["POST"])
 
@@ -73,9 +74,11 @@ def mount(app: Application, context: WebContext) -> None:
     get("/forms/<address>/answers/<answer_id>/files/<question_id>")(results.send_file)
 
     polls, dates = PollPages(context, feature), DatePages(context, feature)
-    get("/polls/<poll_id>", guests=True)(polls.show)
-    post("/polls/<poll_id>", guests=True)(polls.change)
+    with context.gates.of("chat"):
+        get("/polls/<poll_id>", guests=True)(polls.show)
+        post("/polls/<poll_id>", guests=True)(polls.change)
     get("/forms/date")(dates.show_offer)
     post("/forms/date")(dates.offer)
-    get("/forms/<address>/date")(dates.show_choice)
-    post("/forms/<address>/date")(dates.choose)
+    with context.gates.of("calendars"):
+        get("/forms/<address>/date")(dates.show_choice)
+        post("/forms/<address>/date")(dates.choose)

@@ -32,6 +32,7 @@ from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._correspondents import Correspondents
+from penncloud.web.mail._home_card import home_card
 from penncloud.web.mail._later import LaterPages
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._messages import following_moves
@@ -47,6 +48,7 @@ __all__ = ["ATTENDEES", "Correspondents", "folder_path", "mount", "read_recipien
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.home_cards.add(home_card(context))
     context.navigation.add(tr("Mail"), "/mail", icon="mail")
     context.events.add("mail", RowHint(lambda session: MAILBOX_ROWS.row(session.name)))
     context.events.add("mailbox", MailboxTopic(context.cloud))
@@ -56,8 +58,11 @@ def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     for each in (_mailbox_api.api, _rules_api.api, _rules_api.changes_api, _conversations_api.api):
         each.mount(app, context)
-    _lists.mount(app, context)
-    _lists_api.api.mount(app, context)
+    if context.cloud.has_feature("lists"):
+        _lists.mount_unsubscribing(app, context)
+        with context.gates.of("lists"):
+            _lists.mount(app, context)
+            _lists_api.api.mount(app, context)
     places = Places(app, context)
     get, post = places.route, partial(places.route, methods=["POST"])
     message = "/<folder_id>/<int:uid>"
@@ -86,7 +91,8 @@ def mount(app: Application, context: WebContext) -> None:
     post("/trash/delete")(changes.delete)
 
     _mount_settings(places, context)
-    _invitations.InvitationPages(context).mount(places)
+    with context.gates.of("calendars"):
+        _invitations.InvitationPages(context).mount(places)
     LaterPages(context).mount(places)
     ActionPages(context).mount(places)
     _mount_writing(places, context, mailbox)

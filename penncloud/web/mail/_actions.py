@@ -22,7 +22,8 @@ _ATTENDEES_BYTES: Final = 2000
 class ActionPages(MessagePages):
     def mount(self, places: Places) -> None:
         message = "/<folder_id>/<int:uid>"
-        places.route(f"{message}/new-event")(following_moves(self.new_event))
+        with self._context.gates.of("calendars"):
+            places.route(f"{message}/new-event")(following_moves(self.new_event))
         places.route(f"{message}/unsubscribe", methods=["POST"], errors={CannotUnsubscribe: 409})(
             self.unsubscribe
         )

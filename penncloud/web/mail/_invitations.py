@@ -29,7 +29,7 @@ _ANSWERS: Final[dict[str, Answer]] = {"yes": "ACCEPTED", "maybe": "TENTATIVE", "
 
 async def review_event(cloud: Cloud, request: WebRequest, parsed: ParsedMessage) -> Review | None:
     """Return how the calendar part of a message relates to the reader's calendars."""
-    if not (text := _calendar_part(parsed)):
+    if not cloud.parts.is_on("calendars") or not (text := _calendar_part(parsed)):
         return None
     return await _events(cloud).review(
         request.login.name, text, _sender(parsed), time_zone(request)

@@ -63,10 +63,7 @@ def mount(app: Application, context: WebContext) -> None:
     public = _PublicPages(context)
     get("/lists/<name>", access="public")(public.show)
     post("/lists/<name>", access="public")(public.request_link)
-    # The code is the proof. Mail providers send neither cookies nor a CSRF token (RFC 8058, 3.1).
-    by_code = partial(get, methods=["GET", "POST"], access="open")
-    by_code("/lists/<name>/subscribe/<code>")(public.subscribe)
-    by_code("/lists/<name>/unsubscribe/<code>")(public.unsubscribe)
+    get("/lists/<name>/subscribe/<code>", methods=["GET", "POST"], access="open")(public.subscribe)
 
     pages, path = _ManagerPages(context), "/account/groups/<name>/list"
     get(path)(pages.show)
@@ -77,6 +74,13 @@ def mount(app: Application, context: WebContext) -> None:
     get(f"{path}/held/<post_id>")(pages.held)
     get(f"{path}/held/<post_id>/raw")(pages.raw)
     post(f"{path}/held/<post_id>")(pages.decide)
+
+
+def mount_unsubscribing(app: Application, context: WebContext) -> None:
+    """Subscribers can also leave while lists are off."""
+    # The code is the proof. Mail providers send neither cookies nor a CSRF token (RFC 8058, 3.1).
+    by_code = partial(app.route, errors=_ERRORS, methods=["GET", "POST"], access="open")
+    by_code("/lists/<name>/unsubscribe/<code>")(_PublicPages(context).unsubscribe)
 
 
 class _PublicPages(Pages):

@@ -11,7 +11,9 @@ from msgspec.structs import replace
 from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.i18n import Listed, tr, translate, trn
 from penncloud.services.base.concurrency import both, gather, gather_limited
+from penncloud.services.base.rights import Read
 from penncloud.services.calendars.ical.fields import MAX_ATTENDEES
+from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.finding import Suggested, suggest_recipients
 from penncloud.services.formats.addresses import (
     Address,
@@ -24,7 +26,12 @@ from penncloud.services.formats.addresses import (
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.rows import find_name
 from penncloud.services.identity.user_names import AmbiguousNames
-from penncloud.services.mail.addresses.destinations import Author, MembersOnly, Resolved
+from penncloud.services.mail.addresses.destinations import (
+    Author,
+    ListsAreOff,
+    MembersOnly,
+    Resolved,
+)
 from penncloud.services.mail.message.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
 from penncloud.services.mail.search.senders import find_senders
 from penncloud.services.mail.sending.outbox import MAX_RECIPIENTS, UnknownRecipients
@@ -82,9 +89,7 @@ class RecipientPages(Pages):
         """Return suggestions for the beginning of a name or address, as options of a list."""
         text = request.query.text("q", "")[:100].strip()
         user = request.login.name
-        found, books = await both(
-            self._cloud.mail.suggestions.find(user, text), self._cloud.address_books.own(user)
-        )
+        found, books = await both(self._cloud.mail.suggestions.find(user, text), self._books(user))
         # Colleagues keep their places and photos. Others have the names that the user has given them.
         own_domain = f"@{self._context.cluster.domain}"
         known = {address.lower(): _choice(address, person) for address, person in found.items()}
@@ -100,6 +105,11 @@ class RecipientPages(Pages):
                 known.setdefault(sender.address.lower(), choice)
         choices = list(known.values())[:_MAX_SUGGESTIONS]
         return people_field.suggestions(self._context, request, choices)
+
+    async def _books(self, user: str) -> Sequence[AddressBook[Read]]:
+        if not self._cloud.parts.is_on("contacts"):
+            return []
+        return await self._cloud.address_books.own(user)
 
     async def chips(self, request: WebRequest) -> bytes:
         """Return the recipients in a text as chips, each with what is wrong with it."""
@@ -164,6 +174,8 @@ class RecipientPages(Pages):
         for each, destination in zip(local, destinations, strict=True):
             if not destination.is_active:
                 problems[each] = sentence(UnknownRecipients([str(found[each])]))
+            elif destination.has_list_that_is_off:
+                problems[each] = sentence(ListsAreOff(str(found[each])))
             elif not destination.admits(Author(user)):
                 problems[each] = sentence(MembersOnly([str(found[each])]))
         domains = sorted({found[each].domain for each in found if each not in local})[:_MAX_LOOKUPS]

@@ -18,10 +18,11 @@ from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Body, Name, Refusal
+from penncloud.web.core.home_cards import HomeCard, Visit
 from penncloud.web.notifications._live import NewsTopic
 from penncloud.web.notifications._pages import NotificationPages, list_values
 
-__all__ = ["list_values", "mount"]
+__all__ = ["mount"]
 
 api = Endpoints("notifications")
 
@@ -59,6 +60,7 @@ async def change_notification_settings(call: Call, body: SettingsChange) -> Noti
 
 def mount(app: Application, context: WebContext) -> None:
     context.events.add("notifications", NewsTopic(context.cloud), guests=True)
+    context.home_cards.add(_home_card(context))
     api.mount(app, context)
     pages = NotificationPages(context)
     app.route("/notifications", guests=True)(pages.show)
@@ -67,3 +69,17 @@ def mount(app: Application, context: WebContext) -> None:
     app.route("/notifications/settings", guests=True)(pages.settings)
     app.route("/notifications/settings", methods=["POST"])(pages.change_settings)
     app.route("/notifications/read", methods=["POST"], guests=True)(pages.mark_read)
+
+
+def _home_card(context: WebContext) -> HomeCard:
+    async def render(visit: Visit) -> str:
+        values = await list_values(context.cloud, visit.user, is_home=True)
+        return context.part("notifications/list.html", csrf=visit.csrf, **values)
+
+    return HomeCard(
+        render,
+        "news",
+        varies_with=lambda visit: visit.csrf,
+        styles=("css/notifications.css",),
+        scripts=("js/notifications/notification-list.js",),
+    )

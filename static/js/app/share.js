@@ -95,7 +95,7 @@ async function save() {
 }
 
 root.querySelector("[data-save]").addEventListener("click", save);
-root.querySelector("[data-to-chat]").addEventListener("submit", (event) => {
+root.querySelector("[data-to-chat]")?.addEventListener("submit", (event) => {
   event.preventDefault();
   const [{ value, dataset }] = event.target.elements.channel.selectedOptions;
   sessionStorage.setItem(CHOSEN_CHANNEL, value);

@@ -46,9 +46,9 @@ export class MessageControls {
     return {
       react: canChange,
       thread: !isInThread && (canPost !== undefined || Boolean(message.querySelector(".replies"))),
-      edit: canChange && isOwn && !message.querySelector("[data-poll]"),
+      edit: canChange && isOwn && !message.querySelector("[data-poll], [data-closed-poll]"),
       pin: canChange,
-      task: exists && isUser,
+      task: exists && isUser && Boolean(this.#menu.querySelector('[data-action="task"]')),
       forward: exists && isUser,
       unread: isMember !== undefined && !isInThread,
       copy: Boolean(navigator.clipboard),

@@ -117,7 +117,11 @@ class LeavingCommandTests(SynchronousTestCase):
         self.assertFalse(self.exists("leavy"))
 
     def test_what_the_heir_gets_is_told_before_and_afterwards(self):
-        self.patch(cloud, "FEATURES", (*cloud.FEATURES, lambda common: Notes(common.table)))
+        class NotesFeature(Notes):
+            def __init__(self, common):
+                super().__init__(common.table)
+
+        self.patch(cloud, "FEATURES", (*cloud.FEATURES, NotesFeature))
         self.patch(sys, "stdin", Terminal("leavy\n"))
         output = self.command(0, "user", "delete", "leavy", "--transfer-to=heir")
         for text in output.split("Type leavy"):

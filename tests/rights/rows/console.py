@@ -72,6 +72,7 @@ PEOPLE = [
     only("POST /admin/links/revoke link=$link"),
     only("POST /admin/settings sign_up=open&quota=1GB"),
     only("POST /admin/settings/meetings meeting_service=calls.test"),
+    only("POST /admin/settings/parts chat=on"),
     only("GET /admin/appearance"),
     only("POST /admin/appearance name=Club&colour=990000"),
     only("POST /admin/settings/language language=de"),

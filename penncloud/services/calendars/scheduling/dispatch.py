@@ -264,6 +264,9 @@ class Dispatch:
         with speaking(await self._common.locales.default()):  # Users get notifications instead.
             subject = f"{translate(heading)} \N{EN DASH} {translate(letter.time)}"
             text = texts.mail_text(letter.news, event, letter.time)
+        # Otherwise deleting an account would cancel events that are now kept in another system.
+        if letter.mailed and not await self._common.parts.is_on_now("calendars"):
+            return problems | dict.fromkeys(letter.mailed, tr("calendars are switched off"))
         async for address in paced(self._common.environment, letter.mailed):
             problem = await self._addresses.post.send(
                 actor,

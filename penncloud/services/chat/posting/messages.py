@@ -277,7 +277,8 @@ class Messages:
             with suppress(NoSuchMessage):
                 await self._delete(access, message.twin, with_twin=False)
         if message.poll:
-            await self._common.offered(Polls).delete(message.poll)
+            for polls in self._common.all_offered(Polls):
+                await polls.delete(message.poll)
         operations = [unchanged, *await self._attachments.deleting(channel.id, message.attachments)]
         if message.pinned_by:
             operations += _pin_operations(message_id, is_pinned=False)

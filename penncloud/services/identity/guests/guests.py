@@ -26,6 +26,7 @@ from penncloud.services.base.declarations import Feature, Reached
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.migrations import VERSION_OF_0_6, Migrations
 from penncloud.services.base.notifications import Notification, Notifications
+from penncloud.services.base.parts import Parts
 from penncloud.services.base.random_codes import hash_random_code, new_random_code
 from penncloud.services.base.records import UNKNOWN, name_of
 from penncloud.services.base.rights import SYSTEM, Actor
@@ -81,6 +82,7 @@ class Guests:
     _site: str
     _features: Sequence[Feature]
     _settings: CloudSettings
+    _parts: Parts
     _migrations: Migrations
     _people: People
     _locales: Locales
@@ -113,7 +115,9 @@ class Guests:
         return {each.name: each.address for each in found if each}
 
     async def reached(self, name: str) -> list[Reached]:
-        found = await gather(feature.reached(name) for feature in self._features)
+        found = await gather(
+            each.reached(name) for each in self._features if self._parts.is_on(each.name)
+        )
         return [each for items in found for each in items]
 
     async def may_invite(self, inviter: Actor) -> bool:

@@ -23,6 +23,13 @@ class MembersOnly(PennCloudError):
         )
 
 
+class ListsAreOff(PennCloudError):
+    """A recipient is a mailing list, and lists are switched off. Nothing was sent."""
+
+    def __init__(self, address: str) -> None:
+        super().__init__(tr("the mailing list {address} is switched off", address=address))
+
+
 @frozen
 class LocalRecipient:
     """An owner that receives the mail for a local address: a user, or the `group` with the name `user`."""
@@ -63,6 +70,7 @@ class ListAddress:
     group: Group
     behind: Destination
     command: str = ""
+    is_off: bool = False
 
 
 @frozen
@@ -102,6 +110,14 @@ class Destination:
     def is_active(self) -> bool:
         """Whether anybody gets the mail."""
         return bool(self.outside or self.enabled or self.old_addresses or self.lists)
+
+    @property
+    def has_list_that_is_off(self) -> bool:
+        """Whether the mail has to be refused. Such a list still takes bounces and requests to leave."""
+        return any(
+            each.is_off and not each.command.startswith(("unsubscribe", "bounce"))
+            for each in self.lists
+        )
 
     def without_old_system(self) -> Destination:
         """Return the destination for junk. If others get it here, so do those who have not moved."""

@@ -215,7 +215,8 @@ class LocalAddresses:
             if group is not None and group.is_list:
                 archive = Destination([LocalRecipient(name, quota=group.quota, group=group)])
                 behind = archive if group.has_mailbox else await self._members(group.members)
-                lists.append(ListAddress(group, behind))
+                is_on = await self._common.parts.is_on_now("lists")
+                lists.append(ListAddress(group, behind, is_off=not is_on))
                 groups.append(group)
                 continue
             if group is not None:

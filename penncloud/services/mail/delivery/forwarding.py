@@ -278,6 +278,7 @@ class Forwarding:
         destination = await self._delivery.addresses.route(address)
         if not (
             destination.is_active
+            and not destination.has_list_that_is_off
             and destination.admits(self._origin.author)
             and await self._delivery.has_space(destination, self._entry.summary.size)
         ):

@@ -353,6 +353,8 @@ async def _add_alone(mailbox: Mailbox[Edit], decision: _Decision) -> int | None:
 
 async def _pass_to_calendars(common: Common, bodies: Bodies, owner: str, entry: NewEntry) -> None:
     """Pass on the calendar part of a message (iMIP, RFC 6047). Raises Unavailable."""
+    if not await common.parts.is_on_now("calendars"):
+        return  # Once they are on, the page of the mail offers its event.
     try:
         raw = await bodies.read_all(entry.id, _READ_BYTES)
         text = await common.environment.run_in_thread(lambda: calendar_text(contents.read(raw)))
@@ -381,4 +383,5 @@ async def _pass_bounce_to_calendars(
     for sent in await SentRecords(mailbox.row).find(id_):
         failed = [each for each in report.failed if address_digest(id_, each) in sent.recipients]
         if sent.event and failed:
-            await common.offered(CalendarReceiver).receive_bounce(mailbox.name, sent.event, failed)
+            for receiver in common.all_offered(CalendarReceiver):
+                await receiver.receive_bounce(mailbox.name, sent.event, failed)

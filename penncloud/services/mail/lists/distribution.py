@@ -124,6 +124,8 @@ class Distribution:
                 await self._list.common.notifications.purge(user)
             await self._row.mutate(stored.replace(None))
             return None
+        if post.stage == "held" and not self._list.common.parts.is_on("lists"):
+            return await self._keep_held(stored)
         digest = crc32(" ".join(self._list.group.managers).encode())
         if post.stage == "held" and not (post.is_announced and post.managers_digest == digest):
             await announce(self._list, post)
@@ -145,6 +147,13 @@ class Distribution:
                 await self._row.mutate(stored.replace(replace(post, copy="")))
                 await self._bodies.collect_later(post.copy)
         return now
+
+    async def _keep_held(self, stored: _Stored) -> float:
+        """While lists are off, nobody can decide. So keep half of the time for that in reserve."""
+        now = self._environment.now()
+        if now > stored.value.time + WAITING_DAYS * _DAY_S / 2:
+            await self._row.mutate(stored.replace(replace(stored.value, time=now)))
+        return now + _DAY_S
 
     async def _write_copy(self, stored: _Stored) -> None:
         post, settings = stored.value, await self._list.settings()

@@ -32,6 +32,7 @@ from penncloud.services.formats.addresses import Address, comparable, parse_addr
 from penncloud.services.mail.addresses.destinations import (
     Author,
     Destination,
+    ListsAreOff,
     MembersOnly,
     Resolved,
     as_configured,
@@ -198,7 +199,8 @@ class Outbox:
         """Check the recipients and limits, and return a message to write. `keeps_copy`: in the folder Sent.
 
         The mailbox of a group keeps a copy of all that is sent from its addresses.
-        Raises UnknownRecipients, MembersOnly, MailboxesFull, QuotaExceeded, TooManyRecipients, Unavailable.
+        Raises UnknownRecipients, ListsAreOff, MembersOnly, MailboxesFull, QuotaExceeded, TooManyRecipients,
+        Unavailable.
         """
         addresses = self._complete(recipients)
         group = await self.addresses.sending_group(user, sender)
@@ -521,6 +523,8 @@ class Outbox:
                 external.append(address)
                 continue
             local[address] = found = await self.addresses.route(address, known)
+            if found.has_list_that_is_off:
+                raise ListsAreOff(str(address))
             if not found.is_active:
                 unknown.append(str(address))
             elif not found.admits(Author(user)):

@@ -12,7 +12,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import Address, BadAddress, NamedAddress, parse_address
 from penncloud.services.identity.quotas import QuotaExceeded
-from penncloud.services.mail.addresses.destinations import MembersOnly
+from penncloud.services.mail.addresses.destinations import ListsAreOff, MembersOnly
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.directions import with_directions
@@ -39,6 +39,7 @@ class ForeignSender(InvalidMessage):
 REFUSALS: Final = (
     InvalidMessage,
     UnknownRecipients,
+    ListsAreOff,
     MembersOnly,
     MailboxesFull,
     QuotaExceeded,

@@ -154,7 +154,8 @@ async def _search(call: Call, body: Element) -> None:
     )
     texts = [(each.findtext("{DAV:}match") or "").strip().lower() for each in searches]
     combine = any if body.get("test") == "anyof" else all
-    for room in await cloud.scheduling.rooms.all() if searches else ():
+    finds_rooms = searches and cloud.parts.is_on("calendars")
+    for room in await cloud.scheduling.rooms.all() if finds_rooms else ():
         if combine(x and x in f"{room.title} mailto:{room.address}".lower() for x in texts):
             await listing.add([Principal.of_room(room)])
     await listing.stream.finish()

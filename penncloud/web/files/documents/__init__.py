@@ -19,4 +19,5 @@ def mount_documents(app: Application, context: WebContext) -> None:
     DocumentHistory(context).mount(app)
     Neighbours(context).mount(app)
     CommentRoutes(context).mount(app)
-    mount_cells(app, context)
+    with context.gates.of("spreadsheets"):
+        mount_cells(app, context)

@@ -59,6 +59,8 @@ async def _open_file(
 ) -> Document[Read]:
     if sheet_kind is None:
         return await cloud.documents.open_file(visitor, address)
+    if not cloud.parts.is_on("spreadsheets"):
+        raise NotEditable(tr("spreadsheets are switched off"))
     try:
         return await cloud.feature(FilesFeature).sheets.open_file(visitor, address)
     except UpgradePending as error:

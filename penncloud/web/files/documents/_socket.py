@@ -104,6 +104,8 @@ class _EditorSocket(TextSocket):
             self.end(tr("too many documents are open on this server"))
 
     def received(self, text: str) -> None:
+        if self._end_if_switched_off():
+            return
         try:
             message = _REQUESTS.decode(text)
         except (msgspec.DecodeError, RecursionError):
@@ -168,7 +170,15 @@ class _EditorSocket(TextSocket):
         sessions = self._server.cloud.sessions
         return await sessions.exists(session) and await sessions.find(session.cookie) is not None
 
+    def _end_if_switched_off(self) -> bool:
+        is_off = self._kind is not Room and not self._server.cloud.parts.is_on("spreadsheets")
+        if is_off:
+            self.end(tr("spreadsheets are switched off"))
+        return is_off
+
     def _pulse(self) -> None:
+        if self._end_if_switched_off():
+            return
         if self._participant is None:
             self.end()
         self.send(_PULSE)

@@ -18,7 +18,7 @@
     </{{ element }}>
 {% endfor %}
   </emailProvider>
-{% for element, type in (("addressBook", "carddav"), ("calendar", "caldav")) if web_url %}
+{% for element, type, part in (("addressBook", "carddav", "contacts"), ("calendar", "caldav", "calendars")) if web_url and is_on(part) %}
   <{{ element }} type="{{ type }}">
     <username>%EMAILADDRESS%</username>
     <authentication>http-basic</authentication>

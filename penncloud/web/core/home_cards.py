@@ -1,0 +1,51 @@
+"""The cards that features add to the home page."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Hashable, Sequence
+from datetime import date, tzinfo
+from typing import Literal
+
+from attrs import define, field, frozen
+
+from penncloud.web.core.gates import Gate, Gates
+
+
+@frozen
+class Visit:
+    """Who opens the home page, and on which day in their zone."""
+
+    user: str
+    csrf: str
+    zone: tzinfo
+    day: date
+
+
+@frozen(eq=False)
+class HomeCard:
+    """The HTML from `render` is kept in a `RowCache`, whose rules apply.
+
+    row: "top" has the whole width. "news" and "recent" have columns, in the order of `position`.
+    varies_with: what the HTML depends on, besides its rows and the user with their locale and zone.
+    styles, scripts: paths below `static/`.
+    """
+
+    render: Callable[[Visit], Awaitable[str]]
+    row: Literal["top", "news", "recent"]
+    position: int = 0
+    varies_with: Callable[[Visit], Hashable] = lambda _: None
+    styles: Sequence[str] = ()
+    scripts: Sequence[str] = ()
+
+
+@define(eq=False)
+class HomeCards:
+    _gates: Gates
+    _cards: list[tuple[HomeCard, Gate]] = field(factory=list)
+
+    def add(self, card: HomeCard) -> None:
+        self._cards.append((card, self._gates.current))
+        self._cards.sort(key=lambda each: each[0].position)
+
+    def shown(self) -> list[HomeCard]:
+        return [card for card, gate in self._cards if gate.is_open]
