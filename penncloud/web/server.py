@@ -57,14 +57,17 @@ from penncloud.web.app import mount as mount_app
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.events import Events
+from penncloud.web.core.gates import Gates
 from penncloud.web.core.security import HostNames
 from penncloud.web.core.site import WebSite
 from penncloud.web.core.statics import Statics
 
-# In the order of the navigation bar. Each has a function `mount(app, context)`.
+# Each has a function `mount(app, context)`. Those of the features come first in the navigation bar.
+_FEATURE_PACKAGES: Final = {
+    each.name: import_module(f"penncloud.web.{each.name}") for each in FEATURES if each.has_pages
+}
 _PACKAGES: Final = (
     home,
-    *(import_module(f"penncloud.web.{each.name}") for each in FEATURES if each.has_pages),
     dav,
     nextcloud,
     account,
@@ -80,6 +83,8 @@ _PACKAGES: Final = (
     proxy_check,
     legacy,
 )
+# The feature without which a package has nothing to serve.
+_NEEDS: Final = ((nextcloud, "files"), (moving, "moving"))
 
 
 class Connection(Protocol):
@@ -156,6 +161,7 @@ class SiteServer:
         if cloud.virus_scanner is not None:
             registry.register(cloud.virus_scanner)
         stopped = StoppedServers(backend.table)
+        gates = Gates(cloud.parts)
         self.context = WebContext(
             cloud=cloud,
             cells=CellBrowser(backend.raw, backend.table, environment.reactor),
@@ -164,18 +170,26 @@ class SiteServer:
                 environment, backend.directory, backend.control, cloud.audit, stopped, role.id
             ),
             config=role,
-            events=Events(backend.table, environment, cloud.sessions, registry),
+            events=Events(backend.table, environment, cloud.sessions, registry, gates),
+            gates=gates,
             static_url=statics.url,
             renderer=renderer or Renderer(environment.reactor),
             dns=dns,
         )
+        # Pages connect again, and are then denied the topics of the parts that are off.
+        cloud.settings.switch_listeners.append(self.context.events.end)
         app = Application(self.context)
         statics.mount(app, self.context.environment.run_in_thread)
         mount_app(app, self.context, statics)
         certificates.mount(app, self.context, proxy_token)
         app.route("/events", checks_login=True, guests=True)(self.context.events.serve)
+        for feature in cloud.features:
+            if feature.has_pages:
+                with gates.of(feature.name):
+                    _FEATURE_PACKAGES[feature.name].mount(app, self.context)
         for package in _PACKAGES:
-            package.mount(app, self.context)
+            if all(cloud.has_feature(name) for each, name in _NEEDS if each is package):
+                package.mount(app, self.context)
         public = None if role.lb_url == Http().lb_url else PublicAddress.of(role.lb_url)
         lb_host = public.host if public else urlsplit(role.lb_url).hostname or ""
         # Mail programs look for their settings under these names.
@@ -234,6 +248,7 @@ class SiteServer:
             self._listening = accept_from(self._reactor, inherited_socket, factory)
         if self._local_servers is not None:
             self._local_servers.add(f"{role.public_host}:{self.port}", self.site)
+        self.context.cloud.settings.follow()
         await self.context.cloud.accounts.passwords.prepare()
 
     async def stop(self, timeout_s: float = GRACE_S, *, keep_idle: bool = False) -> None:

@@ -177,7 +177,7 @@ class AccountPages(LoginSteps):
             sessions=await self._cloud.sessions.all(name),
             app_passwords=await self._cloud.authenticator.app_passwords.all(name),
             usage=await self._cloud.quotas.usage(name),
-            chat_bytes=await self._cloud.chat.attachments.used_bytes(name),
+            chat_bytes=await self._chat_bytes(name),
             min_characters=MIN_CHARACTERS,
         )
 

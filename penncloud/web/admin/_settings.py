@@ -6,11 +6,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, Unpack
 
-from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.i18n import message_of, tr, trc
 from penncloud.platform.i18n.catalogues import ENGLISH, languages
 from penncloud.platform.i18n.locales import names_of
 from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
-from penncloud.services.base.edits import values_of
+from penncloud.services.base.edits import Base, values_of
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.cloud_settings import SIGN_UP_MODES, SettingChanges
 from penncloud.services.identity.meeting_address import BadMeetingService
@@ -23,7 +23,7 @@ from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
-_DONE: Final = {"saved": tr("Settings saved.")}
+_DONE: Final = {"saved": tr("Settings saved."), "parts": tr("Settings saved.")}
 _MODES: Final = {
     "open": tr("Everyone who can open the pages"),
     "invitation": tr("People with an invitation link"),
@@ -41,6 +41,7 @@ class SettingsPages(AdminPages):
     done = _DONE
     sections = (
         Section("general", tr("General")),
+        Section("parts", trc("of the product", "Parts"), ("parts",)),
         Section("configuration", tr("Configuration")),
     )
 
@@ -67,6 +68,9 @@ class SettingsPages(AdminPages):
             report=report,
             modes=_MODES,
             base_for=partial(base_to_show, values_of(stored, _FIELDS), request.form()),
+            sections=[each for each in self.sections if report or each.key != "configuration"],
+            parts=self._cloud.parts.all,
+            parts_base=Base.of(self._cloud.parts.states),
             default_language=stored.language or ENGLISH,
             language_names={each: names_of(each)[0] for each in languages()},
             **values,
@@ -88,6 +92,15 @@ class SettingsPages(AdminPages):
         form = request.form()
         with ask_on_conflict(_FIELDS, form):
             await self._cloud.settings.change(request.login.name, read_base(form), **changes)
+
+    async def save_parts(self, request: WebRequest) -> bytes:
+        form, parts = request.form(), self._cloud.parts
+        wanted = {each.name: each.name in form.fields for each in parts.all}
+        with ask_on_conflict({each.name: each.label for each in parts.all}, form):
+            await self._cloud.settings.switch_parts(
+                request.login.name, wanted, parts.configured, read_base(form)
+            )
+        return see_other(request, "/admin/settings?done=parts")
 
     async def save_language(self, request: WebRequest) -> bytes:
         language = request.form().text("language")

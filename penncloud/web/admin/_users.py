@@ -156,7 +156,7 @@ class UserPages(AdminPages):
             groups=user.groups,
             all_groups=sorted((group.name for group in all_groups), key=natural_key),
             usage=user.usage,
-            chat_bytes=await self._cloud.chat.attachments.used_bytes(name),
+            chat_bytes=await self._chat_bytes(name),
             deletion=await self._cloud.deletions.get(name),
             **values,
         )

@@ -41,7 +41,7 @@ _FIELDS: Final = {
 
 async def list_values(cloud: Cloud, user: str, *, is_home: bool = False) -> dict[str, Any]:
     """Return the values for `notifications/list.html`. Unread mail has its own lists and count."""
-    sources = [x for x in cloud.notifications.sources if x.name != "mail"]
+    sources = [x for x in cloud.notifications.shown_sources if x.name != "mail"]
     shown = (await cloud.notifications.news(user, sources)).notifications
     return {
         "notifications": shown,
@@ -121,7 +121,7 @@ class NotificationPages(Pages):
             base=base_to_show(edited_values(stored, stored.levels), request.form(), "missed_mail"),
             levels=_LEVELS,
             zone=str(time_zone(request)),
-            kinds=self._cloud.notifications.kinds,
+            kinds=[kind for each in self._cloud.notifications.shown_sources for kind in each.kinds],
             recovery_address=account.recovery_address,
             done=tr("Saved.") if request.query.text("saved", "") else "",
         )
