@@ -211,6 +211,7 @@ class Common:
                 self.revocations,
                 self.ways_in,
                 cluster.domains,
+                self.parts,
                 UnindexedRights(
                     self.accounts, self.groups, self.grants, self.migrations, self.features
                 ),

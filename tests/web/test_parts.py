@@ -34,18 +34,19 @@ SIGNS = {
     "spreadsheets": (r"/file/sheet", r"spreadsheets?"),
 }
 # Pages about what is stored, which includes the data of parts that are off.
-ABOUT_STORED_DATA = re.compile(r"/admin/(audit|jobs|links|deletions)|/file/storage")
+ABOUT_STORED_DATA = re.compile(r"/admin/(audit|jobs|links|deletions)|/file/storage|/account/tokens")
 NOT_CRAWLED = re.compile(
     r"/(static|help|api|icons|events|admin/(cells|dns|history))\b|.*(export|zip)"
 )
 OTHER_MEANINGS = re.compile(
-    r'<form method="post" action="/admin/settings/parts">.*?</form>|cells from a spreadsheet',
+    r'<form method="post" action="/admin/settings/parts">.*?</form>'
+    r"|cells from a spreadsheet|>Mailing list(?=</option>)",
     re.DOTALL,
 )
 
 
 def text_of(html):
-    html = OTHER_MEANINGS.sub("", html)
+    html = OTHER_MEANINGS.sub(">", html)
     labels = re.findall(r'(?:title|aria-label|placeholder)="([^"]*)"', html)
     return " ".join([*re.sub(r"<[^>]*>", " ", html).split(), *labels])
 
@@ -194,6 +195,12 @@ class ClosedTests(PartsCase):
             self.assertIn("switched off", answer.body)
             self.switch_off(*(set(PART_NAMES) - {part}))
             self.assertTrue(self.send(MANAGER, request).is_ok, request)
+
+    def test_a_part_that_takes_no_space_is_not_listed_as_storage(self):
+        self.assertIn("<dt>Contacts", self.page("newcomer", "/file/storage").body)
+        self.switch_off("contacts")
+        self.assertNotIn("<dt>Contacts", self.page("newcomer", "/file/storage").body)
+        self.assertIn("<dt>Contacts", self.page(OWNER, "/file/storage").body)
 
     def test_spreadsheets_are_only_files(self):
         rows = [

@@ -62,11 +62,15 @@ MissedMail = Literal["mailbox", "recovery", "off"]
 
 @frozen
 class Kind:
-    """Notifications that users switch on and off together. `is_mailed`: missed ones are sent by mail."""
+    """Notifications that users switch on and off together. `is_mailed`: missed ones are sent by mail.
+
+    `part` hides the setting while a part of its feature is off.
+    """
 
     name: str
     label: str
     is_mailed: bool = True
+    part: str = ""
 
 
 class Period(msgspec.Struct, frozen=True, array_like=True):
@@ -264,6 +268,11 @@ class Notifications:
     def shown_sources(self) -> list[Source]:
         """The sources whose parts are on."""
         return [each for each in self.sources if self._parts.is_on(each.name)]
+
+    @property
+    def shown_kinds(self) -> list[Kind]:
+        kinds = (kind for source in self.shown_sources for kind in source.kinds)
+        return [each for each in kinds if self._parts.is_on(each.part)]
 
     @property
     def kinds(self) -> list[Kind]:

@@ -19,6 +19,7 @@ from penncloud.services.base.declarations import (
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
+from penncloud.services.base.parts import Parts
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.text_index.query import SearchQuery
@@ -98,6 +99,7 @@ class IdentityFeature(Feature):
     _revocations: Revocations
     _ways_in: WaysIn
     _domains: Sequence[str]
+    _parts: Parts
     _unindexed: UnindexedRights
 
     def notification_source(self) -> Source:
@@ -123,7 +125,7 @@ class IdentityFeature(Feature):
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
     ) -> Found:
-        return await _find_people(self._people, self._domains, query, limit)
+        return await _find_people(self._people, self._domains, self._parts, query, limit)
 
     async def group_changed(self, name: str) -> None:
         await self._people.follow(name)
@@ -198,7 +200,7 @@ class IdentityFeature(Feature):
 
 
 async def _find_people(
-    people: People, domains: Sequence[str], query: SearchQuery, limit: int
+    people: People, domains: Sequence[str], parts: Parts, query: SearchQuery, limit: int
 ) -> Found:
     """Return those in whose names each word begins a word. A mail address stands for its name."""
     typed = fold(" ".join(user_name(each, domains) for each in query.words))
@@ -211,14 +213,18 @@ async def _find_people(
         if not each.is_disabled and not query.excludes(f"{each.name} {each.full_name}")
     ]
     matching.sort(key=lambda each: (each.name != typed, not fold(each.label).startswith(typed)))
-    return Found([_result(each, domains[0]) for each in matching[:limit]], len(matching) > limit)
+    return Found(
+        [_result(each, domains[0], parts) for each in matching[:limit]], len(matching) > limit
+    )
 
 
-def _result(person: Person, domain: str) -> Result:
+def _result(person: Person, domain: str, parts: Parts) -> Result:
     address = f"{person.name}@{domain}"
+    url = f"/mail/compose?to={quote(address)}"
     if person.is_group:
-        url = f"/mail/compose?to={quote(address)}"
         return Result(
             PERSON.name, person.name, url, place=translate(tr("Group · {address}", address=address))
         )
-    return Result(PERSON.name, person.label, f"/chat/with/{person.name}", place=address)
+    if parts.is_on("chat"):
+        url = f"/chat/with/{person.name}"
+    return Result(PERSON.name, person.label, url, place=address)

@@ -62,7 +62,6 @@ class ProviderPages(LoginSteps):
         super().__init__(context)
         self._provider = Provider(context.environment, context.config)
         self._links = self._cloud.oidc_links
-        self._invited = self._joining.addresses
         self._days = context.config.oidc_access_days
 
     async def log_in(self, request: WebRequest) -> bytes:
@@ -161,7 +160,11 @@ class ProviderPages(LoginSteps):
         account = await self._links.log_in(issuer, person, self._days)
         was_revoked = account is None and await self._links.was_revoked(issuer, person.subject)
         is_new = account is None and not was_revoked
-        if is_new and person.address and (invited := await self._invited.user_at(person.address)):
+        if (
+            is_new
+            and person.address
+            and (invited := await self._joining.addresses.user_at(person.address))
+        ):
             try:
                 account = await self._links.accept_invitation(invited, issuer, person, self._days)
             except LinkRefused as error:

@@ -22,7 +22,9 @@ from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import find_group
 
-UNSAVED: Final = Kind("unsaved_edits", tr("Changes that a spreadsheet could not save"))
+UNSAVED: Final = Kind(
+    "unsaved_edits", tr("Changes that a spreadsheet could not save"), part="spreadsheets"
+)
 _AT_ONCE: Final = 8
 
 
