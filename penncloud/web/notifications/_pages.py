@@ -121,7 +121,7 @@ class NotificationPages(Pages):
             base=base_to_show(edited_values(stored, stored.levels), request.form(), "missed_mail"),
             levels=_LEVELS,
             zone=str(time_zone(request)),
-            kinds=[kind for each in self._cloud.notifications.shown_sources for kind in each.kinds],
+            kinds=self._cloud.notifications.shown_kinds,
             recovery_address=account.recovery_address,
             done=tr("Saved.") if request.query.text("saved", "") else "",
         )

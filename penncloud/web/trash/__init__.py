@@ -60,6 +60,7 @@ class TrashPages(Pages):
     def _trash(self, request: WebRequest) -> UserTrash:
         part = request.query.text("part", "")
         features = [each for each in self._cloud.features if part in ("", each.name)]
+        features = [each for each in features if self._cloud.parts.is_on(each.name)]
         bins = {each.name: found for each in features if (found := each.trash()) is not None}
         return UserTrash(bins, request.login.name)
 
