@@ -9,8 +9,8 @@ from zipfile import ZipFile
 from PIL import Image
 
 from penncloud.services.base.rights import Edit, NotAllowed
+from penncloud.services.base.trash import KEPT_S
 from penncloud.services.collections.collections import UnknownToken
-from penncloud.services.contacts.contacts import UNDO_S
 from penncloud.services.contacts.feature import ContactsFeature
 from tests.harness.costs import CostCase
 from tests.harness.jobs import run_due_jobs
@@ -115,7 +115,7 @@ class ContactTests(ContactsCase):
         await self.browser.post(f"{url}/undo")
         self.assertEqual(await self.stored("k.vcf"), KIM)
         await self.browser.post(f"{url}/delete")
-        self.now += UNDO_S + 1
+        self.now += KEPT_S + 1
         await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
         self.assertEqual((await self.browser.post(f"{url}/undo")).status, 404)
 

@@ -34,7 +34,9 @@ def add_to(commands: Any) -> None:
         else:
             parser.add_argument("calendar", metavar="CALENDAR", help="its key or its name")
         add_cluster_options(parser)
-    delete.add_argument("--yes", action="store_true", help="confirm; this cannot be undone")
+    delete.add_argument(
+        "--yes", action="store_true", help="confirm, end its shares and cancel its meetings"
+    )
     _add_sharing_actions(actions)
 
 

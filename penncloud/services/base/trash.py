@@ -64,6 +64,7 @@ class Restored:
 
     path: str
     remarks: tuple[str, ...] = ()
+    included: tuple[str, ...] = ()  # the keys of items that went with it, such as its subtasks
 
 
 class TrashBin(Protocol):

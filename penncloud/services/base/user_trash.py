@@ -54,10 +54,13 @@ class UserTrash:
     async def restore(self, ids: Iterable[str]) -> Outcome:
         """Restore items in this order. One that is refused does not stop the others."""
         outcome = Outcome()
+        included: set[str] = set()
         for item_id in ids:
             try:
                 trash_bin, key = self._locate(item_id)
-                outcome.restored.append(await trash_bin.restore(self._user, key))
+                if key not in included:
+                    outcome.restored.append(await trash_bin.restore(self._user, key))
+                    included.update(outcome.restored[-1].included)
             except PennCloudError as error:
                 if error.retryable:
                     raise

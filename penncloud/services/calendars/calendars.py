@@ -48,6 +48,7 @@ from penncloud.services.collections.collections import (
     DEFAULT,
     BadCollection,
     Collection,
+    Label,
     NoSuchCollection,
     check_settings,
 )
@@ -55,7 +56,7 @@ from penncloud.services.collections.store import Collections
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.accounts import is_valid_name
-from penncloud.services.identity.grants import member_right
+from penncloud.services.identity.grants import Grant, member_right
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import find_zone
 from penncloud.services.identity.rows import is_guest
@@ -66,6 +67,9 @@ CLEANUP: Final = JobKind(
 )
 ROOMS: Final = "_rooms"  # owns the calendars of rooms, which every user can read
 SHOWN_ROOMS: Final = "rooms"  # a property of a user's default calendar: names, with spaces
+# Keys of a calendar's `Label.notes`.
+LAST_CHANGE: Final = "last-change"  # its `sequence` before its meetings were canceled
+SHARED: Final = "shared"  # "1" if it had shares
 MAX_TITLE_CHARACTERS: Final = 200
 MAX_PERSONAL_BYTES: Final = 16_000
 _KEPT_BYTES: Final = 8 * 1024 * 1024
@@ -130,11 +134,15 @@ class Calendars:
 
     async def owned_by(self, owner: str) -> list[CalendarView[Manage]]:
         """Return the calendars of a user or group with all rights, as their owner sees them."""
-        return [self._owned(x) for x in await self.collections.all(owner)]
+        return [self.owned(x) for x in await self.collections.all(owner)]
+
+    async def deleted_of(self, owner: str) -> list[CalendarView[Manage]]:
+        """Like `owned_by`, for the calendars in the trash."""
+        return [self.owned(x) for x in await self.collections.trash(owner).collections()]
 
     async def as_owner(self, owner: str, name: str = DEFAULT) -> CalendarView[Manage]:
         """Like `owned_by`, for one. Jobs, deliveries and commands work so. Raises NoSuchCollection."""
-        return self._owned(await self.collections.get(owner, name))
+        return self.owned(await self.collections.get(owner, name))
 
     def for_visitor(
         self, collection: Collection, *, shows_details: bool, is_of_group: bool
@@ -202,7 +210,7 @@ class Calendars:
             description=clean_text(description),
             properties=_checked_properties(properties or {}),
         )
-        return self._owned(collection)
+        return self.owned(collection)
 
     @retry_on_conflict
     async def update(
@@ -233,18 +241,38 @@ class Calendars:
         )
 
     async def delete(self, opened: CalendarView[BusyTimes]) -> None:
-        """Delete a calendar and its shares, and cancel its meetings. Raises NotAllowed, BadCollection."""
+        """Move a calendar to the trash, end its shares, and cancel its meetings.
+
+        Rooms and calendars with a `SOURCE` are not kept. Raises NotAllowed, BadCollection.
+        """
         view = opened.require(Manage)
+        label = None
         if view.can_write and view.collection.name != DEFAULT:
             present = await self.collections.refreshed(view.collection)
-            await self._scheduler().forget(self._owned(present))
-        await view.remove()
-        if secret := view.collection.properties.get(LINK):
-            await LINK_ROW.open(self._common.table).delete(LINKS[link_position(view.owner, secret)])
-        for grant in await self._common.grants.given(FEATURE, view.owner):
-            if grant.item in (view.collection.id, busy_item(view.collection)):
-                await self._common.grants.revoke(FEATURE, view.owner, grant.item, grant.grantee)
+            await self._scheduler().forget(self.owned(present))
+            if view.owner != ROOMS:
+                label = await self._label(present)
+        await view.remove(label)
+        await self.end_sharing(view.collection)
         await self.report_ended_rights(view.owner)
+
+    async def _label(self, calendar: Collection) -> Label:
+        notes = {LAST_CHANGE: str(calendar.sequence)}
+        if await self.grants_of(calendar):
+            notes[SHARED] = "1"
+        return Label("VCALENDAR", calendar.title or calendar.name, notes)
+
+    async def grants_of(self, calendar: Collection) -> list[Grant]:
+        given = await self._common.grants.given(FEATURE, calendar.owner)
+        return [each for each in given if each.item in (calendar.id, busy_item(calendar))]
+
+    async def end_sharing(self, deleted: Collection) -> None:
+        """Remove the grants of a deleted calendar, and the entry of its link."""
+        owner = deleted.owner
+        if secret := deleted.properties.get(LINK):
+            await LINK_ROW.open(self._common.table).delete(LINKS[link_position(owner, secret)])
+        for grant in await self.grants_of(deleted):
+            await self._common.grants.revoke(FEATURE, owner, grant.item, grant.grantee)
 
     async def report_ended_rights(self, owner: str) -> None:
         """Make the open notes of an owner's events check who can still change these events."""
@@ -308,7 +336,8 @@ class Calendars:
         personal = await self._personal_row(user).get(PERSONAL[ROOMS, collection.id], {})
         return self._view(user, collection, Right.READ, {TITLE: collection.title} | personal)
 
-    def _owned(self, collection: Collection) -> CalendarView[Manage]:
+    def owned(self, collection: Collection) -> CalendarView[Manage]:
+        """Like `as_owner`, for a collection that has been read."""
         return self._view(collection.owner, collection, Right.MANAGE).require(Manage)
 
     def _view(

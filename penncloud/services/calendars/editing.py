@@ -347,7 +347,7 @@ async def _split(
     except Unavailable:
         raise  # It may have been shortened.
     except PennCloudError:
-        await view.delete(name, stored.etag)
+        await view.delete(name, stored.etag, is_final=True)
         raise
     return await view.put(name, new, stored.etag) if has_attendees else stored
 
@@ -386,9 +386,11 @@ async def _move(
         copy = await _inherit(target, copy.name, of_readers, {})
     try:
         with suppress(NoSuchObject):
-            await view.delete(item.name, item.etag, schedules=False)
+            await view.delete(
+                item.name, item.etag, schedules=False, is_final=target.owner == view.owner
+            )
     except ObjectChanged:
-        await target.delete(copy.name, copy.etag, schedules=False)
+        await target.delete(copy.name, copy.etag, schedules=False, is_final=True)
         raise
     return copy
 

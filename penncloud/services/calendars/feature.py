@@ -39,12 +39,14 @@ from penncloud.services.calendars.preferences import exported_preferences
 from penncloud.services.calendars.purging import CalendarPurging
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.reminders import Reminders
+from penncloud.services.calendars.revival import Revival
 from penncloud.services.calendars.scheduling.dispatch import SENDING
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
 from penncloud.services.calendars.search import EVENT, TASK, EventSearch
 from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
 from penncloud.services.calendars.tasks import Tasks
+from penncloud.services.calendars.trash import CalendarBin
 from penncloud.services.common import Common
 from penncloud.services.cooperation import NoticeSender, Post, SharedDocuments
 from penncloud.services.identity.public_links import StolenLinks
@@ -97,6 +99,11 @@ class CalendarsFeature(Feature):
         self.admin = CalendarAdministration(
             common, self.calendars, self.sharing, self.subscriptions
         )
+        self._revival = Revival(common, self.scheduling)
+        self._bin = CalendarBin(common, self.calendars, self._revival)
+
+    def trash(self) -> CalendarBin:
+        return self._bin
 
     def notification_source(self) -> Source:
         return CalendarNotifications(self.calendars, self._common.cluster.domain)
@@ -190,6 +197,7 @@ class CalendarsFeature(Feature):
             await self.scheduling.dispatch.run(view.owner)
             await remove_personal(view, owner)
             await self.reminders.of_readers.forget(view, owner)
+        await self._bin.forget(owner)
         if not is_guest(owner):
             await end_assignments(self._common, self.calendars, owner)
         # Undelivered messages would be deleted with their owner.
@@ -199,6 +207,7 @@ class CalendarsFeature(Feature):
 
     async def purge(self, key: str, *, is_urgent: bool) -> None:
         if is_urgent:
+            await self.calendars.collections.empty_trash(key)
             await self.calendars.collections.clean_up(key)
             await self.alarms.clean_up(key, is_urgent=True)
         await self._purging.purge(key)
@@ -208,6 +217,7 @@ class CalendarsFeature(Feature):
 
     async def _clean_up(self, owner: str) -> float | None:
         await self._purging.request(owner)
+        await self._bin.remove_moved(owner)
         times = await self.alarms.clean_up(owner), await self.calendars.clean_up(owner)
         return min((each for each in times if each is not None), default=None)
 

@@ -156,7 +156,8 @@ async def end_assignments(common: Common, calendars: Calendars, user: str) -> No
     """
     domain = common.cluster.domain
     for group in await common.groups.all():
-        for view in await _with_own_objects(calendars, group.name):
+        views = await _with_own_objects(calendars, group.name)
+        for view in views + await calendars.deleted_of(group.name):
             with suppress(NoSuchCollection):
                 async for item in view.of_kind("VTODO", UTC):
                     # A task without room for the mark must not stop the deletion.

@@ -49,3 +49,7 @@ def index_key(key: str) -> str:
 async def names_with_key(contents: Contents, key: str) -> list[str]:
     start = index_key(key)
     return [name async for _, name, _ in contents.index(BYTES, start, f"{start}/")]
+
+
+async def names_with_notes(contents: Contents) -> list[str]:
+    return [name async for _, name, _ in contents.index(BYTES, index_key(""), index_key("~"))]

@@ -10,7 +10,7 @@ from penncloud.services.base.records import TEXT
 from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.scheduling.reception import Reception
-from penncloud.services.collections.cells import GONE
+from penncloud.services.collections.cells import GONE, TRASHED_COLLECTIONS
 from penncloud.services.collections.collections import etag_of
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import group_members
@@ -31,6 +31,7 @@ class CalendarPurging:
         common, row = self._common, CALENDAR_ROWS.open(self._common.table, owner)
         collections = await self._calendars.collections.all(owner)
         states = " ".join(f"{each.id}/{each.sequence}" for each in collections if each.sequence)
+        states += "".join(await row.keys(TRASHED_COLLECTIONS))
         digest = states and etag_of(states.encode())
         if digest == await row.get(_REQUESTED, "") and not await row.has_any(GONE):
             return

@@ -201,9 +201,7 @@ class CalendarSharing:
         """
         view = opened.require(Manage)
         old = await view.refresh()
-        properties = {
-            k: x for k, x in old.properties.items() if k not in (LINK, _LINK_RIGHT, LINK_MAKER)
-        }
+        properties = without_link(old.properties)
         table, environment = self._common.table, self._common.environment
         secret = old.properties.get(LINK) or environment.entropy(16).hex()
         links, column = LINK_ROW.open(table), LINKS[link_position(view.owner, secret)]
@@ -271,6 +269,10 @@ class CalendarSharing:
         for user in sorted(set(users) - {view.user, view.owner}):
             await common.notifications.withdraw(user, share_key(view.owner, view.collection.id))
             await common.notifications.add(user, notification)
+
+
+def without_link(properties: dict[str, str]) -> dict[str, str]:
+    return {k: x for k, x in properties.items() if k not in (LINK, _LINK_RIGHT, LINK_MAKER)}
 
 
 def maker_of(calendar: Collection) -> Maker | None:

@@ -75,14 +75,14 @@ async def move_with_subtasks(
     for item in items:
         copy = copies.get(item.name) or await alarms.copy(source, item, target)
         steps.append(Step(target.key, copy.name, copy.etag, b""))
-    _, *restoring = await _delete(alarms, source, items)
+    _, *restoring = await _delete(alarms, source, items, is_final=source.owner == target.owner)
     return [Step(source.key, earlier.name, "", earlier.data), *restoring, *steps]
 
 
 async def _delete(
-    alarms: AlarmsOfOthers, view: CalendarView[Edit], items: list[Item]
+    alarms: AlarmsOfOthers, view: CalendarView[Edit], items: list[Item], *, is_final: bool = False
 ) -> list[Step]:
     await alarms.keep(view, items)
     for item in reversed(items):
-        await view.delete(item.name, item.etag)
+        await view.delete(item.name, item.etag, is_final=is_final)
     return [Step(view.key, item.name, "", item.data) for item in items]

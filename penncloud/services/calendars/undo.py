@@ -17,7 +17,13 @@ from penncloud.services.calendars.ical.components import Property
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series import sequence_of
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, ObjectChanged
+from penncloud.services.calendars.view import (
+    BusyTimes,
+    CalendarView,
+    Item,
+    ObjectChanged,
+    is_private,
+)
 
 
 class Step(msgspec.Struct, frozen=True):
@@ -66,15 +72,19 @@ async def undo(
         found.append((step, view, present))
     for step, view, present in found:
         if not step.earlier:
-            await view.require(Edit).delete(step.name, step.etag)
+            await view.require(Edit).delete(step.name, step.etag, is_final=True)
             continue
         content = CalendarObject(step.earlier)
         if present is None and content.main.get("ORGANIZER"):
             item = Item(step.name, content.uid, "", 0, step.earlier, {})
             if not await scheduling.own_answer(view, item, content.main):
-                content = _after_cancellation(content)
+                content = after_cancellation(content)
         if present is None:
             await alarms.restore(view.require(Edit), step.name, content)
+            trash = calendars.collections.trash(view.owner)
+            trashed = await trash.last_named(view.collection.id, step.name)
+            if trashed and trashed.entry.uid == content.uid and not is_private(trashed, user):
+                await trash.remove([trashed])
         else:
             await view.require(Edit).put(step.name, content, step.etag)
         # The answer of a room has changed it since.
@@ -82,7 +92,7 @@ async def undo(
     return etag
 
 
-def _after_cancellation(content: CalendarObject) -> CalendarObject:
+def after_cancellation(content: CalendarObject) -> CalendarObject:
     """Attendees ignore a version that is not later than the cancellation (RFC 5546, 2.1.5)."""
     calendar, last = content.calendar.copy(), max(map(sequence_of, content.components))
     for event in calendar.named(content.kind):

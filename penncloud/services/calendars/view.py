@@ -42,7 +42,7 @@ from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.objects import KINDS, CalendarObject, UnsupportedComponent
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
-from penncloud.services.calendars.ical.todo_details import keep_clock_of_other
+from penncloud.services.calendars.ical.todo_details import keep_clock_of_other, parent_of
 from penncloud.services.calendars.ical.todos import is_done
 from penncloud.services.calendars.notes_index import (
     AUDIENCE_KEY,
@@ -66,6 +66,7 @@ from penncloud.services.collections.collections import (
     Collection,
     Delete,
     Entry,
+    Label,
     Put,
     StoredObject,
     UidTaken,
@@ -74,6 +75,7 @@ from penncloud.services.collections.collections import (
 )
 from penncloud.services.collections.contents import Contents
 from penncloud.services.collections.store import Collections
+from penncloud.services.collections.trash import Trashed
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import Conflict, StorageFailed, SubOperation, Table, Unavailable
 
@@ -95,6 +97,9 @@ AUTHOR: Final = "author"  # who has made an object private
 ORGANIZER: Final = "organizer"  # the address under which all who can change it send its messages
 FIRST_UID: Final = "first-uid"  # that of the series from which it was split off
 UNTOUCHED: Final = "untouched"  # the time at which mail has added it, until the user changes it
+# Keys of `Label.notes`, besides `AUTHOR`.
+PARENT: Final = "parent"  # the UID of the task whose subtask it is
+ANNOUNCED: Final = "announced"  # "1" if its deletion has sent messages
 _TIMES_ONLY: Final = (
     "-t"  # ends ETags and tokens, so that apps read all again when the right changes
 )
@@ -341,9 +346,9 @@ class CalendarView(Generic[_Checked_co]):
         """See `Collections.update`."""
         self.collection = await self._collections.update(self.collection, **settings)
 
-    async def remove(self: CalendarView[Manage]) -> None:
+    async def remove(self: CalendarView[Manage], label: Label | None = None) -> None:
         """Delete the collection. `Calendars.delete` also ends what depends on it."""
-        await self._collections.delete(self.collection)
+        await self._collections.delete(self.collection, label)
 
     async def get(self, name: str) -> Item:
         """Raises NoSuchObject."""
@@ -480,11 +485,19 @@ class CalendarView(Generic[_Checked_co]):
         return Item(name, content.uid, etag_of(stored), now, data, change.notes)
 
     async def delete(
-        self: CalendarView[Edit], name: str, etag: str | None = None, *, schedules: bool = True
+        self: CalendarView[Edit],
+        name: str,
+        etag: str | None = None,
+        *,
+        schedules: bool = True,
+        is_final: bool = False,
     ) -> None:
-        """Raises NotAllowed, NoSuchObject, ObjectChanged and NoSuchCollection."""
+        """Move an object to the trash. `is_final`: keep nothing, as after a move.
+
+        Raises NotAllowed, NoSuchObject, ObjectChanged and NoSuchCollection.
+        """
         self.require(Edit)  # Not even a manager can change a calendar with a `SOURCE`.
-        await self._change(name, None, etag, schedules)
+        await self._change(name, None, etag, schedules, is_final=is_final)
 
     def can_change(self, item: Item) -> bool:
         """Return whether the user can change an object. Only the rights of a guest need it parsed."""
@@ -588,9 +601,11 @@ class CalendarView(Generic[_Checked_co]):
         etag: str | None,
         schedules: bool,
         moved: StoredObject | None = None,
+        *,
+        is_final: bool = False,
     ) -> Change:
         scheduler = self._scheduler if schedules else None
-        change = await self._store(name, new, etag, scheduler, moved)
+        change = await self._store(name, new, etag, scheduler, moved, is_final=is_final)
         if scheduler is not None:
             await scheduler.follow(change)
         return change
@@ -603,6 +618,8 @@ class CalendarView(Generic[_Checked_co]):
         etag: str | None,
         scheduler: Scheduler | None,
         moved: StoredObject | None,
+        *,
+        is_final: bool,
     ) -> Change:
         stored = next(iter(await self._contents.objects([name])), None)
         old = self._item(stored) if stored else None
@@ -626,7 +643,10 @@ class CalendarView(Generic[_Checked_co]):
             earlier = moved or stored
             replaced = await self._keeping_clocks(earlier.data, change.new) if earlier else b""
             change.stored = self.as_put(name, change.new, change.notes, replaced)
-        await self.write([change.stored or Delete(name)], change.operations)
+        label = None
+        if stored and not new and not is_final:
+            label = _label(stored, is_announced=bool(change.operations))
+        await self.write([change.stored or Delete(name, label)], change.operations)
         return change
 
     async def _keeping_clocks(self, replaced: bytes, new: CalendarObject) -> bytes:
@@ -687,6 +707,22 @@ class CalendarView(Generic[_Checked_co]):
     @property
     def _suffix(self) -> str:
         return "" if self.can_read else _TIMES_ONLY
+
+
+def is_private(trashed: Trashed, user: str) -> bool:
+    """Return whether a deleted object is a private one of somebody else."""
+    return user not in (trashed.owner, trashed.label.notes.get(AUTHOR, user))
+
+
+def _label(stored: StoredObject, *, is_announced: bool) -> Label:
+    content = CalendarObject(stored.data)
+    notes = {
+        AUTHOR: stored.notes.get(AUTHOR, ""),
+        PARENT: parent_of(content)[:1000],
+        ANNOUNCED: "1" if is_announced else "",
+    }
+    title = " ".join(content.main.text("SUMMARY")[:200].split())
+    return Label(content.kind, title, {key: value for key, value in notes.items() if value})
 
 
 def _entry(item: Item) -> Entry:

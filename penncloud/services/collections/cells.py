@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from penncloud.services.base.records import (
     BYTES,
+    COUNTER,
     MARK,
     TEXT,
     Codec,
@@ -22,6 +23,7 @@ from penncloud.services.base.records import (
 from penncloud.services.collections.collections import (
     Collection,
     Entry,
+    Label,
 )
 
 
@@ -32,6 +34,13 @@ class Header(msgspec.Struct, frozen=True, array_like=True):
     sequence: int
     keys: tuple[str, ...]
     notes: dict[str, str]
+
+
+class TrashEntry(msgspec.Struct, frozen=True):
+    name: str
+    uid: str  # of a collection, its id
+    size: int  # what it adds to `TRASH_SIZE`
+    label: Label
 
 
 _T = TypeVar("_T")
@@ -52,10 +61,13 @@ def _digest(uid: str) -> bytes:
     return hashlib.sha256(uid.encode("utf-8", "surrogatepass")).hexdigest()[:32].encode()
 
 
+_COLLECTION: Final = json_of(
+    Collection, stored=lambda each: replace(each, owner="", name="", version=0, is_trashed=False)
+)
 COLLECTION_CELLS: Final = Layout()
 COLLECTIONS: Final = COLLECTION_CELLS.columns(
     "collection/NAME",
-    json_of(Collection, stored=lambda each: replace(each, owner="", name="", version=0)),
+    _COLLECTION,
     "a collection, by its name in addresses",
     complete=lambda stored, name, version: replace(stored, name=name, version=version),
 )
@@ -81,6 +93,27 @@ LOG: Final = COLLECTION_CELLS.columns(
 GONE: Final = COLLECTION_CELLS.columns(
     "gone/ID", MARK, "the cells of this deleted collection are still to be removed"
 )
+TRASH: Final = COLLECTION_CELLS.columns(
+    "trash/ID/STAMP",
+    json_of(TrashEntry),
+    "a deleted object of the collection ID, or with `home` a deleted collection. STAMP begins with the time",
+    key=(TEXT, evolve(TEXT, encode=lambda text: text.encode("utf-8", "replace"))),
+)
+TRASHED_OBJECTS: Final = COLLECTION_CELLS.columns(
+    "trashed-object/ID/STAMP",
+    with_data(json_of(Header)),
+    "an object in the trash",
+    key=(TEXT, TEXT),
+)
+TRASHED_COLLECTIONS: Final = COLLECTION_CELLS.columns(
+    "trashed-collection/ID",
+    _COLLECTION,
+    "a collection in the trash, whose other cells stay in place",
+    complete=lambda stored, name, version: replace(
+        stored, name=name, version=version, is_trashed=True
+    ),
+)
+TRASH_SIZE: Final = COLLECTION_CELLS.column("trash-size", COUNTER, "the bytes in the trash")
 APP_PROPERTIES: Final = COLLECTION_CELLS.column(
     "app-properties",
     json_of(dict[str, dict[str, str]]),

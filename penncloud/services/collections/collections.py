@@ -80,6 +80,7 @@ class Collection(msgspec.Struct, frozen=True, omit_defaults=True):
     owner: str = ""
     name: str = ""
     version: int = 0  # of its cell
+    is_trashed: bool = False  # Then its `name` is its id.
 
     @property
     def token(self) -> str:
@@ -112,6 +113,7 @@ class Put:
 
     index: values by keys of at most 200 bytes without control characters, see `Contents.index`.
     notes: a few short texts that the feature keeps beside the client's bytes.
+    modified: the Unix time of its last change, if that is not now.
     """
 
     name: str
@@ -119,11 +121,23 @@ class Put:
     data: bytes
     index: Mapping[str, bytes] = field(factory=dict)
     notes: Mapping[str, str] = field(factory=dict)
+    modified: float = 0
+
+
+class Label(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a feature needs to list an object or collection in the trash. The texts are short."""
+
+    kind: str
+    title: str
+    notes: dict[str, str] = {}
 
 
 @frozen
 class Delete:
+    """Deletes an object. With a label it goes to the trash, which takes three more operations."""
+
     name: str
+    label: Label | None = None
 
 
 @frozen

@@ -8,8 +8,8 @@ The log has one entry for each object, at the number of its last change, and one
 the listing of a collection and the answer to "what has changed since this token".
 
 One scan gives all sync tokens, and one watch all changes. The price: an owner's collections have to fit on
-one server, as do all rooms together. Deleting a collection removes its cell, and a job the rest; columns
-and grants have its random id, so a new one with its name inherits nothing.
+one server, as do all rooms together. Deleting a collection moves its cell to the trash, and a job later
+removes the rest. Columns and grants have its random id, so a new one with its name inherits nothing.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.records import Record, Row, RowKind
+from penncloud.services.base.trash import NotInTrash
 from penncloud.services.collections.cells import (
     APP_PROPERTIES,
     COLLECTIONS,
@@ -34,6 +35,7 @@ from penncloud.services.collections.cells import (
     LOG,
     NAMES,
     OBJECTS,
+    TRASHED_COLLECTIONS,
     Header,
 )
 from penncloud.services.collections.collections import (
@@ -46,6 +48,7 @@ from penncloud.services.collections.collections import (
     CollectionExists,
     Delete,
     Entry,
+    Label,
     NoSuchCollection,
     Put,
     UidTaken,
@@ -55,8 +58,9 @@ from penncloud.services.collections.collections import (
     is_name,
 )
 from penncloud.services.collections.contents import Contents
+from penncloud.services.collections.trash import Trash, Trashed
 from penncloud.services.identity.quotas import Quotas, add_to_used
-from penncloud.store.table import Conflict, LimitExceeded, SubOperation, Table
+from penncloud.store.table import Conflict, LimitExceeded, StorageFull, SubOperation, Table
 from penncloud.store.wire.limits import MAX_MUTATIONS
 
 
@@ -79,6 +83,9 @@ class Collections:
     def contents(self, collection: Collection) -> Contents:
         return Contents(self._row(collection.owner), collection)
 
+    def trash(self, owner: str) -> Trash:
+        return Trash(self._row(owner), owner, self.environment.now())
+
     def app_properties(self, user: str) -> AppProperties:
         return AppProperties(self._row(user))
 
@@ -98,8 +105,11 @@ class Collections:
 
     async def refreshed(self, collection: Collection) -> Collection:
         """Read a collection again. Raises NoSuchCollection, also if another one has its name now."""
-        present = await self.get(collection.owner, collection.name)
-        if present.id != collection.id:
+        if collection.is_trashed:
+            present = await self.trash(collection.owner).collection(collection.id)
+        else:
+            present = await self.get(collection.owner, collection.name)
+        if present is None or present.id != collection.id:
             raise NoSuchCollection(tr("“{title}” has been deleted", title=collection.title))
         return present
 
@@ -110,19 +120,7 @@ class Collections:
             raise BadCollection(
                 tr("a name has 1 to {limit} bytes, and no slash", limit=MAX_NAME_BYTES)
             )
-        if len(await self.all(owner)) >= MAX_COLLECTIONS:
-            refusals = {
-                "calendars": tr("there can be at most {limit} calendars", limit=MAX_COLLECTIONS),
-                "contacts": trc(
-                    "they are address books",
-                    "there can be at most {limit} contacts",
-                    limit=MAX_COLLECTIONS,
-                ),
-            }
-            other = tr(
-                "there can be at most {limit} {things}", limit=MAX_COLLECTIONS, things=self.feature
-            )
-            raise BadCollection(refusals.get(self.feature, other))
+        await self._check_number(owner)
         if name != DEFAULT:
             with suppress(Conflict):
                 return await self._store(
@@ -135,21 +133,53 @@ class Collections:
         return await self._store(replace(collection, **settings))
 
     @retry_on_conflict
-    async def delete(self, collection: Collection) -> None:
-        """Delete a collection with its objects. Raises BadCollection, NoSuchCollection."""
+    async def delete(self, collection: Collection, label: Label | None = None) -> None:
+        """Delete a collection; with a label, into the trash. Raises BadCollection, NoSuchCollection."""
         if collection.name == DEFAULT:
             raise BadCollection(
                 tr("“{title}” is the default, and cannot be deleted", title=collection.title)
             )
         present = await self.refreshed(collection)
         column = COLLECTIONS[present.name]
+        remains: Sequence[SubOperation] = [GONE[present.id].mark()]
+        if label is not None:
+            remains = self.trash(present.owner).collection_operations(present, label)
         operations = [
             column.if_version(present.version),
             column.delete(),
-            GONE[present.id].mark(),
+            *remains,
             *add_to_used(-present.size),
         ]
         await self.jobs.mutate(self._row(present.owner), operations, self.cleanup, present.owner)
+
+    async def restorable(self, trashed: Trashed) -> Collection:
+        """Return a collection in the trash. Raises NotInTrash, BadCollection and QuotaExceeded."""
+        collection = await self.trash(trashed.owner).collection(trashed.collection_id)
+        if collection is None:
+            raise NotInTrash
+        await self._check_number(trashed.owner)
+        if collection.size:
+            await self._quotas.check(trashed.owner, collection.size)
+        return collection
+
+    async def restore(self, trashed: Trashed, **settings: Any) -> Collection:
+        """Take a collection out of the trash. Its earlier tokens are invalid.
+
+        It gets another name if its own is taken. Raises Conflict, and what `restorable` does.
+        """
+        old = await self.restorable(trashed)
+        name = trashed.entry.name
+        if await self._row(old.owner).read(COLLECTIONS[name]):
+            name = self.environment.entropy(8).hex()
+        operations = [
+            TRASHED_COLLECTIONS[old.id].if_version(old.version),
+            *trashed.take_operations(),
+        ]
+        if old.size:
+            usage = await self._quotas.room(old.owner)
+            operations += add_to_used(old.size, usage.maximum(self.feature))
+        new = replace(old, name=name, version=0, epoch="", is_trashed=False, **settings)
+        return await self._store(new, operations)
 
     async def change(
         self,
@@ -177,10 +207,9 @@ class Collections:
                 raise UidTaken(holder)
             if taken.setdefault(put.uid, put.name) != put.name:
                 raise UidTaken(taken[put.uid])
-        changed, written = _apply(
-            collection, changes, [loaded[each].value for each in objects], self.environment.now()
-        )
-        added = changed.size - collection.size
+        old_objects = [loaded[each].value for each in objects]
+        changed, written = _apply(collection, changes, old_objects, self.environment.now())
+        added = 0 if collection.is_trashed else changed.size - collection.size
         if added > 0 and not ignores_quota:
             usage.check(added)
             counting = add_to_used(added, usage.maximum(self.feature))
@@ -188,10 +217,26 @@ class Collections:
             counting = add_to_used(added)
         if len(puts) < len(changes):
             await self.jobs.expect_change(self.cleanup, owner)
-        try:
-            return await self._store(changed, [*written, *counting, *operations])
-        except LimitExceeded as error:
-            raise Conflict(0, None) from error  # Another write has taken the space.
+            if kept := self._trash_operations(collection, changes, old_objects):
+                with suppress(StorageFull):  # Users have to be able to make room on a full disk.
+                    return await self._store(changed, [*written, *kept, *counting, *operations])
+        return await self._store(changed, [*written, *counting, *operations])
+
+    def _trash_operations(
+        self,
+        collection: Collection,
+        changes: Sequence[Put | Delete],
+        old_objects: Sequence[tuple[Header, bytes] | None],
+    ) -> list[SubOperation]:
+        trash = self.trash(collection.owner)
+        existing = [(x, old) for x, old in zip(changes, old_objects, strict=True) if old]
+        operations = []
+        for number, (change, old) in enumerate(existing, collection.sequence + 1):
+            if isinstance(change, Delete) and change.label:
+                operations += trash.object_operations(
+                    collection.id, number, change.name, old, change.label
+                )
+        return operations
 
     async def move_in_index(
         self, collection: Collection, old_key: str, entries: Mapping[str, Mapping[str, bytes]]
@@ -215,17 +260,26 @@ class Collections:
                 operations += [index[f"{key}\0{name}"].put(value) for key, value in new.items()]
         return await self._store(collection, operations)
 
+    async def empty_trash(self, owner: str) -> None:
+        """`clean_up` has to follow."""
+        trash = self.trash(owner)
+        for place in await trash.places():
+            await trash.empty(place)
+
     async def clean_up(self, owner: str) -> float | None:
-        """Remove the cells of deleted collections, and forget old deletions."""
+        """Remove old items of the trash and the cells of removed collections, and forget old deletions."""
         row = self._row(owner)
+        trash = self.trash(owner)
+        expiry = await trash.expire()
         async for mark in row.scan(GONE):
+            await trash.empty(mark.key)
             for columns in (OBJECTS, NAMES, INDEX, LOG):
                 await row.delete_all(columns.under(mark.key))
             await row.delete(mark.column)
         due = [
             await self._forget_deletions(each) for each in await self.all(owner) if each.sequence
         ]
-        return min(filter(None, due), default=None)
+        return min(filter(None, [expiry, *due]), default=None)
 
     @retry_on_conflict
     async def invalidate_tokens(self, owner: str) -> None:
@@ -255,16 +309,35 @@ class Collections:
                 await self._store(present, [each.delete() for each in expired])
         return due
 
+    async def _check_number(self, owner: str) -> None:
+        if len(await self.all(owner)) >= MAX_COLLECTIONS:
+            refusals = {
+                "calendars": tr("there can be at most {limit} calendars", limit=MAX_COLLECTIONS),
+                "contacts": trc(
+                    "they are address books",
+                    "there can be at most {limit} contacts",
+                    limit=MAX_COLLECTIONS,
+                ),
+            }
+            other = tr(
+                "there can be at most {limit} {things}", limit=MAX_COLLECTIONS, things=self.feature
+            )
+            raise BadCollection(refusals.get(self.feature, other))
+
     async def _store(
         self, collection: Collection, operations: Sequence[SubOperation] = ()
     ) -> Collection:
         epoch = collection.epoch or self.environment.entropy(6).hex()
-        column = COLLECTIONS[collection.name]
+        columns = TRASHED_COLLECTIONS if collection.is_trashed else COLLECTIONS
+        column = columns[collection.name]
         put = column.put(replace(collection, epoch=epoch))
         if not operations:
             check_settings(put.value)
         row = self._row(collection.owner)
-        result = await row.mutate([column.if_version(collection.version), put, *operations])
+        try:
+            result = await row.mutate([column.if_version(collection.version), put, *operations])
+        except LimitExceeded as error:
+            raise Conflict(0, None) from error  # Another write has taken the space.
         return replace(collection, epoch=epoch, version=result.version)
 
     def _row(self, owner: str) -> Row:
@@ -328,8 +401,10 @@ def _apply(
         sequence += 1
         entry = Entry(name, "", 0, now)
         if put is not None:
-            entry = Entry(name, etag_of(put.data), len(put.data), now)
-            header = Header(put.uid, entry.etag, now, sequence, tuple(put.index), {**put.notes})
+            entry = Entry(name, etag_of(put.data), len(put.data), put.modified or now)
+            header = Header(
+                put.uid, entry.etag, entry.modified, sequence, tuple(put.index), {**put.notes}
+            )
             written += [objects[name].put((header, put.data)), names[put.uid].put(name)]
             written += [index[f"{key}\0{name}"].put(value) for key, value in put.index.items()]
             count, size = count + 1, size + entry.size

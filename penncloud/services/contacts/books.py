@@ -8,6 +8,7 @@ from __future__ import annotations
 import uuid
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any, Final, Generic, cast
+from urllib.parse import quote
 
 import msgspec
 from attrs import define
@@ -27,6 +28,7 @@ from penncloud.services.collections.collections import (
     Collection,
     CollectionExists,
     Delete,
+    Label,
     Put,
     StoredObject,
     etag_of,
@@ -34,10 +36,18 @@ from penncloud.services.collections.collections import (
 from penncloud.services.collections.contents import Contents
 from penncloud.services.collections.store import Collections
 from penncloud.services.common import Common
-from penncloud.services.contacts.index import SUMMARY, SUMMARY_CODEC, Summary, group_id, put_of
+from penncloud.services.contacts.fields import fields_of, is_group
+from penncloud.services.contacts.index import (
+    MAX_LABEL_CHARS,
+    SUMMARY,
+    SUMMARY_CODEC,
+    Summary,
+    group_id,
+    put_of,
+)
 from penncloud.services.contacts.large_cards import read_fitting
 from penncloud.services.contacts.people_cards import PEOPLE_KEY, PeopleCards
-from penncloud.services.contacts.vcard import Line
+from penncloud.services.contacts.vcard import Line, read_card
 from penncloud.services.formats.collation import name_order
 from penncloud.services.formats.folding import fold
 from penncloud.services.identity.profiles import DIRECTORY_ROW
@@ -159,17 +169,22 @@ class AddressBook(Generic[Checked]):
         return StoredObject(name, put.uid, etag_of(put.data), now, put.data, {}), old is None
 
     async def delete(
-        self: AddressBook[Edit], name: str, condition: Condition | None = None
+        self: AddressBook[Edit],
+        name: str,
+        condition: Condition | None = None,
+        *,
+        is_final: bool = False,
     ) -> bool:
-        """Delete a card, and return whether it existed."""
-        return await self.replace(Delete(name), condition) is not None
+        """Move a card to the trash, and return whether it existed. `is_final`: keep nothing."""
+        return await self.replace(Delete(name), condition, is_final=is_final) is not None
 
     @retry_on_conflict
     async def replace(
         self: AddressBook[Edit],
         change: Put | Delete,
         condition: Condition | None = None,
-        operations: Sequence[SubOperation] = (),
+        *,
+        is_final: bool = False,
     ) -> StoredObject | None:
         """Change one card, and return what it was."""
         await self.refresh()
@@ -177,8 +192,10 @@ class AddressBook(Generic[Checked]):
         old = found[0] if found else None
         if condition is not None:
             condition(old)
+        if old is not None and isinstance(change, Delete) and not is_final:
+            change = Delete(change.name, _label(old))
         if old is not None or isinstance(change, Put):
-            await self.change([change], summaries, operations)
+            await self.change([change], summaries)
         return old
 
     async def change(
@@ -223,9 +240,9 @@ class AddressBook(Generic[Checked]):
         self.collection = await self._collections.update(self.collection, **_checked(settings))
 
     async def remove(self: AddressBook[Manage]) -> None:
-        """Delete the address book with its cards. Raises BadCollection."""
+        """Move the address book to the trash. Raises BadCollection."""
         await self._collections.jobs.expect_change(BIRTHDAYS, self.collection.owner)
-        await self._collections.delete(self.collection)
+        await self._collections.delete(self.collection, Label("address-book", self.title))
 
     async def refresh(self: AddressBook[Edit]) -> None:
         self.collection = await self._collections.refreshed(self.collection)
@@ -263,6 +280,9 @@ class AddressBooks:
         )
         return [default, *sorted(others, key=lambda each: name_order(fold)(each.title))]
 
+    def as_owner(self, collection: Collection) -> AddressBook[Manage]:
+        return AddressBook(self.collections, collection, self._renderer)
+
     async def open(self, user: str, key: str) -> AddressBook[Read]:
         """Raises NoSuchCollection."""
         if key == PEOPLE_KEY:
@@ -278,6 +298,16 @@ class AddressBooks:
         settings["properties"] = {**settings.get("properties", {}), _CATEGORIES: "[]"}
         created = await self.collections.create(user, key, **_checked(settings))
         return AddressBook(self.collections, created, self._renderer)
+
+
+def contact_path(key: str, name: str) -> str:
+    return f"/contacts/books/{quote(key, safe='')}/cards/{quote(name, safe='')}"
+
+
+def _label(stored: StoredObject) -> Label:
+    card = read_card(stored.data)
+    kind = "contact-group" if is_group(card) else "contact"
+    return Label(kind, fields_of(card).label[:MAX_LABEL_CHARS])
 
 
 def _birthdays(contacts: Sequence[Summary]) -> set[tuple[str, str]]:

@@ -14,19 +14,17 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import both, gather, retry_on_conflict
-from penncloud.services.base.records import json_of
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.rights import Edit, Read
-from penncloud.services.collections.cells import with_data
+from penncloud.services.base.trash import NotInTrash
 from penncloud.services.collections.collections import (
     DEFAULT,
     BadObject,
-    Delete,
     StoredObject,
     new_uid,
 )
 from penncloud.services.common import Common
-from penncloud.services.contacts.books import BIRTHDAYS, CONTACT_ROWS, AddressBook, AddressBooks
+from penncloud.services.contacts.books import BIRTHDAYS, AddressBook, AddressBooks
 from penncloud.services.contacts.dates import iso_date
 from penncloud.services.contacts.fields import (
     Fields,
@@ -43,13 +41,13 @@ from penncloud.services.contacts.index import (
     MAX_LABEL_CHARS,
     group_id,
     mail_key,
-    put_of,
 )
+from penncloud.services.contacts.legacy import undo_earlier
 from penncloud.services.contacts.regional import family_name_first, ordered_name
+from penncloud.services.contacts.trash import ContactBin
 from penncloud.services.contacts.vcard import Card, Line, read_card
 from penncloud.store.table import Unavailable
 
-UNDO_S: Final = 3600
 MAX_ITEMS: Final = 100
 _ADDRESS: Final = re.compile(r'(?:"[^"\n]++"|[^\s@<>,;"]++)@[^\s@<>,;"]++')
 _Item = TypeVar("_Item", Labelled, PostalAddress)
@@ -78,17 +76,6 @@ class Contact:
     etag: str
     card: Card
     fields: Fields
-
-
-class _Deleted(msgspec.Struct, frozen=True):
-    book: str
-    name: str
-    time: float
-
-
-_UNDO: Final = CONTACT_ROWS.column(
-    "undo", with_data(json_of(_Deleted)), "the card that was last deleted in the pages"
-)
 
 
 @frozen
@@ -141,33 +128,23 @@ class Contacts:
         moved = await self._save(
             Contact(book, name, "", contact.card, contact.fields), contact.fields, None
         )
-        await source.delete(contact.name, partial(_check_etag, contact.etag))
+        await source.delete(contact.name, partial(_check_etag, contact.etag), is_final=True)
         return moved
 
     async def delete(self, contact: Contact) -> None:
-        """Delete a contact. `undo` brings back the last one. Raises StaleContact."""
-        book = contact.book.require(Edit)
-        await book.refresh()
-        stored = await book.objects([contact.name])
-        _check_etag(contact.etag, next(iter(stored), None))
-        deleted = _Deleted(book.key, contact.name, book.environment.now())
-        kept = _UNDO.put((deleted, stored[0].data))
-        # Groups that are cards keep its UID, so it is in them again after `undo`.
-        await book.replace(Delete(contact.name), partial(_check_etag, contact.etag), [kept])
+        """Move a contact to the trash. Raises StaleContact."""
+        await contact.book.require(Edit).delete(contact.name, partial(_check_etag, contact.etag))
 
     async def undo(self, user: str, key: str, name: str) -> Contact:
-        """Bring back the contact that was deleted last. Raises NoSuchContact, BadObject."""
+        """Restore a contact that has just been deleted. Raises NoSuchContact, CannotRestore."""
         book = await self._books.open(user, key)
         if not await book.objects([name]):
-            row = CONTACT_ROWS.open(self._common.table, user)
-            deleted, data = await row.get(_UNDO) or (None, b"")
-            if deleted is None or (deleted.book, deleted.name) != (key, name):
-                raise NoSuchContact(
-                    tr("only the contact that was deleted last can be brought back")
-                )
-            put = put_of(name, read_card(data), data)
-            with suppress(StaleContact):
-                await book.require(Edit).replace(put, partial(_check_etag, ""), [_UNDO.delete()])
+            trash = self._books.collections.trash(user)
+            if trashed := await trash.last_named(book.collection.id, name):
+                with suppress(NotInTrash):
+                    await ContactBin(self._books).restore(user, trashed.key)
+            else:
+                await undo_earlier(self._common.table, book, user, name)
         return await self.get(user, key, name)
 
     async def with_address(self, user: str, address: str) -> tuple[str, str] | None:
@@ -191,19 +168,6 @@ class Contacts:
         first, last = (first, last) if first else (last, "")
         fields = Fields(full_name, last, first, emails=(Labelled(address),))
         return await self.add(user, DEFAULT, fields)
-
-    @retry_on_conflict
-    async def clean_up(self, owner: str, undo_s: float = UNDO_S) -> float | None:
-        """Forget the deleted contact when it is due, and call `Collections.clean_up`."""
-        row = CONTACT_ROWS.open(self._common.table, owner)
-        due = [await self._books.collections.clean_up(owner)]
-        kept = await row.read(_UNDO)
-        if kept.value:
-            if (end := kept.value[0].time + undo_s) > self._common.environment.now():
-                due.append(end)
-            else:
-                await row.mutate(kept.replace(None))
-        return min(filter(None, due), default=None)
 
     async def _save(self, old: Contact, fields: Fields, photo: bytes | None) -> Contact:
         fields, book = _checked(fields, old.fields), old.book.require(Edit)

@@ -8,7 +8,6 @@ from collections.abc import AsyncIterator, Mapping
 from functools import partial
 from itertools import islice
 from typing import Final
-from urllib.parse import quote
 
 from penncloud.platform.i18n import speaking, tr, translate, trc
 from penncloud.platform.scheduling.long_work import Pace
@@ -34,6 +33,7 @@ from penncloud.services.contacts.books import (
     MAX_TITLE_CHARS,
     AddressBook,
     AddressBooks,
+    contact_path,
 )
 from penncloud.services.contacts.contacts import Contacts
 from penncloud.services.contacts.dates import split_date
@@ -42,6 +42,8 @@ from penncloud.services.contacts.fields import NO_NAME
 from penncloud.services.contacts.finding import MAX_CANDIDATES, Listing, search_contacts
 from penncloud.services.contacts.imports import add_missing
 from penncloud.services.contacts.index import BIRTHDAY_CODEC, BY_BIRTHDAY, Summary, put_of
+from penncloud.services.contacts.legacy import expire_undo
+from penncloud.services.contacts.trash import ContactBin
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.cooperation import BirthdayCalendar
 from penncloud.services.formats.ledger import Ledger
@@ -73,6 +75,8 @@ class ContactsFeature(Feature):
         super().__init__(common.table)
         self.books = AddressBooks(common)
         self.contacts = Contacts(common, self.books)
+        self._bin = ContactBin(self.books)
+        self._now = common.environment.now
         self._jobs = common.jobs
         self._job_runner = common.job_runner
         self._locales = common.locales
@@ -83,7 +87,16 @@ class ContactsFeature(Feature):
         )
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
-        return {CLEANUP: self.contacts.clean_up, BIRTHDAYS: self.copy_birthdays}
+        return {CLEANUP: self._clean_up, BIRTHDAYS: self.copy_birthdays}
+
+    def trash(self) -> ContactBin:
+        return self._bin
+
+    async def _clean_up(self, owner: str) -> float | None:
+        await self._bin.remove_moved(owner)
+        of_collections = await self.books.collections.clean_up(owner)
+        of_undo = await expire_undo(self._table, owner, self._now())
+        return min(filter(None, (of_collections, of_undo)), default=None)
 
     async def copy_birthdays(self, owner: str) -> None:
         if await self._groups.find_all([owner]):
@@ -140,7 +153,10 @@ class ContactsFeature(Feature):
                 await add_missing(target, _puts(book), Ledger(), ignores_quota=True)
 
     async def purge(self, key: str, *, is_urgent: bool) -> None:
-        await self.contacts.clean_up(key, undo_s=-math.inf)
+        if is_urgent:
+            await self.books.collections.empty_trash(key)
+        await self.books.collections.clean_up(key)
+        await expire_undo(self._table, key, math.inf)
         if await self._jobs.find(BIRTHDAYS, key):
             await self._job_runner.run_now(BIRTHDAYS, key)
 
@@ -151,10 +167,6 @@ class ContactsFeature(Feature):
 def file_stem(title: str) -> str:
     """Return a name for a file with an address book or a contact."""
     return re.sub(r'[\0-\x1f/\\:*?"<>|]', "_", title[:50]).strip(". ") or "Contacts"
-
-
-def contact_path(key: str, name: str) -> str:
-    return f"/contacts/books/{quote(key, safe='')}/cards/{quote(name, safe='')}"
 
 
 def _result(contact: Summary) -> Result:

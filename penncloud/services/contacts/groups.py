@@ -16,7 +16,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import TEXT
 from penncloud.services.base.rights import Edit, Read
-from penncloud.services.collections.collections import BadObject, Delete, new_uid
+from penncloud.services.collections.collections import BadObject, new_uid
 from penncloud.services.contacts.books import MAX_GROUPS, AddressBook
 from penncloud.services.contacts.fields import (
     bare_uid,
@@ -105,7 +105,10 @@ async def rename_group(book: AddressBook[Edit], group: str, title: str) -> None:
             tr("the name of a group has at most {limit} characters", limit=MAX_LABEL_CHARS)
         )
     for name in await _cards_of(book, group):
-        await _rename_card(book, name, title)
+        if title:
+            await _rename_card(book, name, title)
+        else:
+            await book.delete(name)
     prefix, last = group_prefix(group), ""
     while page := await book.stored().index_after(prefix, last, _BATCH):
         for _, name, _ in page:
@@ -143,7 +146,7 @@ async def _rename_card(book: AddressBook[Edit], name: str, title: str) -> None:
         card = with_fields(
             card, msgspec.structs.replace(fields_of(card), full_name=title, last_name=title)
         )
-        await book.change([put_of(name, card, card.encode()) if title else Delete(name)])
+        await book.change([put_of(name, card, card.encode())])
 
 
 @retry_on_conflict

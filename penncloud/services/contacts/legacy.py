@@ -1,4 +1,4 @@
-"""Reads a CSV file as release 0.4 does, with its mistakes.
+"""Handles the deleted card that release 0.6 keeps, and reads a CSV file as 0.4 does, with its mistakes.
 
 The UID of an imported row follows from how it was read. So an import needs this reading to recognize the
 contacts that 0.4 has made of the same file. Nothing of it is stored.
@@ -14,17 +14,25 @@ from contextlib import suppress
 from itertools import islice, zip_longest
 from typing import Any, Final
 
+import msgspec
+
 from penncloud.platform.scheduling.long_work import chunks, threaded
-from penncloud.services.base.rights import Read
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import json_of
+from penncloud.services.base.rights import Edit, Read
+from penncloud.services.collections.cells import with_data
 from penncloud.services.collections.collections import BadObject
-from penncloud.services.contacts.books import AddressBook
+from penncloud.services.contacts.books import CONTACT_ROWS, AddressBook
 from penncloud.services.contacts.csv_columns import IGNORED, CsvColumn, columns_of
 from penncloud.services.contacts.csv_reader import MAIL, groups_of, items_of
 from penncloud.services.contacts.dates import NO_DATE, iso_date, make_date
 from penncloud.services.contacts.fields import Fields
+from penncloud.services.contacts.index import put_of
+from penncloud.services.contacts.vcard import read_card
 from penncloud.services.formats.charsets import browser_charset, decode_unlabelled
 from penncloud.services.formats.csv_tables import read_rows, unguarded
 from penncloud.services.identity.profiles import words_of
+from penncloud.store.table import Table
 
 _MAX_COLUMNS: Final = 500
 _MAX_VALUES: Final = 100
@@ -168,3 +176,40 @@ def _date(text: str, present_year: int, *, is_day_first: bool) -> str:
     if month > 12 or (not is_day_first and day <= 12):
         day, month = month, day
     return make_date(year, month, day)
+
+
+class _Deleted(msgspec.Struct, frozen=True):
+    book: str
+    name: str
+    time: float
+
+
+_UNDO_S: Final = 3600
+_UNDO: Final = CONTACT_ROWS.column(
+    "undo",
+    with_data(json_of(_Deleted)),
+    "the card that was last deleted in the pages of release 0.6",
+)
+
+
+@retry_on_conflict
+async def undo_earlier(table: Table, opened: AddressBook[Read], user: str, name: str) -> None:
+    """Bring back a card if release 0.6 has kept it."""
+    deleted, data = await CONTACT_ROWS.open(table, user).get(_UNDO) or (None, b"")
+    if deleted and (deleted.book, deleted.name) == (opened.key, name):
+        book = opened.require(Edit)
+        await book.refresh()
+        if not await book.objects([name]):
+            await book.change([put_of(name, read_card(data), data)], (), [_UNDO.delete()])
+
+
+@retry_on_conflict
+async def expire_undo(table: Table, owner: str, now: float) -> float | None:
+    """Remove the card that release 0.6 has kept, or return when that is due."""
+    row = CONTACT_ROWS.open(table, owner)
+    kept = await row.read(_UNDO)
+    if kept.value:
+        if (end := kept.value[0].time + _UNDO_S) > now:
+            return end
+        await row.mutate(kept.replace(None))
+    return None

@@ -226,7 +226,7 @@ async def change_calendar(call: Call, calendar: str, body: CalendarChange) -> Ca
 
 @api.route("DELETE", _CALENDAR, *_REFUSALS)
 async def delete_calendar(call: Call, calendar: str) -> None:
-    """Delete a calendar with its events. Its coming meetings are canceled."""
+    """Move a calendar with its events to the trash. Its coming meetings are canceled."""
     await call.cloud.calendars.delete(await call.cloud.calendars.open(call.user, calendar))
 
 

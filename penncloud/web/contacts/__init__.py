@@ -11,8 +11,8 @@ from typing import Final
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.collections.collections import BadCollection, BadObject, NoSuchCollection
+from penncloud.services.contacts.books import contact_path
 from penncloud.services.contacts.contacts import NoSuchContact, StaleContact
-from penncloud.services.contacts.feature import contact_path
 from penncloud.services.contacts.imports import MAX_IMPORT_BYTES
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES
 from penncloud.web.contacts._api import api

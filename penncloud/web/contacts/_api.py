@@ -164,7 +164,7 @@ async def rename_address_book(
 
 @api.route("DELETE", _BOOK, _NO_BOOK, _READ_ONLY, _BAD_BOOK)
 async def delete_address_book(call: Call, book: str) -> None:
-    """Delete an address book with its contacts."""
+    """Move an address book with its contacts to the trash."""
     await (await call.cloud.address_books.open(call.user, book)).require(Manage).remove()
 
 
@@ -247,7 +247,7 @@ async def change_contact(
 
 @api.route("DELETE", _CARD, _NO_BOOK, _NO_CONTACT, _READ_ONLY, _STALE)
 async def delete_contact(call: Call, book: str, name: str) -> None:
-    """Delete a contact."""
+    """Move a contact to the trash."""
     await call.cloud.contacts.delete(await call.cloud.contacts.get(call.user, book, name))
 
 

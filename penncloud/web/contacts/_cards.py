@@ -17,9 +17,9 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.i18n.formats import date_text
 from penncloud.services.base.rights import Edit
 from penncloud.services.collections.collections import DEFAULT, BadObject
+from penncloud.services.contacts.books import contact_path
 from penncloud.services.contacts.contacts import Contact, StaleContact
 from penncloud.services.contacts.dates import split_date
-from penncloud.services.contacts.feature import contact_path
 from penncloud.services.contacts.fields import LABELS, Fields, PostalAddress, photo_of, photo_type
 from penncloud.services.contacts.index import group_id, photo_id
 from penncloud.services.contacts.regional import date_order, is_family_name_first, ordered_name

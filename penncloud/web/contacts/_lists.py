@@ -14,8 +14,7 @@ from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
 from penncloud.services.collections.collections import NoSuchCollection
-from penncloud.services.contacts.books import AddressBook
-from penncloud.services.contacts.feature import contact_path
+from penncloud.services.contacts.books import AddressBook, contact_path
 from penncloud.services.contacts.finding import Listing, all_groups, find_contacts
 from penncloud.services.contacts.groups import rename_group
 from penncloud.services.contacts.index import MAX_LABEL_CHARS

@@ -164,7 +164,7 @@ class Reception(CalendarReceiver):
         for copy in await self.copies(views, message.uid):
             if INVITED in copy.item.notes and organizer_of(copy.item.content) == former:
                 with suppress(NoSuchObject, NoSuchCollection):
-                    await copy.view.delete(copy.item.name, schedules=False)
+                    await copy.view.delete(copy.item.name, schedules=False, is_final=True)
 
     async def record_answer(
         self, view: CalendarView[Edit], name: str, message: CalendarObject, address: str

@@ -1,0 +1,207 @@
+"""The trash of events, tasks and calendars.
+
+Users who can change a calendar see its deleted objects, without the private ones of others. Guests see none.
+A deleted calendar has no shares, so only its owner sees it, or the managers of its group.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from attrs import evolve
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import TEXT
+from penncloud.services.base.rights import Manage
+from penncloud.services.base.trash import CannotRestore, NotInTrash, Restored, TrashItem
+from penncloud.services.calendars.calendars import LAST_CHANGE, SHARED, Calendars
+from penncloud.services.calendars.cells import PERSONAL_ROWS, VISITED
+from penncloud.services.calendars.ical.alarms import OWNER, REMIND, SERIES, SINGLE, index_key
+from penncloud.services.calendars.ical.times import DAY_S
+from penncloud.services.calendars.leaving import remove_personal
+from penncloud.services.calendars.notes_index import AUDIENCE_KEY, names_with_notes
+from penncloud.services.calendars.reader_reminders import resume_reminders
+from penncloud.services.calendars.revival import NOTES_ENDED, Revival
+from penncloud.services.calendars.scheduling.texts import NO_TITLE
+from penncloud.services.calendars.sharing import without_link
+from penncloud.services.calendars.subtasks import MAX_SUBTASKS
+from penncloud.services.calendars.view import (
+    ANNOUNCED,
+    AUTHOR,
+    LINK,
+    PARENT,
+    REMINDED,
+    SOURCE,
+    CalendarView,
+    calendar_path,
+    event_url,
+    is_private,
+)
+from penncloud.services.collections.bins import CollectionBin, Place
+from penncloud.services.collections.collections import (
+    DEFAULT,
+    BadObject,
+    Collection,
+    NoSuchCollection,
+)
+from penncloud.services.collections.trash import HOME, Trashed
+from penncloud.services.common import Common
+from penncloud.services.identity.groups import group_members
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.identity.rows import is_guest
+
+SHARES_ENDED: Final = tr("The calendar is no longer shared. Share it again in its settings.")
+LINK_ENDED: Final = tr(
+    "The public link of the calendar has ended. Create a new one in its settings."
+)
+_KINDS: Final = {
+    "VEVENT": ("event", tr("Event"), "calendar"),
+    "VTODO": ("task", tr("Task"), "tasks"),
+    "VJOURNAL": ("journal", tr("Journal entry"), "calendar"),
+    "VCALENDAR": ("calendar", tr("Calendar"), "calendar"),
+}
+_TOGETHER_S: Final = 30  # A subtask that is deleted so close to its task comes back with it.
+
+
+class CalendarBin(CollectionBin):
+    def __init__(self, common: Common, calendars: Calendars, revival: Revival) -> None:
+        super().__init__(calendars.collections)
+        self._common = common
+        self._calendars = calendars
+        self._revival = revival
+
+    async def places(self, user: str) -> list[Place]:
+        if is_guest(user):
+            return []
+        places = []
+        for view in await self._calendars.of(user):
+            if view.can_write:
+                places.append(
+                    Place(view.owner, view.collection.id, view.shown_title, view.can_manage)
+                )
+            if view.can_manage and view.collection.name == DEFAULT:
+                places.append(Place(view.owner, HOME, "" if view.is_own else view.owner))
+        return places
+
+    def describe(self, user: str, place: Place, trashed: Trashed) -> TrashItem | None:
+        if place.deleted and _went_with(place.deleted, trashed):
+            return None
+        title = trashed.label.title or NO_TITLE
+        if is_private(trashed, user):
+            if not place.can_manage:
+                return None
+            title = tr("Private")
+        kind = _KINDS[trashed.label.kind]
+        return TrashItem(trashed.key, *kind, title, trashed.deleted_at, place.title)
+
+    def is_mirror(self, collection: Collection) -> bool:
+        return SOURCE in collection.properties
+
+    async def restore_object(self, user: str, collection: Collection, trashed: Trashed) -> Restored:
+        view = self._calendars.owned(collection)
+        is_task = trashed.label.kind == "VTODO"
+        subtasks = await self._subtasks(user, trashed) if is_task else []
+        name, remarks = await self._put_back(view, user, trashed)
+        remarks += await self._put_back_all(view, user, subtasks)
+        path = event_url(evolve(view, user=user), name, action="tasks" if is_task else "events")
+        return Restored(path, tuple(dict.fromkeys(remarks)), tuple(x.key for x in subtasks))
+
+    async def restore_collection(self, user: str, trashed: Trashed) -> Restored:
+        deleted = self._calendars.owned(await self.collections.restorable(trashed))
+        remarks: list[str] = []
+        if SHARED in trashed.label.notes:
+            remarks.append(SHARES_ENDED)
+        if LINK in deleted.collection.properties:
+            remarks.append(LINK_ENDED)
+        # The deletion can have been interrupted.
+        await self._calendars.end_sharing(deleted.collection)
+        for name in await names_with_notes(deleted.stored()):
+            await _end_audience(deleted, name)
+            remarks.append(NOTES_ENDED)
+        await self._expect_reminders(deleted)
+        properties = without_link(deleted.collection.properties)
+        view = self._calendars.owned(await self.collections.restore(trashed, properties=properties))
+        async for page in self.collections.trash(view.owner).pages(view.collection.id):
+            meetings = [each for each in page if _went_with(trashed, each)]
+            remarks += await self._put_back_all(view, user, meetings)
+        if REMINDED in properties:
+            for member in await group_members(self._common.table, view.owner):
+                await resume_reminders(self._common, member)
+        path = f"{calendar_path(evolve(view, user=user))}/settings"
+        return Restored(path, tuple(dict.fromkeys(remarks)))
+
+    async def forget(self, user: str) -> None:
+        """Remove what a deleted user has in the trashes of others. `Revival` handles single alarms."""
+        async for mark in PERSONAL_ROWS.open(self._common.table, user).scan(VISITED):
+            for view in await self._calendars.deleted_of(mark.key):
+                await remove_personal(view, user)
+            trash = self.collections.trash(mark.key)
+            for place in await trash.places():
+                async for page in trash.pages(place):
+                    await trash.remove([x for x in page if x.label.notes.get(AUTHOR) == user])
+
+    @retry_on_conflict
+    async def _put_back(
+        self, view: CalendarView[Manage], user: str, trashed: Trashed
+    ) -> tuple[str, list[str]]:
+        """Return the name of the object, and remarks."""
+        put, remarks = await self._revival.prepare(
+            view,
+            user,
+            await self.restorable(view.collection, trashed),
+            existed_at=trashed.deleted_at + 0.001,  # It is rounded.
+            was_announced=ANNOUNCED in trashed.label.notes,
+        )
+        await view.write([put], trashed.take_operations())
+        return put.name, remarks
+
+    async def _put_back_all(
+        self, view: CalendarView[Manage], user: str, objects: Sequence[Trashed]
+    ) -> list[str]:
+        remarks = []
+        for each in objects:
+            try:
+                remarks += (await self._put_back(view, user, each))[1]
+            except NotInTrash:
+                continue
+            except (CannotRestore, BadObject, NoSuchCollection, QuotaExceeded):
+                remarks.append(tr("Some of what was deleted with it is still in the trash."))
+        return remarks
+
+    async def _subtasks(self, user: str, task: Trashed) -> list[Trashed]:
+        """Return the subtasks at any depth that were deleted together with a task."""
+        by_parent: dict[str, list[Trashed]] = {}
+        for each in await self.collections.trash(task.owner).around(task, MAX_SUBTASKS):
+            is_close = abs(each.deleted_at - task.deleted_at) <= _TOGETHER_S
+            if is_close and not is_private(each, user):
+                by_parent.setdefault(each.label.notes.get(PARENT, ""), []).append(each)
+        subtasks = []
+        parents = [task]
+        while parents:
+            children = by_parent.pop(parents.pop().entry.uid, [])
+            subtasks += children
+            parents += children
+        return subtasks
+
+    async def _expect_reminders(self, view: CalendarView[Manage]) -> None:
+        users = {OWNER}
+        since_s = self._common.environment.now() - DAY_S
+        for prefix in (SINGLE, SERIES):
+            coming = view.stored().index(TEXT, index_key(prefix, since_s), f"{prefix}~")
+            users |= {user async for _, _, names in coming for user in names.split()}
+        for user in sorted(users):
+            await self._common.jobs.expect_change(REMIND, view.owner if user == OWNER else user)
+
+
+def _went_with(calendar: Trashed, meeting: Trashed) -> bool:
+    """Return whether a meeting was canceled because its calendar was deleted."""
+    return meeting.sequence > int(calendar.label.notes[LAST_CHANGE])
+
+
+async def _end_audience(view: CalendarView[Manage], name: str) -> None:
+    for item in await view.get_many([name]):
+        notes = {key: value for key, value in item.notes.items() if key != AUDIENCE_KEY}
+        put = view.as_put(name, item.content, notes, await view.stored().data_of(name))
+        await view.write([put])

@@ -1,0 +1,201 @@
+"""What the trashes of calendars and of contacts have in common: listing, and finding what was only moved.
+
+Apps move an object by a PUT and a DELETE, in either order. So a deleted object can have a *successor*: one
+with its UID in the same collection, or one that was written to another collection of the owner at that time
+or later. It cannot be restored while it has one. If both have the same content, it is not listed, and a job
+removes it. A restored object keeps the time of its last change, so it does not pass for a successor.
+"""
+
+from __future__ import annotations
+
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from attrs import evolve, frozen
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
+from penncloud.services.base.trash import CannotRestore, NotInTrash, Restored, TrashItem
+from penncloud.services.collections.collections import (
+    BadCollection,
+    BadObject,
+    Collection,
+    NoSuchCollection,
+    StoredObject,
+    new_uid,
+)
+from penncloud.services.collections.store import Collections
+from penncloud.services.collections.trash import HOME, READS_AT_ONCE, Position, Trashed, split_key
+
+_MOVE_S: Final = 600  # the longest time from the PUT of a move to its DELETE
+_RECENT_S: Final = 1800  # The job looks for moves among the deletions of this time.
+_MIN_PAGE: Final = 20
+_FOLD: Final = re.compile(rb"\r?\n[ \t]")
+_REWRITTEN: Final = re.compile(
+    rb"(?:DTSTAMP|CREATED|LAST-MODIFIED|SEQUENCE|PRODID|REV|X-MOZ-GENERATION)[:;]"
+)
+
+
+@frozen
+class Place:
+    """A collection whose deleted objects a user may restore, or with the id `HOME` an owner's collections.
+
+    deleted: the entry of a collection that is in the trash itself.
+    """
+
+    owner: str
+    id: str
+    title: str = ""
+    can_manage: bool = True
+    deleted: Trashed | None = None
+
+
+class CollectionBin(ABC):
+    """A `TrashBin`. A subclass knows the rights, and how to store an object again."""
+
+    def __init__(self, collections: Collections) -> None:
+        self.collections = collections
+
+    @abstractmethod
+    async def places(self, user: str) -> list[Place]:
+        """Return the existing places in which a user can delete."""
+
+    @abstractmethod
+    def describe(self, user: str, place: Place, trashed: Trashed) -> TrashItem | None:
+        """Return None for an item that the user must not see."""
+
+    @abstractmethod
+    async def restore_object(self, user: str, collection: Collection, trashed: Trashed) -> Restored:
+        """Store what `restorable` returns, with the `take_operations`. This can raise Conflict."""
+
+    @abstractmethod
+    async def restore_collection(self, user: str, trashed: Trashed) -> Restored:
+        """Call `Collections.restore`. This can raise Conflict."""
+
+    def is_mirror(self, collection: Collection) -> bool:
+        """Return whether a collection only shows objects from elsewhere."""
+        return False
+
+    async def items(self, user: str, limit: int, before: Position | None) -> Sequence[TrashItem]:
+        places = await self._all_places(user)
+        count = max(limit, _MIN_PAGE)
+        items: list[TrashItem] = []
+        while len(items) < limit:
+            latest = await self._latest(list(places.values()), count, before)
+            moved = {each.key for each in await self._moved(latest)}
+            for each in latest:
+                item = self.describe(user, places[each.owner, each.place], each)
+                if item is not None and each.key not in moved:
+                    items.append(item)
+            if len(latest) < count:
+                break
+            before = latest[-1].position
+        return items[:limit]
+
+    @retry_on_conflict
+    async def restore(self, user: str, key: str) -> Restored:
+        place, trashed = await self._open(user, key)
+        try:
+            if trashed.is_collection:
+                return await self.restore_collection(user, trashed)
+            for collection in await self.collections.all(place.owner):
+                if collection.id == place.id:
+                    return await self.restore_object(user, collection, trashed)
+        except (BadCollection, BadObject, NoSuchCollection) as error:
+            raise CannotRestore(*error.args) from error
+        raise CannotRestore(tr("restore “{title}” first, which is deleted too", title=place.title))
+
+    async def remove(self, user: str, key: str) -> None:
+        _, trashed = await self._open(user, key)
+        await self.collections.jobs.expect_change(self.collections.cleanup, trashed.owner)
+        await self.collections.trash(trashed.owner).remove([trashed])
+
+    async def restorable(self, collection: Collection, trashed: Trashed) -> StoredObject:
+        """Return a deleted object under a name that is free. Raises NotInTrash and CannotRestore."""
+        stored = await self.collections.trash(trashed.owner).object(trashed)
+        if await self._successors(trashed.owner, [trashed]):
+            raise CannotRestore(
+                tr(
+                    "it has been moved or added again; to restore this version, delete that one first"
+                )
+            )
+        return await self.with_free_name(collection, stored)
+
+    async def with_free_name(self, collection: Collection, stored: StoredObject) -> StoredObject:
+        if not await self.collections.contents(collection).objects([stored.name]):
+            return stored
+        # Some apps need the extension.
+        return evolve(stored, name=f"{new_uid(self.collections.environment)}-{stored.name[-20:]}")
+
+    async def remove_moved(self, owner: str) -> None:
+        """Remove the objects that apps have lately deleted in order to move them."""
+        trash = self.collections.trash(owner)
+        since_s = self.collections.environment.now() - _RECENT_S
+        for place in await trash.places():
+            async for page in trash.pages(place, since_s):
+                await trash.remove(await self._moved(page))
+
+    async def _all_places(self, user: str) -> dict[tuple[str, str], Place]:
+        """Return the `places` and the deleted collections, by owner and id."""
+        places = await self.places(user)
+        for owner in [each.owner for each in places if each.id == HOME]:
+            async for page in self.collections.trash(owner).pages(HOME):
+                places += [Place(owner, x.collection_id, x.label.title, deleted=x) for x in page]
+        return {(each.owner, each.id): each for each in places}
+
+    async def _open(self, user: str, key: str) -> tuple[Place, Trashed]:
+        owner, place_id, stamp = split_key(key)
+        place = (await self._all_places(user)).get((owner, place_id))
+        if place is None:
+            raise NotInTrash
+        trashed = await self.collections.trash(owner).get(place_id, stamp)
+        if self.describe(user, place, trashed) is None:
+            raise NotInTrash
+        return place, trashed
+
+    async def _latest(
+        self, places: Sequence[Place], limit: int, before: Position | None
+    ) -> list[Trashed]:
+        reads = (self.collections.trash(x.owner).latest(x.id, limit, before) for x in places)
+        found = [each for page in await gather_limited(READS_AT_ONCE, reads) for each in page]
+        return sorted(found, key=lambda each: each.position, reverse=True)[:limit]
+
+    async def _moved(self, items: Sequence[Trashed]) -> list[Trashed]:
+        """Return the objects that have a successor with the same content."""
+        objects = [each for each in items if not each.is_collection]
+        moved = {}
+        for owner in sorted({each.owner for each in objects}):
+            owned = [each for each in objects if each.owner == owner]
+            for trashed, successor in await self._successors(owner, owned):
+                with suppress(NotInTrash):
+                    stored = await self.collections.trash(owner).object(trashed)
+                    if _content_lines(stored.data) == _content_lines(successor.data):
+                        moved[trashed.key] = trashed
+        return list(moved.values())
+
+    async def _successors(
+        self, owner: str, objects: Sequence[Trashed]
+    ) -> list[tuple[Trashed, StoredObject]]:
+        pairs = []
+        uids = sorted({each.entry.uid for each in objects})
+        for collection in await self.collections.all(owner):
+            if not collection.count or self.is_mirror(collection):
+                continue
+            contents = self.collections.contents(collection)
+            names = await contents.names_of(uids)
+            present = {each.uid: each for each in await contents.objects(list(names.values()))}
+            for each in objects:
+                if other := present.get(each.entry.uid):
+                    is_later = other.modified >= each.deleted_at - _MOVE_S
+                    if is_later or each.place == collection.id:
+                        pairs.append((each, other))
+        return pairs
+
+
+def _content_lines(data: bytes) -> list[bytes]:
+    """Return the lines of an event or card, without those that apps change whenever they store it."""
+    lines = _FOLD.sub(b"", data).splitlines()
+    return sorted(line for line in lines if not _REWRITTEN.match(line))
