@@ -308,6 +308,18 @@ class ChatTests(PurgeCase):
 
 
 class CalendarAndContactTests(PurgeCase):
+    def assert_gone(self):
+        """A purge empties the trash. Without one, the time counts from "Delete forever"."""
+        deleted = self.servers.snapshot()
+        self.assertEqual((self.purge(), self.traces()), ({}, []))
+        self.use(deleted)
+        self.wait()
+        for name in (OWNER, EDITOR):
+            for trash in filter(None, (each.trash() for each in self.cloud.features)):
+                for item in self.do(trash.items(name, 10, None)):
+                    self.do(trash.remove(name, item.key))
+        super().assert_gone()
+
     def test_deleted_meeting(self):
         people = f"ORGANIZER:mailto:{OWNER}@penncloud", f"ATTENDEE:mailto:{EDITOR}@penncloud"
         self.send(f"PUT /calendars/$me/default/a.ics {event('a', *people, title=MARKER)}")

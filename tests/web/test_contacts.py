@@ -117,6 +117,7 @@ class ContactTests(ContactsCase):
         await self.browser.post(f"{url}/delete")
         self.now += KEPT_S + 1
         await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        await self.browser.log_in("ada")
         self.assertEqual((await self.browser.post(f"{url}/undo")).status, 404)
 
     async def test_search_by_names_addresses_and_numbers(self):
@@ -357,10 +358,13 @@ class CostTests(CostCase):
             "CATEGORIES:All",
         )
         await book.put(f"{number:03}.vcf", card(*lines))
+        await book.put("old.vcf", card(f"UID:old{number:03}", "FN:Lee"))
+        await book.delete("old.vcf")
 
     async def requests(self):
         return {
             "list": ("Kim 099", "GET", "/contacts"),
+            "trash": ("Lee", "GET", "/trash"),
             "group": ("Kim 099", "GET", "/contacts?group=All"),
             "search": ("Kim 007", "GET", "/contacts?q=007"),
             "card": ("Kim 007", "GET", f"{BOOK}/cards/007.vcf"),

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import Self
 
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, Reached
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
+from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.secrets import Held, Secret
 from penncloud.services.base.text_index.query import SearchQuery
@@ -39,6 +41,7 @@ from penncloud.services.calendars.preferences import exported_preferences
 from penncloud.services.calendars.purging import CalendarPurging
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.reminders import Reminders
+from penncloud.services.calendars.restoring import CalendarRestore, restore_subscriptions
 from penncloud.services.calendars.revival import Revival
 from penncloud.services.calendars.scheduling.dispatch import SENDING
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
@@ -220,6 +223,15 @@ class CalendarsFeature(Feature):
         await self._bin.remove_moved(owner)
         times = await self.alarms.clean_up(owner), await self.calendars.clean_up(owner)
         return min((each for each in times if each is not None), default=None)
+
+    async def restore(self, saved: Self, restoration: Restoration) -> None:
+        if restoration.folder:
+            return
+        old = saved.calendars
+        await CalendarRestore(
+            self._bin, old.collections, restoration, self.calendars, old, self._revival
+        ).run()
+        await restore_subscriptions(self.subscriptions, saved.subscriptions, restoration)
 
     async def repair_restored(self, row: bytes) -> None:
         await self.calendars.collections.invalidate_tokens(row.decode().partition("/")[2])

@@ -295,9 +295,14 @@ class AddressBooks:
         """Create an address book, see `AddressBook.update`. Raises BadCollection."""
         if key == PEOPLE_KEY:
             raise CollectionExists(tr("“{key}” exists already", key=key))
-        settings["properties"] = {**settings.get("properties", {}), _CATEGORIES: "[]"}
+        settings["properties"] = without_categories(settings.get("properties", {}))
         created = await self.collections.create(user, key, **_checked(settings))
         return AddressBook(self.collections, created, self._renderer)
+
+
+def without_categories(properties: dict[str, str]) -> dict[str, str]:
+    """Return the properties for an address book that has no cards yet."""
+    return {**properties, _CATEGORIES: "[]"}
 
 
 def contact_path(key: str, name: str) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import AsyncIterator, Mapping
 from functools import partial
 from itertools import islice
-from typing import Final
+from typing import Final, Self
 
 from penncloud.platform.i18n import speaking, tr, translate, trc
 from penncloud.platform.scheduling.long_work import Pace
@@ -15,6 +15,7 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.parts import Part
 from penncloud.services.base.records import RowCache
+from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
@@ -43,6 +44,7 @@ from penncloud.services.contacts.finding import MAX_CANDIDATES, Listing, search_
 from penncloud.services.contacts.imports import add_missing
 from penncloud.services.contacts.index import BIRTHDAY_CODEC, BY_BIRTHDAY, Summary, put_of
 from penncloud.services.contacts.legacy import expire_undo
+from penncloud.services.contacts.restoring import ContactRestore
 from penncloud.services.contacts.trash import ContactBin
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.cooperation import BirthdayCalendar
@@ -159,6 +161,10 @@ class ContactsFeature(Feature):
         await expire_undo(self._table, key, math.inf)
         if await self._jobs.find(BIRTHDAYS, key):
             await self._job_runner.run_now(BIRTHDAYS, key)
+
+    async def restore(self, saved: Self, restoration: Restoration) -> None:
+        if not restoration.folder:
+            await ContactRestore(self._bin, saved.books.collections, restoration, self.books).run()
 
     async def repair_restored(self, row: bytes) -> None:
         await self.books.collections.invalidate_tokens(row.decode().partition("/")[2])

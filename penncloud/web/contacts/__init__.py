@@ -10,6 +10,7 @@ from typing import Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
+from penncloud.services.base.trash import CannotRestore
 from penncloud.services.collections.collections import BadCollection, BadObject, NoSuchCollection
 from penncloud.services.contacts.books import contact_path
 from penncloud.services.contacts.contacts import NoSuchContact, StaleContact
@@ -29,6 +30,7 @@ _ERRORS: Final = {
     StaleContact: 409,
     BadCollection: 422,
     BadObject: 422,
+    CannotRestore: 422,
 }
 _CARD: Final = "/contacts/books/<key>/cards/<name>"
 

@@ -17,6 +17,7 @@ from tests.rights.rows import (
     mail,
     polls,
     public,
+    trash,
 )
 
 # Mail is first, so that its messages have the first UIDs.
@@ -37,6 +38,7 @@ FEATURES = (
     forms,
     lists,
     polls,
+    trash,
 )
 SECTIONS = [section for feature in FEATURES for section in feature.SECTIONS]
 THINGS = list(dict.fromkeys(thing for section in SECTIONS for thing in section.things))

@@ -1,0 +1,69 @@
+"""Restores the calendars and subscriptions of one owner from a backup."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import frozen
+
+from penncloud.services.base.restoration import Restoration
+from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.feeds import BadSubscription
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.revival import Revival
+from penncloud.services.calendars.scheduling.reception import INVITED
+from penncloud.services.calendars.scheduling.texts import title_of
+from penncloud.services.calendars.sharing import without_link
+from penncloud.services.calendars.subscriptions import Subscriptions
+from penncloud.services.calendars.trash import LINK_ENDED
+from penncloud.services.calendars.view import LINK, ORGANIZER
+from penncloud.services.collections.collections import BadCollection, Collection, StoredObject
+from penncloud.services.collections.restoring import CollectionRestore
+
+
+@frozen
+class CalendarRestore(CollectionRestore):
+    _calendars: Calendars
+    _saved_calendars: Calendars
+    _revival: Revival
+
+    def properties(self, saved: Collection) -> dict[str, str]:
+        return without_link(saved.properties)
+
+    def title(self, stored: StoredObject) -> str:
+        return title_of(CalendarObject(stored.data).main)
+
+    async def add(self, collection: Collection, stored: StoredObject) -> Sequence[str]:
+        view = self._calendars.owned(collection)
+        is_meeting = ORGANIZER in stored.notes or INVITED in stored.notes
+        put, remarks = await self._revival.prepare(
+            view, view.owner, stored, existed_at=stored.modified, was_announced=is_meeting
+        )
+        await view.write([put])
+        return remarks
+
+    async def remarks(self, saved: Collection, present: Collection) -> Sequence[str]:
+        earlier = {each.grantee for each in await self._saved_calendars.grants_of(saved)}
+        ended = earlier - {each.grantee for each in await self._calendars.grants_of(present)}
+        remarks = []
+        if ended:
+            remarks.append(f"The shares with {', '.join(sorted(ended))} have ended.")
+        if LINK in saved.properties and LINK not in present.properties:
+            remarks.append(LINK_ENDED)
+        return remarks
+
+
+async def restore_subscriptions(
+    present: Subscriptions, saved: Subscriptions, restoration: Restoration
+) -> None:
+    urls = {each.url for each in await present.all(restoration.owner)}
+    for each in await saved.all(restoration.owner):
+        if each.url in urls:
+            restoration.present += 1
+            continue
+        try:
+            await present.subscribe_later(restoration.owner, each.url, each.title)
+        except (BadSubscription, BadCollection) as error:
+            restoration.add(each.title, str(error))
+        else:
+            restoration.add(each.title)

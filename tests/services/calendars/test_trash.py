@@ -1,0 +1,363 @@
+"""Tests for the trash of calendars and contacts, and for their restore from a backup."""
+
+from penncloud.services.base.records import WHOLE_ROW
+from penncloud.services.base.restoration import Restoration
+from penncloud.services.base.trash import KEPT_S, CannotRestore, NotInTrash
+from penncloud.services.base.user_trash import UserTrash
+from penncloud.services.calendars.cells import CALENDAR_ROWS
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.ical.components import Property
+from penncloud.services.calendars.notes_index import AUDIENCE_KEY
+from penncloud.services.calendars.subtasks import delete_with_subtasks
+from penncloud.services.calendars.tasks import Task
+from penncloud.services.calendars.undo import steps_back, undo
+from penncloud.services.cloud import Cloud
+from penncloud.services.collections.cells import TRASH_SIZE
+from penncloud.services.collections.collections import NoSuchCollection, UnknownToken
+from penncloud.services.collections.trash import MAX_TRASH_BYTES, MIN_OBJECT_BYTES
+from penncloud.services.contacts.feature import ContactsFeature
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.store.table import StorageFull
+from tests.harness.jobs import run_due_jobs
+from tests.harness.memory_table import MemoryTable
+from tests.services.calendars.case import component
+from tests.services.calendars.invitations import ALARM, InvitationCase, vevent
+
+KIM = b"BEGIN:VCARD\r\nVERSION:3.0\r\nUID:kim\r\nFN:Kim\r\nCATEGORIES:Club\r\nEND:VCARD\r\n"
+LAB = "lab~default"
+
+
+class TrashCase(InvitationCase):
+    async def setUp(self):
+        await super().setUp()
+        self.calendars = self.cloud.calendars
+        self.feature = self.cloud.feature(CalendarsFeature)
+        self.bin = self.feature.trash()
+        self.work = await self.calendars.create("ada", "Work", name="work")
+        await self.cloud.groups.create("lab", members=["ada", "bob", "cy"])
+        await self.cloud.groups.update("lab", has_calendar=True, managers=["ada"])
+
+    async def add(self, uid, *lines, user="ada", key="default"):
+        return await self.put(user, vevent(f"SUMMARY:{uid}", *lines, uid=uid), key=key)
+
+    async def discard(self, uid, *lines, user="ada", key="default"):
+        item = await self.add(uid, *lines, user=user, key=key)
+        await self.delete(user, uid, key)
+        return item
+
+    async def delete_work(self):
+        await self.calendars.delete(await self.calendars.open("ada", "work"))
+
+    async def titles(self, user="ada"):
+        return [each.title for each in await self.bin.items(user, 100, None)]
+
+    async def restore(self, title, user="ada"):
+        items = await self.bin.items(user, 100, None)
+        return await self.bin.restore(user, next(x.key for x in items if x.title == title))
+
+    async def wait(self, seconds):
+        self.clock.advance(seconds)
+        await run_due_jobs(self.cloud.jobs, self.table, self.environment)
+
+    async def traces(self, text, owner="ada"):
+        cells = CALENDAR_ROWS.open(self.table, owner).scan(WHOLE_ROW)
+        return [each.key async for each in cells if text in each.key + each.value]
+
+    async def used(self):
+        return (await self.cloud.quotas.usage("ada")).parts["calendars"]
+
+
+class ObjectTests(TrashCase):
+    async def test_apps_see_the_deletion_and_then_the_same_bytes(self):
+        item = await self.discard("Dentist", *ALARM)
+        token = (await self.calendars.open("ada")).token
+        self.assertEqual((await self.times("ada"), await self.used()), ([], 0))
+        await self.restore("Dentist")
+        [entry] = (await (await self.calendars.open("ada")).changes(token, 10)).entries
+        self.assertEqual((entry.name, entry.etag), (item.name, item.etag))
+        self.assertEqual((await self.times("ada"), await self.used()), ([(8, 9)], len(item.data)))
+        self.assertEqual(await self.traces(b"trash"), [b"trash-size"])
+
+    async def test_pages_miss_nothing_and_a_job_removes_all_after_30_days(self):
+        for number in range(70):
+            await self.discard(f"secret{number}", key=("default", "work")[number % 2])
+            self.clock.advance(number % 9 == 0)
+        await self.wait(KEPT_S - 60)
+        listed = list(await self.bin.items("ada", 8, None))
+        while page := await self.bin.items("ada", 8, listed[-1].position):
+            listed += page
+        self.assertCountEqual([x.title for x in listed], [f"secret{x}" for x in range(70)])
+        await self.wait(400)
+        self.assertEqual(await self.traces(b"trash"), [b"trash-size"])
+        self.assertEqual(await CALENDAR_ROWS.open(self.table, "ada").get(TRASH_SIZE), 0)
+
+    async def test_full_trash_loses_the_oldest(self):
+        row = CALENDAR_ROWS.open(self.table, "ada")
+        await row.put(TRASH_SIZE, MAX_TRASH_BYTES - 2 * MIN_OBJECT_BYTES)
+        for title, key in ("a", "work"), ("b", "default"), ("c", "work"):
+            await self.discard(title, key=key)
+            self.clock.advance(1)
+        await self.wait(400)
+        self.assertEqual(await self.titles(), ["c", "b"])
+
+    async def test_full_disk_does_not_prevent_a_deletion(self):
+        def refuse(request):
+            if "trashed-object" in repr(request):
+                raise StorageFull("low")
+
+        self.table.before(["mutate"], refuse)
+        await self.discard("a")
+        self.assertEqual((await self.times("ada"), await self.titles()), ([], []))
+
+    async def test_full_account_deletes_but_cannot_restore(self):
+        await self.add("a")
+        await self.add("b", key="work")
+        await self.cloud.accounts.set_quota("ada", 10)
+        await self.delete("ada", "a")
+        await self.delete_work()
+        for title in ("a", "Work"):
+            with self.assertRaises(QuotaExceeded):
+                await self.restore(title)
+        self.assertCountEqual(await self.titles(), ["a", "Work"])
+
+    async def test_move_by_an_app_leaves_nothing(self):
+        await self.discard("a")
+        await self.put("ada", vevent("SUMMARY:a", uid="a", stamp="20270301T000000Z"), key="work")
+        await self.add("b", key="work")
+        await self.discard("b")
+        self.assertEqual(await self.titles(), [])
+        await self.wait(400)
+        self.assertEqual(await self.traces(b"trashed"), [])
+
+    async def test_independent_copies_both_come_back(self):
+        for key in ("default", "work"):
+            await self.add("a", key=key)
+        self.clock.advance(3600)
+        for key in ("default", "work"):
+            await self.delete("ada", "a", key)
+        await self.restore("a")
+        await self.restore("a")
+        self.assertEqual(await self.times("ada") + await self.times("ada", "work"), [(8, 9)] * 2)
+
+    async def test_taken_uid_or_name_is_not_overwritten(self):
+        old = await self.discard("a")
+        await self.add("a", "LOCATION:New")
+        with self.assertRaises(CannotRestore):
+            await self.restore("a")
+        view = await self.calendars.open("ada")
+        await view.delete(old.name, is_final=True)
+        await view.put(old.name, (await self.add("b", key="work")).content)
+        await self.restore("a")
+        self.assertEqual((await view.get(old.name)).uid, "b")
+        self.assertEqual((await view.find("a")).data, old.data)
+
+    async def test_undo_takes_it_out_of_the_trash(self):
+        item = await self.discard("a")
+        steps = await steps_back(await self.calendars.open("ada"), item, None)
+        await undo(self.calendars, self.scheduling, self.feature.alarms, "ada", steps)
+        self.assertEqual(await self.traces(b"trashed"), [])
+
+    async def test_task_brings_back_the_subtasks_that_went_with_it(self):
+        for uid, parent in ("a", ""), ("b", "a"), ("c", "b"), ("old", "a"):
+            lines = f"SUMMARY:{uid}", f"RELATED-TO:{parent}"
+            await self.put("ada", component(*lines, uid=uid, kind="VTODO"))
+        await self.delete("ada", "old")
+        self.clock.advance(60)
+        view = await self.calendars.open("ada")
+        await delete_with_subtasks(self.feature.alarms, Task.of(view, await view.find("a")))
+        trash = UserTrash({"calendars": self.bin}, "ada")
+        outcome = await trash.restore(each.id for each in await trash.latest(2))
+        self.assertEqual((outcome.refusals, await self.titles()), ([], ["old"]))
+
+    async def test_any_text_can_be_a_key(self):
+        for key in ("", "\ud800", "0" * 24 + ".default.ada", "0" * 24 + ".home.a/b"):
+            with self.assertRaises(NotInTrash):
+                await self.bin.restore("ada", key)
+
+
+class PeopleTests(TrashCase):
+    async def test_meeting_comes_back_silently_and_a_change_invites_again(self):
+        await self.put("ada", vevent(*self.people("ada", "bob", "eve@far.example")))
+        await self.answer("bob", "ACCEPTED")
+        await self.delete("ada")
+        await self.sent()
+        self.assertIn("No invitations", (await self.restore("Review")).remarks[0])
+        await self.wait(400)
+        self.assertEqual((await self.sent(), await self.times("bob")), ([], []))
+        self.assertEqual((await self.answers("ada"))["bob"], "NEEDS-ACTION")
+        await self.edit("ada", lambda event: event.set(Property("LOCATION", "Hall")))
+        self.assertEqual((len(await self.sent()), await self.times("bob")), (1, [(8, 9)]))
+
+    async def test_invitation_can_be_accepted_again(self):
+        await self.put("ada", vevent(*self.people("ada", "bob")))
+        await self.answer("bob", "ACCEPTED")
+        await self.delete("bob")
+        await self.restore("Review", "bob")
+        self.assertEqual(await self.answers("ada"), {"bob": "DECLINED"})
+        await self.answer("bob", "ACCEPTED")
+        self.assertEqual(await self.answers("ada"), {"bob": "ACCEPTED"})
+
+    async def test_private_event_keeps_its_author_and_alarm(self):
+        item = await self.discard("Doctor", "CLASS:PRIVATE", *ALARM, user="bob", key=LAB)
+        seen = [await self.titles(each) for each in ("ada", "bob", "cy")]
+        self.assertEqual(seen, [["Private"], ["Doctor"], []])
+        await self.restore("Private")
+        self.assertEqual((await self.copy("bob", "Doctor", LAB)).data, item.data)
+        self.assertTrue((await self.copy("ada", "Doctor", LAB)).is_masked)
+
+    async def test_nothing_of_a_deleted_user_comes_back(self):
+        await self.feature.sharing.share(self.work, ["bob"], "write")
+        await self.add("a", *ALARM, user="bob", key="ada~work")
+        await self.delete_work()
+        await self.discard("b", *ALARM, user="bob", key=LAB)
+        await self.discard("c", "CLASS:PRIVATE", user="bob", key=LAB)
+        await self.cloud.deletions.start("bob", actor="ada")
+        await self.wait(400)
+        await self.wait(400)
+        await self.restore("b")
+        self.assertEqual((await self.titles(), await self.used()), (["Work"], 0))
+        self.assertEqual(await self.traces(b"VALARM") + await self.traces(b"VALARM", "lab"), [])
+
+    async def test_rights_to_notes_stay_ended(self):
+        for key in ("default", "work"):
+            item = await self.add(key, key=key)
+            await self.feature.notes.create(await self.calendars.open("ada", key), item.name)
+        await self.delete("ada", "default")
+        await self.delete_work()
+        for title, key in ("default", "default"), ("Work", "work"):
+            self.assertIn("notes", (await self.restore(title)).remarks[0])
+            self.assertNotIn(AUDIENCE_KEY, (await self.copy("ada", key, key)).notes)
+
+
+class CalendarTests(TrashCase):
+    async def test_comes_back_with_meetings_and_without_shares_and_link(self):
+        sharing = self.feature.sharing
+        await sharing.share(self.work, ["bob"], "write")
+        link = await sharing.set_link(self.work, "read")
+        await self.add("a", key="work")
+        await self.put("ada", vevent(*self.people("ada", "eve@far.example"), day=9), key="work")
+        await self.discard("old", key="work")
+        token = (await self.calendars.open("ada", "work")).token
+        await self.delete_work()
+        await self.sent()
+        self.assertEqual((await self.titles(), await self.titles("bob")), (["Work", "old"], []))
+        with self.assertRaises(CannotRestore):
+            await self.restore("old")
+        self.assertEqual(len((await self.restore("Work")).remarks), 3)
+        await self.wait(400)
+        self.assertEqual(await self.times("ada", "work"), [(8, 9), (9, 9)])
+        self.assertEqual((await self.sent(), await self.titles()), ([], ["old"]))
+        view = await self.calendars.open("ada", "work")
+        self.assertEqual(await self.used(), view.collection.size)
+        with self.assertRaises(UnknownToken):
+            await view.changes(token, 10)
+        with self.assertRaises(NoSuchCollection):
+            await self.calendars.open("bob", "ada~work")
+        with self.assertRaises(NoSuchCollection):
+            await sharing.open_link("ada", link.path.rpartition("/")[2])
+
+    async def test_gets_a_free_name_and_reminds_again(self):
+        await self.add("Dentist", *ALARM, key="work")
+        await self.delete_work()
+        await self.calendars.create("ada", "Other", name="work")
+        await self.wait(7 * 86_400 + 8 * 3600)
+        await self.restore("Work")
+        await self.wait(400)
+        await self.wait(3000)
+        self.assertIn("Dentist", " ".join(await self.news("ada")))
+        self.assertEqual((await self.calendars.open("ada", "work")).title, "Other")
+
+    async def test_deleting_it_forever_also_removes_its_trash(self):
+        await self.add("secret1", key="work")
+        await self.discard("secret2", key="work")
+        await self.delete_work()
+        await self.wait(400)
+        await self.bin.remove("ada", (await self.bin.items("ada", 1, None))[0].key)
+        self.assertEqual(await self.titles(), [])
+        await self.wait(400)
+        self.assertEqual(await self.traces(b"secret"), [])
+
+
+class ContactTests(TrashCase):
+    async def test_book_and_contact_come_back_with_groups(self):
+        self.bin = self.cloud.feature(ContactsFeature).trash()
+        book = await self.cloud.address_books.create("ada", "friends", title="Friends")
+        await book.put("k.vcf", KIM)
+        await book.delete("k.vcf")
+        await book.remove()
+        await self.restore("Friends")
+        await self.restore("Kim")
+        await book.refresh()
+        self.assertEqual(await book.stored().data_of("k.vcf"), KIM)
+        self.assertEqual(book.categories(), {"club": ("Club", 1)})
+
+    async def test_card_that_release_0_6_has_kept_is_undone_or_removed(self):
+        head = b'{"book":"default","name":"k.vcf","time":%d}\n' % self.environment.now()
+        for row in (b"contacts/ada", b"contacts/bob"):
+            await self.table.put(row, b"undo", head + KIM)
+        contact = await self.cloud.contacts.undo("ada", "default", "k.vcf")
+        self.assertEqual(contact.fields.full_name, "Kim")
+        await self.cloud.feature(ContactsFeature).purge("bob", is_urgent=True)
+        self.assertIsNone(await self.table.get(b"contacts/bob", b"undo"))
+
+
+class BackupTests(TrashCase):
+    async def back_up(self):
+        table = MemoryTable()
+        for row, cells in self.table.rows().items():
+            for column, (_, value) in cells.items():
+                await table.put(row, column, value)
+        self.saved = Cloud(table, self.environment, self.cloud.cluster)
+
+    async def from_backup(self, owner="ada", kind=CalendarsFeature):
+        self.done = Restoration(owner, "2027-03-01", lambda *_: None)
+        await self.cloud.feature(kind).restore(self.saved.feature(kind), self.done)
+        return self.done.restored, self.done.present, self.done.failed
+
+    async def test_adds_what_is_missing_once_and_sends_nothing(self):
+        await self.feature.sharing.share(self.work, ["bob"], "read")
+        await self.put("ada", vevent(*self.people("ada", "eve@far.example")), key="work")
+        await self.add("moved", key="work")
+        await self.add("changed")
+        await self.back_up()
+        await self.add("moved")
+        changed = await self.add("changed", "LOCATION:New")
+        await self.delete_work()
+        await self.feature.purge("ada", is_urgent=True)
+        await self.calendars.create("ada", "Other", name="work")
+        await self.sent()
+        self.assertEqual(await self.from_backup(), (2, 2, 0))
+        self.assertIn("shares with bob", str(self.done.remarks))
+        self.assertEqual(await self.from_backup(), (0, 3, 0))
+        await self.wait(400)
+        counts = {x.title: x.collection.count for x in await self.calendars.owned_by("ada")}
+        self.assertEqual(counts, {"Calendar": 2, "Work": 1, "Other": 0})
+        self.assertEqual((await self.copy("ada", "changed")).data, changed.data)
+        self.assertEqual(await self.sent(), [])
+
+    async def test_calendar_in_the_trash_is_not_doubled_and_a_subscription_returns(self):
+        await self.add("a", key="work")
+        feed = await self.feature.subscriptions.subscribe_later("ada", "https://feed.test/a")
+        await self.back_up()
+        await self.delete_work()
+        await self.calendars.delete(feed)
+        self.assertEqual(await self.from_backup(), (2, 1, 0))
+        self.assertEqual((await self.titles(), await self.from_backup()), ([], (0, 2, 0)))
+
+    async def test_private_event_of_a_group_stays_private(self):
+        await self.add("a", "CLASS:PRIVATE", user="bob", key=LAB)
+        await self.back_up()
+        await self.delete("bob", "a", LAB)
+        self.assertEqual(await self.from_backup("lab"), (1, 0, 0))
+        seen = [(await self.copy(each, "a", LAB)).is_masked for each in ("bob", "cy")]
+        self.assertEqual(seen, [False, True])
+
+    async def test_contacts_that_do_not_fit_are_named_and_come_later(self):
+        await (await self.cloud.address_books.create("ada", "friends")).put("k.vcf", KIM)
+        await self.back_up()
+        await self.cloud.feature(ContactsFeature).delete("ada")
+        for quota, counts in (10, (1, 0, 1)), (0, (1, 0, 0)), (0, (0, 1, 0)):
+            await self.cloud.accounts.set_quota("ada", quota)
+            self.assertEqual(await self.from_backup(kind=ContactsFeature), counts)
+        book = await self.cloud.address_books.open("ada", "friends")
+        self.assertEqual(book.categories(), {"club": ("Club", 1)})
