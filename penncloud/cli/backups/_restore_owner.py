@@ -70,6 +70,8 @@ def restore_owner(
         with open_saved_cloud(cloud, repository, manifest) as saved:
             async for name in restore_parts(cloud, saved, actor(), owner, parts):
                 progress.print(_summary(name, parts[name]))
+                for remark in parts[name].remarks:
+                    progress.print(f"  {remark}")
         done = parts.values()
         if folder and not any(each.restored or each.present or each.failed for each in done):
             progress.print(f"The backup has nothing in the folder “{'/'.join(folder)}” of {owner}.")

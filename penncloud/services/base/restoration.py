@@ -41,6 +41,7 @@ class Restoration:
     restored: int = field(init=False, default=0)
     present: int = field(init=False, default=0)
     failed: int = field(init=False, default=0)
+    remarks: list[str] = field(init=False, factory=list)
 
     def includes(self, path: Sequence[str]) -> bool:
         """Return whether a path is the wanted folder, or below it."""
@@ -48,6 +49,10 @@ class Restoration:
 
     def leads_to_folder(self, path: Sequence[str]) -> bool:
         return _folded(self.folder[: len(path)]) == _folded(path)
+
+    def remark(self, item: str, text: str) -> None:
+        """Name what an item does not get back, such as its shares. That is no failure."""
+        self.remarks.append(f"{item}: {text}")
 
     def add(self, item: str, problem: str = "") -> None:
         self.restored += not problem
