@@ -258,7 +258,8 @@ class Dispatch:
         self, actor: str, token: str, letter: Letter, message: CalendarObject
     ) -> dict[str, str]:
         """Return the reasons by the addresses whose mail was refused."""
-        event, problems = message.components[0], {}
+        event = message.components[0]
+        problems: dict[str, str] = {}
         author = texts.author_of(letter.news, event)
         lines, heading = attendees(event), texts.headline(letter.news, event)[0]
         with speaking(await self._common.locales.default()):  # Users get notifications instead.
