@@ -14,9 +14,10 @@ import msgspec
 from attrs import define
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, translate
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import both, retry_on_conflict
+from penncloud.services.base.edits import Base
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import RowKind
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right, check_right
@@ -229,6 +230,18 @@ class AddressBook(Generic[Checked]):
         """Return the name and size of each group in CATEGORIES, by its `group_id`."""
         text = self.collection.properties.get(_CATEGORIES, "[]")
         return {group_id(x[0]): x for x in msgspec.json.decode(text, type=list[tuple[str, int]])}
+
+    @property
+    def base(self) -> Base:
+        return Base.of({"title": translate(self.shown_title)})
+
+    @retry_on_conflict
+    async def rename(self: AddressBook[Manage], title: str, base: Base) -> None:
+        """Change the `shown_title`. Raises BadCollection and EditConflict."""
+        await self.refresh()
+        stored = {"title": translate(self.shown_title)}
+        if (merged := base.merge({"title": title}, stored)) != stored:
+            self.collection = await self._collections.update(self.collection, **_checked(merged))
 
     @retry_on_conflict
     async def update(self: AddressBook[Manage], **settings: Any) -> None:

@@ -224,7 +224,7 @@ def _checked(new: Fields, old: Fields) -> Fields:
     known = {each.value for each in old.emails}
     new = msgspec.structs.replace(
         new,
-        emails=tuple(x if x.value in known else _email(x) for x in _items(new.emails)),
+        emails=tuple(x if x.value in known else clean_email(x) for x in _items(new.emails)),
         phones=_items(new.phones),
         addresses=_items(new.addresses),
         websites=_items(new.websites),
@@ -255,8 +255,8 @@ def _items(items: Sequence[_Item]) -> tuple[_Item, ...]:
     return tuple(x for x in cleaned if (x.value if isinstance(x, Labelled) else any(x.parts)))
 
 
-def _email(item: Labelled) -> Labelled:
-    """Accept what people paste, such as `Ada <ada@example.org>`."""
+def clean_email(item: Labelled) -> Labelled:
+    """Accept what people paste, such as `Ada <ada@example.org>`. Raises BadObject."""
     text = re.sub("[\u200b-\u200f\u202a-\u202e\u2060\ufeff]", "", item.value[:1000])
     text = unicodedata.normalize("NFKC", text).rstrip(",;、 ")
     if text.endswith(">") and text.count("<") == 1:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
-from penncloud.platform.i18n import tr, translate
+from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.collections.collections import DEFAULT, BadCollection
 from penncloud.services.collections.file_ledger import FileLedger
@@ -17,6 +17,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.contacts._lists import places_of
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
@@ -46,8 +47,8 @@ class BookPages(Pages):
 
     async def rename(self, request: WebRequest, key: str) -> bytes:
         book, title = await self._open(request, key), _title(request)
-        is_same = title == translate(book.shown_title)
-        await book.require(Manage).update(title=book.title if is_same else title)
+        with ask_on_conflict({"title": tr("Name")}, request.form()):
+            await book.require(Manage).rename(title, read_base(request.form()))
         return see_other(request, "/contacts/books")
 
     async def delete(self, request: WebRequest, key: str) -> bytes:

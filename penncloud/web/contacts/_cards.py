@@ -15,13 +15,15 @@ from msgspec.structs import replace
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.i18n.formats import date_text
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.rights import Edit
-from penncloud.services.collections.collections import DEFAULT, BadObject
+from penncloud.services.collections.collections import DEFAULT, BadObject, NoSuchCollection
 from penncloud.services.contacts.books import contact_path
-from penncloud.services.contacts.contacts import Contact, StaleContact
+from penncloud.services.contacts.contacts import Contact, NoSuchContact, StaleContact
 from penncloud.services.contacts.dates import split_date
 from penncloud.services.contacts.fields import LABELS, Fields, PostalAddress, photo_of, photo_type
 from penncloud.services.contacts.index import group_id, photo_id
+from penncloud.services.contacts.merging import base_of, save_merged
 from penncloud.services.contacts.regional import date_order, is_family_name_first, ordered_name
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.links import is_harmless
@@ -31,6 +33,9 @@ from penncloud.services.mail.message.typed_addresses import as_typed
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.contacts._books import set_download
 from penncloud.web.contacts._form import (
+    FIELD_LABELS,
+    LEAP_YEAR,
+    birthday_text,
     one_line,
     read_birthday,
     read_fields,
@@ -40,12 +45,12 @@ from penncloud.web.contacts._form import (
 from penncloud.web.contacts._lists import Places, list_arguments, places_of
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {"saved": tr("Contact saved."), "sender": tr("The sender is in your contacts.")}
-_LEAP_YEAR: Final = 2000
 _HOST: Final = re.compile(r"[\w-]+(\.[\w-]+)+(:[0-9]+)?([/?#]\S*)?")
 
 
@@ -56,6 +61,12 @@ class _Typed:
     fields: Fields
     birthday: tuple[str, ...]
     key: str
+    base: Base = NO_BASE
+
+    @classmethod
+    def of(cls, contact: Contact, key: str) -> _Typed:
+        born = split_date(contact.fields.birthday) if contact.fields.birthday else (0, 0, 0)
+        return cls(contact.fields, tuple(str(each or "") for each in born), key, base_of(contact))
 
 
 class CardPages(Pages):
@@ -76,7 +87,7 @@ class CardPages(Pages):
             person=person,
             url=contact_path(key, name),
             photo=_photo_url(contact),
-            birthday=_date_text(fields.birthday),
+            birthday=birthday_text(fields.birthday),
             compose_url=lambda address: (
                 "/mail/compose?"
                 + urlencode({"to": as_typed([NamedAddress(fields.full_name, address)])})
@@ -106,19 +117,31 @@ class CardPages(Pages):
 
     async def form(self, request: WebRequest, key: str = "", name: str = "") -> bytes:
         if old := await self._to_edit(request, key, name):
-            born = split_date(old.fields.birthday) if old.fields.birthday else (0, 0, 0)
-            typed = _Typed(old.fields, tuple(str(each or "") for each in born), key)
-            return await self._form(request, old, typed, old.etag)
+            return await self._form(request, old, _Typed.of(old, key), old.etag)
         fields = Fields(groups=tuple(filter(None, request.query.all("group"))))
         typed = _Typed(fields, ("", "", ""), request.query.text("book", DEFAULT))
         return await self._form(request, None, typed, "")
 
     async def save(self, request: WebRequest, key: str = "", name: str = "") -> bytes:
         form, picture = request.form_with_file("photo")
+        try:
+            return await self._save(request, form, picture, await self._to_edit(request, key, name))
+        except (NoSuchContact, NoSuchCollection):
+            if not read_base(form):
+                raise
+        typed = _Typed(read_fields(form, Fields()), typed_birthday(form), key)
+        problem = tr(
+            "While you were editing, this contact was deleted or moved. Save to add it as a new one."
+        )
+        return await self._form(request, None, typed, "", NoSuchContact(problem))
+
+    async def _save(
+        self, request: WebRequest, form: Form, picture: bytes, old: Contact | None
+    ) -> bytes:
         user, contacts = request.login.name, self._cloud.contacts
-        old = await self._to_edit(request, key, name)
+        key = old.book.key if old else DEFAULT
         fields, etag = read_fields(form, old.fields if old else Fields()), form.text("etag", "")
-        typed = _Typed(fields, typed_birthday(form), form.text("book", key or DEFAULT))
+        typed = _Typed(fields, typed_birthday(form), form.text("book", key), read_base(form))
         try:
             fields = replace(fields, birthday=read_birthday(form))
             photo = await self._new_photo(user, form, picture)
@@ -126,13 +149,23 @@ class CardPages(Pages):
                 uid = uid_of(form, typed.key, fields, photo)
                 saved = await contacts.add(user, typed.key, fields, photo or b"", uid)
             else:
-                old = await contacts.edit(old, etag, fields, photo)
-                etag = old.etag
+                if typed.base:
+                    with ask_on_conflict(FIELD_LABELS, form, has_file=bool(picture)):
+                        old = await save_merged(
+                            contacts, user, old, typed.base, fields, photo=photo
+                        )
+                else:
+                    old = await contacts.edit(old, etag, fields, photo)
+                # If the move fails, the form shows what is saved now.
+                typed, etag = _Typed.of(old, typed.key), old.etag
                 saved = await contacts.move(user, old, typed.key)
         except StaleContact as error:
-            old = await contacts.get(user, key, name)
+            assert old is not None
+            old = await contacts.get(user, key, old.name)
             return await self._form(request, old, typed, old.etag, error)
-        except (BadObject, BadProfile, QuotaExceeded) as error:
+        except (BadObject, BadProfile, NoSuchCollection, QuotaExceeded) as error:
+            if isinstance(error, NoSuchCollection) and not typed.base:
+                raise
             return await self._form(request, old, typed, etag, error)
         return see_other(request, f"{contact_path(saved.book.key, saved.name)}?done=saved")
 
@@ -182,18 +215,19 @@ class CardPages(Pages):
             request,
             "contacts/form.html",
             sentence(error) if error else "",
-            409 if is_stale else 400,
+            409 if is_stale or isinstance(error, NoSuchContact) else 400,
             fields=typed.fields,
             birthday=typed.birthday,
             places=places,
             books=[each for each in places.books if each.can_write],
             key=typed.key,
             etag=etag,
+            base=typed.base,
             nonce=self._context.environment.entropy(16).hex(),
             groups=groups.values(),
             url=contact_path(old.book.key, old.name) if old else "",
             photo=_photo_url(old) if old else "",
-            is_stale=is_stale,
+            is_stale=is_stale and not typed.base,
             one_line=one_line,
             no_address=PostalAddress(),
             labels=sorted(map(shown_label, LABELS)),
@@ -202,7 +236,7 @@ class CardPages(Pages):
             is_family_name_first=is_family_name_first(),
             usual_name=ordered_name(typed.fields),
             months=[
-                date_text(date(_LEAP_YEAR, x, 1), "LLLL") or calendar.month_name[x]
+                date_text(date(LEAP_YEAR, x, 1), "LLLL") or calendar.month_name[x]
                 for x in range(1, 13)
             ],
             max_bytes=MAX_PICTURE_BYTES,
@@ -212,14 +246,6 @@ class CardPages(Pages):
 def _photo_url(contact: Contact) -> str:
     photo = photo_id(photo_of(contact.card))
     return f"{contact_path(contact.book.key, contact.name)}/photo?id={photo}" if photo else ""
-
-
-def _date_text(born: str) -> str:
-    if not born:
-        return ""
-    year, month, day = split_date(born)
-    local = date_text(date(year or _LEAP_YEAR, month, day), "yMMMMd" if year else "MMMMd")
-    return local or f"{day} {calendar.month_name[month]} {year or ''}".strip()
 
 
 def _phone_url(number: str) -> str:

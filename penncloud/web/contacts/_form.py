@@ -1,23 +1,29 @@
-"""Reads the form of a contact.
+"""Reads the form of a contact, and shows its values.
 
 The standard labels of addresses and numbers are shown translated, and stored in English.
 """
 
 from __future__ import annotations
 
+import calendar
 import re
 import unicodedata
+from collections.abc import Sequence
+from datetime import date
 from itertools import zip_longest
 from typing import Final
 
 import msgspec
 
 from penncloud.platform.i18n import tr, translate, trc
+from penncloud.platform.i18n.formats import date_text
 from penncloud.services.collections.collections import BadObject
-from penncloud.services.contacts.dates import make_date
+from penncloud.services.contacts.dates import make_date, split_date
 from penncloud.services.contacts.fields import Fields, Labelled, PostalAddress
+from penncloud.web.core.edits import Shown
 from penncloud.web.core.forms import Form, parse_number
 
+LEAP_YEAR: Final = 2000
 _STANDARD_LABELS: Final = {
     str(each): each
     for each in (
@@ -68,7 +74,9 @@ def read_fields(form: Form, old: Fields) -> Fields:
         columns = [form.all(f"{kind}_{each}") for each in parts]
         at = parts.index("label")
         columns[at] = [x if x in labels else stored_label(x) for x in columns[at]]
-        return [[original.get(x, x) for x in row] for row in zip_longest(*columns, fillvalue="")]
+        return [
+            [original.get(x, x.strip()) for x in row] for row in zip_longest(*columns, fillvalue="")
+        ]
 
     def labelled(kind: str) -> tuple[Labelled, ...]:
         return tuple(Labelled(*row) for row in rows(kind, "value", "label") if row[0].strip())
@@ -101,6 +109,44 @@ def read_birthday(form: Form) -> str:
     if not month or not day:
         raise BadObject(tr("a birthday needs a day and a month"))
     year_number, month_number, day_number = (parse_number(each) or 0 for each in typed)
-    if not (date := make_date(year_number, month_number, day_number)):
+    if not (born := make_date(year_number, month_number, day_number)):
         raise BadObject(tr("the month of the birthday does not have this day"))
-    return date
+    return born
+
+
+def birthday_text(born: str) -> str:
+    if not born:
+        return ""
+    year, month, day = split_date(born)
+    local = date_text(date(year or LEAP_YEAR, month, day), "yMMMMd" if year else "MMMMd")
+    return local or f"{day} {calendar.month_name[month]} {year or ''}".strip()
+
+
+def _items_text(items: Sequence[Labelled | PostalAddress]) -> str:
+    lines = []
+    for each in items:
+        text = each.value if isinstance(each, Labelled) else ", ".join(filter(None, each.parts))
+        lines.append(f"{text} ({shown_label(each.label)})" if each.label else text)
+    return "\n".join(lines)
+
+
+FIELD_LABELS: Final[dict[str, str | Shown]] = {
+    "full_name": tr("Shown as"),
+    "last_name": tr("Last name"),
+    "first_name": tr("First name"),
+    "middle_name": tr("Middle name"),
+    "prefix": trc("of a name", "Prefix"),
+    "suffix": trc("of a name", "Suffix"),
+    "nickname": tr("Nickname"),
+    "organization": tr("Organization"),
+    "department": tr("Department"),
+    "job_title": tr("Job title"),
+    "emails": Shown(trc("way to reach somebody", "Mail"), _items_text),
+    "phones": Shown(tr("Phone"), _items_text),
+    "addresses": Shown(trc("postal", "Addresses"), _items_text),
+    "websites": Shown(tr("Websites"), _items_text),
+    "birthday": Shown(tr("Birthday"), birthday_text),
+    "note": Shown(tr("Note"), is_long=True),
+    "groups": tr("Groups"),
+    "photo": Shown(tr("Photo"), lambda photo: photo and tr("New photo")),
+}

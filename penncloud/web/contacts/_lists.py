@@ -11,16 +11,18 @@ from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
+from penncloud.services.base.edits import Base
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.contacts.books import AddressBook, contact_path
 from penncloud.services.contacts.finding import Listing, all_groups, find_contacts
 from penncloud.services.contacts.groups import rename_group
-from penncloud.services.contacts.index import MAX_LABEL_CHARS
+from penncloud.services.contacts.index import MAX_LABEL_CHARS, group_id
 from penncloud.services.formats.collation import alphabet_tag
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.edits import read_base
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
@@ -82,6 +84,7 @@ class ListPages(Pages):
             next_url=f"/contacts?{urlencode(place | {'after': listing.next})}",
             undo_url=f"{contact_path(deleted[1], deleted[0])}/undo" if all(deleted) else "",
             max_label_chars=MAX_LABEL_CHARS,
+            group_base=Base.of({"title": group}),
         )
 
     async def _read(self, user: str, key: str, group: str, text: str, after: str) -> _Page:
@@ -101,8 +104,23 @@ class ListPages(Pages):
         title = "" if is_deletion else " ".join(form.text("title").split())
         if not title and not is_deletion:
             raise WebError(422, tr("Enter a name for the group."))
-        for book in await self._cloud.address_books.own(request.login.name):
+        books = await self._cloud.address_books.own(request.login.name)
+        if title and read_base(form):
+            await _check_group(books, form.text("group"), title)
+        for book in books:
             await rename_group(book, form.text("group"), title)
         return see_other(
             request, f"/contacts?{urlencode({'group': title})}" if title else "/contacts"
         )
+
+
+async def _check_group(books: Sequence[AddressBook[Read]], group: str, title: str) -> None:
+    """Raise WebError if a group has neither its old name nor the new one. Nothing else identifies it."""
+    present = set(map(group_id, await all_groups(books)))
+    if group_id(group) not in present and group_id(title) not in present:
+        problem = tr(
+            "The group “{group}” was renamed or deleted elsewhere, so it was not renamed to “{title}”.",
+            group=group[:MAX_LABEL_CHARS],
+            title=title[:MAX_LABEL_CHARS],
+        )
+        raise WebError(409, problem)
