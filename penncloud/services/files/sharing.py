@@ -55,6 +55,7 @@ from penncloud.services.identity.grants import NO_TERMS, Terms, link_maker
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
 from penncloud.services.identity.rows import is_guest
+from penncloud.store.table import SubOperation
 
 MAX_USERS_AT_ONCE: Final = 100
 # Mails that one user can cause by sharing files.
@@ -296,12 +297,14 @@ class Sharing:
         zone: tzinfo | None = None,
         allows_past: bool = False,
         is_command: bool = False,
+        conditions: Sequence[SubOperation] = (),
     ) -> None:
         """Share with all these users and groups, or with none if one is refused. Notify new recipients.
 
         For `last_day`, see `create_link`. Without it, a share keeps its expiry, unless that has passed.
         `allows_past`: a day in the past ends the share, instead of being refused.
         An outside address becomes a guest, who always gets a mail. `is_command`: an administrator invites.
+        For `conditions`, see `Shares.if_unchanged`.
         """
         if len(names) > MAX_USERS_AT_ONCE:
             raise CannotShare(
@@ -334,6 +337,7 @@ class Sharing:
                 is_group=is_group,
                 maker=user if origin.team else "",
                 terms=terms[name],
+                conditions=conditions,
             )
             if is_new and not terms[name].has_expired(now):
                 recipients = sorted(({name} if users is None else set(users)) - told)
@@ -394,8 +398,12 @@ class Sharing:
         options: Options = UNCHANGED,
         zone: tzinfo | None = None,
         allows_past: bool = False,
+        expected: Link | None = None,
     ) -> Given[Link]:
-        """Change the given settings of a link, see `create_link`. An orphaned one becomes the user's."""
+        """Change the given settings of a link, see `create_link`. An orphaned one becomes the user's.
+
+        For `expected`, see `Shares.change_link`.
+        """
         given = await self.find_link(user, token)
         link = given.access
         # Clients also send the unchanged day of an expired link.
@@ -414,7 +422,7 @@ class Sharing:
         elif given.origin.team and maker != link.creator and link.lifts_limit_of(given.access):
             opened_by = dict(link.opened_by) | {maker: now}
             link = msgspec.structs.replace(link, opened_by=tuple(opened_by.items()))
-        await given.origin.shares.change_link(link, before=given.access)
+        await given.origin.shares.change_link(link, before=given.access, expected=expected)
         return Given(given.origin, link)
 
     async def delete_link(self, user: str, token: str) -> None:

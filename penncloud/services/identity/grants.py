@@ -377,10 +377,12 @@ class Grants:
         maker: str = "",
         replaces: str = "",
         terms: Terms = NO_TERMS,
+        conditions: Sequence[SubOperation] = (),
     ) -> bool:
         """Give a user, guest or group a right, or change it. Return whether it is new. Raises CannotGrant.
 
         `replaces` is another item, whose grant ends and passes on its makers. An expired grant counts as new.
+        Raises Conflict unless the `conditions` from `if_unchanged` hold.
         """
         if grantee == owner:
             raise CannotGrant(tr("the owner has all rights"))
@@ -403,10 +405,20 @@ class Grants:
             grant = msgspec.structs.replace(grant, created=live.created)
         if old[0] is None:
             await self._check_number(feature, owner)
-        await self._put(feature, grant, had_limits=_stored_name(grant) in limits)
+        await self._put(
+            feature, grant, had_limits=_stored_name(grant) in limits, conditions=conditions
+        )
         if replaces:
             await self.revoke(feature, owner, replaces, grantee)
         return live is None
+
+    async def if_unchanged(
+        self, feature: str, owner: str, items: Sequence[str], grantee: str
+    ) -> list[SubOperation]:
+        """Return the conditions that the grants of some items to a user or group are as they are now."""
+        row, given = self._open(feature, owner)
+        columns = [given[item, name] for item in items for name in (grantee, _GROUP + grantee)]
+        return [each.if_unchanged() for each in await row.read_many(columns)]
 
     async def give_to_audience(
         self, feature: str, owner: str, item: str, audience: str, label: str
@@ -577,13 +589,27 @@ class Grants:
         """Return the owners and items in the index of a user or group."""
         return await self._index(grantee).keys(_RECEIVED.under(feature))
 
-    async def _put(self, feature: str, grant: Grant, *, had_limits: bool = False) -> None:
+    async def _put(
+        self,
+        feature: str,
+        grant: Grant,
+        *,
+        had_limits: bool = False,
+        conditions: Sequence[SubOperation] = (),
+    ) -> None:
         await self.add_to_index(feature, grant)
         row, given = self._open(feature, grant.owner)
-        if given is INLINE_GRANTS and (had_limits or grant.terms.expires or grant.terms.denied):
-            await _write_with_limits(row, grant.item, _stored_name(grant), grant)
+        name, terms = _stored_name(grant), grant.terms
+        has_limits = given is INLINE_GRANTS and (had_limits or terms.expires or terms.denied)
+        if conditions:
+            operations = [*conditions, given[grant.item, name].put(grant)]
+            if has_limits:
+                operations += _set_limits(await row.read(_LIMITS[grant.item]), name, terms)
+            await row.mutate(operations)
+        elif has_limits:
+            await _write_with_limits(row, grant.item, name, grant)
         else:
-            await row.put(given[grant.item, _stored_name(grant)], grant)
+            await row.put(given[grant.item, name], grant)
 
     async def add_to_index(self, feature: str, grant: Grant) -> None:
         if not grant.audience:

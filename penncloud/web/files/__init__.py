@@ -51,9 +51,10 @@ from penncloud.web.files._notes import mount_notes
 from penncloud.web.files._office import ViewedContent
 from penncloud.web.files._previews import picture_response, viewer_page
 from penncloud.web.files._search import FilePicker, SearchPages, Stars
+from penncloud.web.files._share_edits import parse_day
 from penncloud.web.files._shared_by_me import SharedByMe
 from penncloud.web.files._shared_with_me import SharedWithMe
-from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
+from penncloud.web.files._shares import LinkPages, ShareDialog
 from penncloud.web.files._sheets import mount_sheets
 from penncloud.web.files._teams_api import api as teams_api
 from penncloud.web.files._trash import TrashActions

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import unicodedata
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import date
 from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
@@ -15,6 +13,7 @@ from msgspec import UNSET
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.throttle import TooManyAttempts
@@ -38,6 +37,7 @@ from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.edits import read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
@@ -55,6 +55,14 @@ from penncloud.web.files._entries import (
 )
 from penncloud.web.files._link_cookies import is_unlocked, set_unlocked
 from penncloud.web.files._previews import requested_preview
+from penncloud.web.files._share_edits import (
+    EDIT_LABELS,
+    FOLDER_ACCESS,
+    ShareEdit,
+    access_of,
+    base_of,
+    parse_day,
+)
 from penncloud.web.files._uploads import FormUpload
 from penncloud.web.files._zip import send_zip
 from penncloud.web.files.documents import guest_editor
@@ -73,14 +81,29 @@ class ShareDialog(FilePages):
 
     async def change(self, request: WebRequest) -> bytes:
         form = request.form()
+        next_base = NO_BASE
         try:
-            await self._change(request, form)
+            if read_base(form) and form.text("do") in ("share", "change-link"):
+                next_base = await self._edit(request, form)
+            else:
+                await self._change(request, form)
         except (FilesError, AmbiguousNames) as error:
             return await self._respond(request, form, sentence(error))
         if request.wants_page:
             query = urlencode({"folder": form.text("folder"), "name": form.text("name")})
             return see_other(request, f"/file/share?{query}")
-        return await self._respond(request, form)
+        return await self._respond(request, form, next_base=next_base)
+
+    async def _edit(self, request: WebRequest, form: Form) -> Base:
+        entry = await self._entry(request, form)
+        edit = ShareEdit(self._cloud.sharing, request.login.name, time_zone(request), entry, form)
+        try:
+            return await (edit.save_share() if form.text("do") == "share" else edit.save_link())
+        except FilesError as error:
+            if request.wants_page:
+                raise
+            # The dialog keeps the form with what was typed, even if its share or link is gone.
+            raise WebError(409, sentence(error)) from error
 
     async def endings(self, request: WebRequest) -> bytes:
         """Route `/file/endings`: the shares and links that `/file/move` would end."""
@@ -141,7 +164,9 @@ class ShareDialog(FilePages):
     async def _entry(self, request: WebRequest, form: Form) -> Entry:
         return await existing_entry(self._home(request), form.text("folder"), form.text("name"))
 
-    async def _respond(self, request: WebRequest, form: Form, problem: str = "") -> bytes:
+    async def _respond(
+        self, request: WebRequest, form: Form, problem: str = "", next_base: Base = NO_BASE
+    ) -> bytes:
         home = self._home(request)
         entry = await self._entry(request, form)
         folder = await home.folder(entry.folder)
@@ -167,6 +192,11 @@ class ShareDialog(FilePages):
             now=self._context.environment.now(),
             max_note=MAX_NOTE,
             max_label=MAX_LABEL,
+            folder_access=FOLDER_ACCESS,
+            edit_labels=EDIT_LABELS,
+            access_of=access_of,
+            base_of=base_of,
+            next_base=next_base,
             problem=problem,
             problem_status=409 if request.wants_page else 200,
             # After an error, the form keeps what was entered.
@@ -392,11 +422,3 @@ def _is_text(entry: Entry) -> bool:
 def _url(opened: OpenLink[Read], names: Sequence[str] = ()) -> str:
     """Return the address of a link, or of a path below its folder."""
     return "/".join((f"/s/{opened.link.token}", *(quote(name, safe="") for name in names)))
-
-
-def parse_day(text: str) -> date | None:
-    """Return a date, or None for an empty text. Raises WebError."""
-    try:
-        return date.fromisoformat(unicodedata.normalize("NFKC", text).strip()) if text else None
-    except ValueError as error:
-        raise WebError(400, tr("Enter the date as YYYY-MM-DD.")) from error

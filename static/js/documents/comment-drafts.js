@@ -10,7 +10,7 @@ import { documentUrl, isGuest, storageKey } from "./place.js";
 const stored = new Drafts(`comments:${storageKey}`, { isPerTab: true });
 
 export class CommentDrafts {
-  /** Each is `{kind, thread, comment, place, form, field}`. The kind is "new", "reply" or "edit"; only "new" has a place. */
+  /** Each is `{kind, thread, comment, place, base, form, field}`. The kind is "new", "reply" or "edit"; only "new" has a place, and "edit" a base. */
   all = [];
   #send;
   #onClose;
@@ -91,7 +91,7 @@ export class CommentDrafts {
   }
 
   #keep() {
-    const drafts = this.all.map(({ kind, thread, comment, place, field }) => ({ kind, thread, comment, place, text: field.value }));
+    const drafts = this.all.map(({ kind, thread, comment, place, base, field }) => ({ kind, thread, comment, place, base, text: field.value }));
     stored.save("", drafts.filter(({ text }) => text));
   }
 }

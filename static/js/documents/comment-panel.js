@@ -168,7 +168,7 @@ export class CommentPanel {
       close: () => this.#close(),
       show: () => this.#reveal(thread),
       reply: () => this.#write({ kind: "reply", thread, comment: newId() }),
-      edit: () => this.#write({ kind: "edit", thread, comment, text: element.querySelector("p").textContent }),
+      edit: () => this.#write({ kind: "edit", thread, comment, base: element.dataset.base, text: element.querySelector("p").textContent }),
       delete: () => confirm(question) && this.#threads.change("delete", { thread, comment }).catch((error) => showNotice(error.message)),
       resolve: () => this.#resolve(thread, true),
       reopen: () => this.#resolve(thread, false),
@@ -187,9 +187,9 @@ export class CommentPanel {
     form.scrollIntoView({ block: "nearest" });
   }
 
-  async #send({ thread, comment, place, field }) {
+  async #send({ thread, comment, place, base, field }) {
     const range = place && this.#highlights.range(thread);
-    const answer = await this.#threads.change("write", { thread, comment, text: field.value, place: range ? this.#highlights.placeOf(range) : place });
+    const answer = await this.#threads.change("write", { thread, comment, base, text: field.value, place: range ? this.#highlights.placeOf(range) : place });
     if (answer.without_access.length) {
       showNotice(panel.dataset.withoutAccess.replace("{names}", answer.without_access.join(", ")));
     }

@@ -20,7 +20,7 @@ document.addEventListener("change", ({ target }) => {
 document.addEventListener("input", ({ target }) => target.form && edited.add(target.form));
 document.addEventListener("submit", ({ target: form }) => {
   edited.delete(form);
-  // Each of a person's two forms repeats a field of the other one, and would take its change back.
+  // Each of a person's two forms repeats a field of the other one, and would take its change back on a server of version 0.6.
   for (const copy of form.closest(".people li")?.querySelectorAll('[type="hidden"]:is([name="role"], [name="expires"])') ?? []) {
     copy.value = form.elements[copy.name]?.value ?? copy.value;
   }
@@ -39,6 +39,25 @@ function parse(html) {
   template.innerHTML = html;
   const parts = document.importNode(template.content, true);
   activateCopyButtons(parts);
+  return parts;
+}
+
+/**
+ * Send a form, and return the next content. The form may be sent again before that is shown, so it gets the base of what was saved.
+ * @param {HTMLFormElement} form
+ * @param {URLSearchParams} body
+ */
+async function post(form, body) {
+  const { base } = form.elements;
+  if (base) {
+    body.set("base", base.value);
+  }
+  const parts = parse(await load("/file/share", { method: "POST", body }));
+  const next = parts.querySelector("[data-next-base]");
+  if (base) {
+    base.value = next?.value ?? ""; // A server of version 0.6 names none.
+  }
+  next?.remove();
   return parts;
 }
 
@@ -86,7 +105,7 @@ function sendForms(content, keys, signal) {
     const keepNames = replaceSentNames(form);
     submitter.ariaBusy = "true";
     try {
-      answer = parse(await noteChange(keys, afterActions(() => load("/file/share", { method: "POST", body }))));
+      answer = await noteChange(keys, afterActions(() => post(form, body)));
       sent.add(form);
       problem = [...answer.children].find((each) => each.matches(".problem"));
     } catch (error) {
@@ -105,7 +124,9 @@ function sendForms(content, keys, signal) {
       if (answer) {
         update(content, answer, sent);
       }
+      content.querySelectorAll(":scope > .problem").forEach((each) => each.remove());
       content.prepend(...problems);
+      problems[0]?.scrollIntoView({ block: "nearest" });
       [answer, problems] = [null, []];
       sent.clear();
     }

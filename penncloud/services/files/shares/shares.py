@@ -149,6 +149,10 @@ class Shares(Generic[Checked]):
                 else tr("there is no user “{name}”", name=name)
             )
 
+    async def if_unchanged(self, entry_id: str, name: str) -> list[SubOperation]:
+        """Return the `conditions` with which `share` raises Conflict if the share changes from now on."""
+        return await self._grants.if_unchanged(FILES, self._owner, [entry_id], name)
+
     async def share(
         self: Shares[Manage],
         entry: Entry,
@@ -158,6 +162,7 @@ class Shares(Generic[Checked]):
         is_group: bool = False,
         maker: str = "",
         terms: Terms = NO_TERMS,
+        conditions: Sequence[SubOperation] = (),
     ) -> bool:
         """Share a file or folder with a user or group, or change its right.
 
@@ -171,7 +176,14 @@ class Shares(Generic[Checked]):
             await self._tree.expect_change()
         try:
             is_new = await self._grants.give(
-                FILES, self._owner, entry.id, name, can_edit=can_edit, maker=maker, terms=terms
+                FILES,
+                self._owner,
+                entry.id,
+                name,
+                can_edit=can_edit,
+                maker=maker,
+                terms=terms,
+                conditions=conditions,
             )
         except CannotGrant as error:
             raise CannotShare(message_of(error)) from error
@@ -412,18 +424,31 @@ class Shares(Generic[Checked]):
         await self._tree.writable_row().put(LINKS[token], link)
         return msgspec.structs.replace(link, token=token)
 
-    async def change_link(self: Shares[Manage], link: Link, *, before: Link | None = None) -> None:
-        """Change a link. `before` has the limits that it may lift. Raises NoSuchLink, CannotShare."""
+    async def change_link(
+        self: Shares[Manage],
+        link: Link,
+        *,
+        before: Link | None = None,
+        expected: Link | None = None,
+    ) -> None:
+        """Change a link. `before` has the limits that it may lift. Raises NoSuchLink, CannotShare.
+
+        With `expected`, raises Conflict unless that is the stored link.
+        """
         column = LINKS[link.token]
         old = await self._tree.row.read(column)
-        if not old:
+        if old.value is None:
             raise NoSuchLink
+        if expected and not expected == before == await with_limits(self._table, old.value):
+            raise Conflict(0, None)
         _, entry = await self._tree.find_id(link.entry_id)
         if link.accepts_files and not entry.is_folder:
             raise CannotShare(tr("only folders can receive files from others"))
         try:
             await self._tree.writable_row().put_if_version(column, old.version, link)
         except Conflict as conflict:
+            if expected:
+                raise
             raise CannotShare(tr("this link was changed at the same time")) from conflict
         if link.hides_download:
             await self._pointer(link.token).mark(HIDES_DOWNLOAD)

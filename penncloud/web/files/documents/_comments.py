@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.edits import Base
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.documents.access import Document, Guest
 from penncloud.services.files.documents.comments.people import (
@@ -25,6 +26,7 @@ from penncloud.services.files.documents.comments.rows import Author, Thread
 from penncloud.services.files.documents.comments.threads import (
     Commenter,
     Place,
+    base_of,
     list_threads,
     may_delete,
 )
@@ -36,6 +38,7 @@ from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.rows import is_guest
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages
+from penncloud.web.core.edits import Shown, ask_on_conflict
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import with_error_responses
@@ -52,6 +55,7 @@ class _Write(msgspec.Struct):
     comment: _Id
     text: str
     place: Place | None = None
+    base: str = ""
 
 
 class _Delete(msgspec.Struct):
@@ -87,6 +91,7 @@ class CommentRoutes(Pages):
             self._context.part,
             "files/document-comments-thread.html",
             me=me,
+            base_of=base_of,
             can_edit=document.can_edit,
             may_delete=partial(may_delete, me, document.address.owner),
             people=await self._people(listing.threads, with_photos=not me.is_guest),
@@ -164,8 +169,10 @@ class CommentRoutes(Pages):
         document, author = await self._open(request, document_id)
         commenter = self._cloud.documents.commenter(document.require(Edit), author)
         body = request.json(_Write)
-        text = (await self._guest_mentions(document, body.text)).stored(body.text)
-        outsiders = await commenter.write(body.thread, body.comment, text, body.place)
+        mentions = await self._guest_mentions(document, body.text)
+        text, base = mentions.stored(body.text), Base.parse(body.base)
+        with ask_on_conflict({"text": Shown(tr("Text"), mentions.typed, is_long=True)}):
+            outsiders = await commenter.write(body.thread, body.comment, text, body.place, base)
         guests = await self._cloud.people.get_many(filter(is_guest, outsiders))
         return json_response(request, {"without_access": [guests[x].label for x in outsiders]})
 

@@ -1,6 +1,7 @@
 """Comments on a document: who writes and sees them, who is notified, and where they are."""
 
 import json
+import re
 from random import Random
 
 from pycrdt import Doc, Text
@@ -67,6 +68,21 @@ class CommentCase(DocumentCase):
 
 
 class ThreadTests(CommentCase):
+    def test_a_comment_that_is_edited_on_two_devices_can_keep_both_texts(self):
+        self.write("ann", "Why?")
+        base = re.search('data-base="([^"]+)"', self.ask("ann").json["threads"][0]["html"])[1]
+
+        def edit(text, choice=""):
+            body = {"thread": "t", "comment": "t", "text": text, "base": f"{base} {choice}"}
+            return self.ask("ann", "/write", **body).json
+
+        edit("Why now?")
+        edit("Why?")
+        question = edit("Why here?")["conflict"]
+        self.assertEqual(self.texts(), ["Why now?"])
+        edit("Why here?", re.search('value="([^"]+:both)"', question)[1])
+        self.assertEqual(self.texts(), ["Why now?\n\nWhy here?"])
+
     def test_repeated_requests_change_nothing(self):
         editor = self.editor("ann", frontend=1)
         for _ in range(2):

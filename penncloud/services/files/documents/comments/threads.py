@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.documents.access import Document, Guest
 from penncloud.services.files.documents.comments.notifications import notify
@@ -68,6 +69,10 @@ async def list_threads(document: Document[Read], since: int) -> Listing:
     return Listing(changes, head.value.generation, anchors, threads)
 
 
+def base_of(comment: Comment) -> Base:
+    return Base.of({"text": comment.text})
+
+
 def may_delete(editor: Author, owner: str, comment: Comment) -> bool:
     """Besides their own comments, users delete those of visitors, and the file's owner deletes all."""
     is_user = not (editor.is_guest or is_guest(editor.name))
@@ -84,21 +89,22 @@ class Commenter:
     _author: Author
 
     async def write(
-        self, thread_id: str, comment_id: str, text: str, place: Place | None
+        self, thread_id: str, comment_id: str, text: str, place: Place | None, base: Base = NO_BASE
     ) -> list[str]:
         """Add or edit a comment. The first of a thread has the thread's id, and needs a place.
 
         Return the mentioned users without access. Visitors and guests do not learn who has an account.
+        Raises EditConflict.
         """
         new = Comment(comment_id, self._author, _check_text(text), self._trees.environment.now())
         outsiders = await notify(
-            self._trees, self._document, *await self._store(thread_id, new, place)
+            self._trees, self._document, *await self._store(thread_id, new, place, base)
         )
         return [] if self._author.is_guest or is_guest(self._author.name) else outsiders
 
     @retry_on_conflict
     async def _store(
-        self, thread_id: str, comment: Comment, place: Place | None
+        self, thread_id: str, comment: Comment, place: Place | None, base: Base
     ) -> tuple[Thread, Comment]:
         stored = await StoredThread.read(self._document.row, thread_id)
         thread, anchor = await self._thread(stored), None
@@ -112,9 +118,10 @@ class Commenter:
         elif old := thread.find(comment.id):
             if not self._author.is_same(old.author):
                 raise BadComment(tr("you can edit only your own comments"))
-            if old.text == comment.text:
+            text = base.merge({"text": comment.text}, {"text": old.text})["text"]
+            if old.text == text:
                 return thread, old
-            comment = replace(old, text=comment.text, is_edited=True)
+            comment = replace(old, text=_check_text(text), is_edited=True)
             comments = tuple(comment if each is old else each for each in thread.comments)
             thread = replace(thread, comments=comments)
         else:

@@ -1,0 +1,202 @@
+"""Merges the form of an existing share or link with what others have saved since it was opened."""
+
+from __future__ import annotations
+
+import unicodedata
+from datetime import date, tzinfo
+from typing import Any, Final
+
+from attrs import frozen
+from msgspec import UNSET
+
+from penncloud.platform.i18n import tr, trc
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import Base
+from penncloud.services.files.shares.links import Link
+from penncloud.services.files.shares.share_options import Options
+from penncloud.services.files.shares.shares import NoSuchShare, Share
+from penncloud.services.files.sharing import Sharing
+from penncloud.services.files.tree.entries import EDITS, Entry
+from penncloud.services.formats.times import day_message
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import Form
+
+FOLDER_ACCESS: Final = {
+    "view": trc("Visitors can", "view files"),
+    "edit": trc("Visitors can", "view files and edit texts"),
+    "add": trc("Visitors can", "view and upload files"),
+    "add-edit": trc("Visitors can", "view, upload and edit texts"),
+    "upload": trc("Visitors can", "only upload files"),
+}
+EDIT_LABELS: Final = {
+    "add": tr("Can add files"),
+    "change": tr("Can change and rename files"),
+    "delete": tr("Can delete files"),
+}
+# Stands for a typed password. A stored one is named by its salted hash.
+_NEW_PASSWORD: Final = "new"
+_LABELS: Final[dict[str, str | Shown]] = {
+    "last_day": Shown(tr("Last day"), lambda day: day_message(day) if day else tr("No expiry")),
+    "hides_download": tr("Hide downloads"),
+    "note": Shown(tr("Note"), is_long=True),
+    "label": tr("Label"),
+    "access": Shown(tr("Visitors can"), lambda access: FOLDER_ACCESS.get(access, access)),
+    "edit_xlsx": tr("Visitors who can edit texts can also edit xlsx files"),
+    "password": Shown(tr("Password"), lambda x: tr("New password") if x else tr("No password")),
+    **EDIT_LABELS,
+}
+
+
+def access_of(link: Link, entry: Entry) -> str:
+    """Return the choice of "Visitors can"."""
+    if not entry.is_folder:
+        return "edit" if link.lets_edit(entry) else "view"
+    if link.can_upload:
+        return "upload"
+    if link.can_add:
+        return "add-edit" if link.can_edit else "add"
+    return "edit" if link.can_edit else "view"
+
+
+def base_of(given: Share | Link, entry: Entry) -> Base:
+    return Base.of(_link_values(given, entry) if isinstance(given, Link) else _share_values(given))
+
+
+def _share_values(share: Share) -> dict[str, Any]:
+    return {
+        "last_day": share.last_day,
+        "hides_download": share.hides_download,
+        "note": share.terms.note,
+        **{use: use not in share.terms.denied for use in EDITS},
+    }
+
+
+def _link_values(link: Link, entry: Entry) -> dict[str, Any]:
+    values = {
+        "access": access_of(link, entry),
+        "last_day": link.last_day,
+        "hides_download": link.hides_download,
+        "note": link.note,
+        "label": link.label,
+        "password": link.password_hash,
+    }
+    if entry.is_folder:
+        values["edit_xlsx"] = link.can_edit_xlsx
+    return values
+
+
+@frozen
+class ShareEdit:
+    """A form with a base. The methods return its next base, and raise FilesError and ConflictQuestion."""
+
+    _sharing: Sharing
+    _user: str
+    _zone: tzinfo
+    _entry: Entry
+    _form: Form
+
+    @retry_on_conflict
+    async def save_share(self) -> Base:
+        name = self._form.text("user")
+        origin, stored = await self._sharing.origin(self._user, self._entry)
+        conditions = await origin.shares.if_unchanged(stored.id, name)
+        share = next((x for x in await origin.shares.grants(stored.id) if x.user == name), None)
+        if share is None:
+            raise NoSuchShare(tr("this share was removed while you were editing it"))
+        # A share has a form for its role and one for the rest. Each repeats a field of the other one, which
+        # only version 0.6 needs.
+        if self._form.text("complete", ""):
+            typed = self._typed_share()
+            can_edit = share.can_edit
+        else:
+            typed = {}
+            can_edit = self._form.text("role", "") == "edit"
+        merged = self._merge(typed, _share_values(share))
+        options = Options(
+            hides_download=merged["hides_download"],
+            note=merged["note"],
+            edits=[use for use in EDITS if merged[use]],
+        )
+        await self._sharing.share(
+            self._user,
+            self._entry,
+            [name],
+            can_edit=can_edit,
+            last_day=merged["last_day"],
+            options=options,
+            zone=self._zone,
+            conditions=conditions,
+        )
+        return self._next_base(typed)
+
+    @retry_on_conflict
+    async def save_link(self) -> Base:
+        link = (await self._sharing.find_link(self._user, self._form.text("token"))).access
+        typed = self._typed_link()
+        merged = self._merge(typed, _link_values(link, self._entry))
+        options = Options(
+            hides_download=merged["hides_download"],
+            note=merged["note"],
+            label=merged["label"],
+            can_add=merged["access"] in ("add", "add-edit"),
+            can_edit=merged["access"] in ("edit", "add-edit"),
+            can_edit_xlsx=merged["edit_xlsx"],
+        )
+        keeps_password = merged["password"] == link.password_hash
+        saved = await self._sharing.change_link(
+            self._user,
+            link.token,
+            last_day=merged["last_day"],
+            password=UNSET if keeps_password else self._form.text("password", ""),
+            can_upload=merged["access"] == "upload",
+            options=options,
+            zone=self._zone,
+            expected=link,
+        )
+        if "password" in typed:
+            typed["password"] = saved.access.password_hash
+        if not self._entry.is_folder:
+            del typed["edit_xlsx"]  # It is not a choice there.
+        return self._next_base(typed)
+
+    def _typed_share(self) -> dict[str, Any]:
+        typed = self._typed_limits()
+        if edits := self._form.all("edits"):
+            typed |= {use: use in edits for use in EDITS}
+        return typed
+
+    def _typed_link(self) -> dict[str, Any]:
+        form = self._form
+        typed = self._typed_limits() | {
+            "access": form.text("access", "view"),
+            "edit_xlsx": bool(form.text("edit_xlsx", "")),
+            "label": form.text("label", ""),
+        }
+        if form.text("password", ""):
+            typed["password"] = _NEW_PASSWORD
+        elif form.text("remove_password", ""):
+            typed["password"] = ""
+        return typed
+
+    def _typed_limits(self) -> dict[str, Any]:
+        return {
+            "last_day": parse_day(self._form.text("expires", "")),
+            "hides_download": bool(self._form.text("hide_download", "")),
+            "note": self._form.text("note", ""),
+        }
+
+    def _merge(self, typed: dict[str, Any], stored: dict[str, Any]) -> dict[str, Any]:
+        with ask_on_conflict(_LABELS, self._form):
+            return stored | read_base(self._form).merge(typed, stored)
+
+    def _next_base(self, typed: dict[str, Any]) -> Base:
+        return Base.parse(f"{read_base(self._form)} {Base.of(typed)}")
+
+
+def parse_day(text: str) -> date | None:
+    """Return a date, or None for an empty text. Raises WebError."""
+    try:
+        return date.fromisoformat(unicodedata.normalize("NFKC", text).strip()) if text else None
+    except ValueError as error:
+        raise WebError(400, tr("Enter the date as YYYY-MM-DD.")) from error
