@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 import msgspec
-from attrs import evolve
+from attrs import evolve, field, frozen
 
 from penncloud.platform.cache import ENTRY_BYTES
 from penncloud.platform.i18n import tr
@@ -84,6 +84,18 @@ def busy_item(collection: Collection) -> str:
 def link_position(owner: str, secret: str) -> str:
     """Return the `LinkInfo.position` of a link."""
     return f"{owner} {owner}{SEPARATOR}{secret}"
+
+
+@frozen
+class SettingsChange:
+    """The arguments of `Calendars.update`."""
+
+    title: str | None = None
+    description: str | None = None
+    properties: Mapping[str, str | None] = field(factory=dict)
+
+
+_Decide = Callable[[CalendarView[BusyTimes]], SettingsChange]
 
 
 class Calendars:
@@ -212,7 +224,6 @@ class Calendars:
         )
         return self.owned(collection)
 
-    @retry_on_conflict
     async def update(
         self,
         view: CalendarView[BusyTimes],
@@ -225,19 +236,21 @@ class Calendars:
 
         For the calendar of somebody else, this changes only what the user sees.
         """
+        await self.edit(view, lambda _: SettingsChange(title, description, properties or {}))
+
+    @retry_on_conflict
+    async def edit(self, view: CalendarView[BusyTimes], decide: _Decide) -> None:
+        """Like `update`. `decide` gets the calendar with the settings on which the write is conditional."""
         if not view.is_own:
-            changes = dict(properties or {})
-            if title is not None and title != view.title:
-                changes[TITLE] = _checked_title(title) if title.strip() else None
-            if description is not None and description != view.description:
-                changes[DESCRIPTION] = clean_text(description) or None
-            await self._update_personal(view, changes)
+            await self._update_personal(view, decide)
             return
         old = await view.refresh()
+        change = decide(view)
+        title, description = change.title, change.description
         await view.require(Manage).configure(
             title=old.title if title is None else _checked_title(title),
             description=old.description if description is None else clean_text(description),
-            properties=_checked_properties({**old.properties, **(properties or {})}),
+            properties=_checked_properties({**old.properties, **change.properties}),
         )
 
     async def delete(self, opened: CalendarView[BusyTimes]) -> None:
@@ -283,12 +296,12 @@ class Calendars:
         await complete_indexes(self.collections, owner)
         return await self.collections.clean_up(owner)
 
-    async def _update_personal(
-        self, view: CalendarView[BusyTimes], changes: Mapping[str, str | None]
-    ) -> None:
+    async def _update_personal(self, view: CalendarView[BusyTimes], decide: _Decide) -> None:
         column = PERSONAL[view.owner, view.collection.id]
 
         def changed(old: dict[str, str] | None) -> dict[str, str]:
+            present = evolve(view, personal=old or {})
+            changes = _as_personal(present, decide(present))
             personal = _checked_properties({**(old or {}), **changes})
             check_settings(column.encode(personal), MAX_PERSONAL_BYTES)
             return personal
@@ -364,6 +377,15 @@ class Calendars:
 
     def _personal_row(self, user: str) -> Row:
         return PERSONAL_ROWS.open(self._common.table, user)
+
+
+def _as_personal(view: CalendarView[BusyTimes], change: SettingsChange) -> dict[str, str | None]:
+    properties = dict(change.properties)
+    if change.title is not None and change.title != view.title:
+        properties[TITLE] = _checked_title(change.title) if change.title.strip() else None
+    if change.description is not None and change.description != view.description:
+        properties[DESCRIPTION] = clean_text(change.description) or None
+    return properties
 
 
 def _size_of(views: Sequence[CalendarView[BusyTimes]]) -> int:

@@ -7,14 +7,15 @@ default reminder and the working hours.
 from __future__ import annotations
 
 from datetime import time
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.declarations import ExportedFile, json_file
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.rights import Edit
-from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.calendars import Calendars, SettingsChange
 from penncloud.services.calendars.ical.fields import MAX_ALARM_MINUTES
 from penncloud.services.calendars.view import SOURCE, BusyTimes, CalendarView
 from penncloud.services.collections.collections import BadCollection
@@ -34,10 +35,18 @@ class Preferences(msgspec.Struct, frozen=True, omit_defaults=True):
     work_end: time = time(17)
     work_days: tuple[int, ...] = (0, 1, 2, 3, 4)
 
+    @property
+    def edited_values(self) -> dict[str, Any]:
+        hours = self.work_start, self.work_end
+        return {"reminder": self.reminder_minutes, "hours": hours, "days": self.work_days}
+
 
 async def preferences_of(calendars: Calendars, user: str) -> Preferences:
-    stored = (await calendars.open(user)).properties.get(_PREFERENCES, "{}")
-    return msgspec.json.decode(stored, type=Preferences)
+    return _stored_in(await calendars.open(user))
+
+
+def _stored_in(default: CalendarView[BusyTimes]) -> Preferences:
+    return msgspec.json.decode(default.properties.get(_PREFERENCES, "{}"), type=Preferences)
 
 
 async def exported_preferences(calendars: Calendars, owner: str) -> ExportedFile | None:
@@ -47,16 +56,24 @@ async def exported_preferences(calendars: Calendars, owner: str) -> ExportedFile
     return json_file("preferences.json", msgspec.structs.asdict(chosen))
 
 
-async def set_preferences(calendars: Calendars, user: str, chosen: Preferences) -> None:
-    """Raises BadCollection."""
+async def set_preferences(
+    calendars: Calendars, user: str, chosen: Preferences, base: Base = NO_BASE
+) -> None:
+    """Raises BadCollection and EditConflict."""
     if not 0 <= (chosen.reminder_minutes or 0) <= MAX_ALARM_MINUTES:
         raise BadCollection(tr("a reminder is at most four weeks before the event"))
     if chosen.work_end <= chosen.work_start:
         raise BadCollection(tr("the working hours end before they start"))
     if not chosen.work_days:
         raise BadCollection(tr("choose at least one working day"))
-    properties = {_PREFERENCES: msgspec.json.encode(chosen).decode()}
-    await calendars.update(await calendars.open(user), properties=properties)
+
+    def merge(default: CalendarView[BusyTimes]) -> SettingsChange:
+        values = base.merge(chosen.edited_values, _stored_in(default).edited_values)
+        start, end = values["hours"]
+        merged = Preferences(values["reminder"], start, end, values["days"])
+        return SettingsChange(properties={_PREFERENCES: msgspec.json.encode(merged).decode()})
+
+    await calendars.edit(await calendars.open(user), merge)
 
 
 def transparency_of(view: CalendarView[BusyTimes]) -> str:

@@ -18,9 +18,10 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import NotAllowed, Read
-from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.calendars import Calendars, SettingsChange
 from penncloud.services.calendars.cells import PERSONAL, PERSONAL_ROWS, READERS, VISITED
 from penncloud.services.calendars.ical.alarms import MAX_ALARMS, REMIND
 from penncloud.services.calendars.view import FIRST_UID, REMINDED, BusyTimes, CalendarView, Item
@@ -39,6 +40,10 @@ class Choice(msgspec.Struct, frozen=True, array_like=True):
 
     minutes: tuple[int, ...] = ()
     since_s: int = 0
+
+    @property
+    def base(self) -> Base:
+        return Base.of({"minutes": self.minutes})
 
 
 def key_of(item: Item) -> str:
@@ -79,9 +84,13 @@ class ReaderReminders:
     _calendars: Calendars
 
     async def choose(
-        self, view: CalendarView[BusyTimes], item: Item | None, minutes: Collection[int]
+        self,
+        view: CalendarView[BusyTimes],
+        item: Item | None,
+        minutes: Collection[int],
+        base: Base = NO_BASE,
     ) -> None:
-        """Set the reminders of an event, or of all others. Raises NotAllowed and BadCollection."""
+        """Set the reminders of an event, or of all others. Raises NotAllowed, BadCollection, EditConflict."""
         if not _can_choose(view, item):
             raise NotAllowed(tr("you can be reminded only of events whose details you see"))
         if len(minutes) > MAX_ALARMS or not all(0 <= x <= MAX_LEAD_DAYS * 1440 for x in minutes):
@@ -99,8 +108,14 @@ class ReaderReminders:
             changes[key] = msgspec.json.encode(choice).decode()
             if item and len(others := choices.keys() - {ALL_EVENTS, key}) >= MAX_EVENTS:
                 changes |= dict.fromkeys(await self._past(view, others))
+
+        def merge(present: CalendarView[BusyTimes]) -> SettingsChange:
+            typed = {"minutes": choice.minutes}
+            stored = {"minutes": choice_for(choices_of(present), item).minutes}
+            return SettingsChange(properties=changes if base.merge(typed, stored) == typed else {})
+
         await self._common.jobs.expect_change(REMIND, view.user)
-        await self._calendars.update(view, properties=changes)
+        await self._calendars.edit(view, merge)
         await self._common.jobs.schedule(REMIND, view.user)
 
     async def follow_move(

@@ -21,6 +21,7 @@ from msgspec import UNSET, UnsetType
 
 from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import UNKNOWN, Identity, name_of
 from penncloud.services.base.rights import SYSTEM, Manage, NotAllowed
@@ -39,7 +40,7 @@ from penncloud.services.identity.grants import CannotGrant, has_lost_right, link
 from penncloud.services.identity.groups import find_group, group_members
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
 from penncloud.services.identity.rows import Group, is_guest
-from penncloud.store.table import Table
+from penncloud.store.table import SubOperation, Table
 
 ShareRight = Literal["busy", "read", "write"]
 LinkRight = Literal["busy", "read"]
@@ -106,10 +107,12 @@ class CalendarSharing:
         right: ShareRight,
         *,
         is_command: bool = False,
+        conditions: Sequence[SubOperation] = (),
     ) -> None:
         """Give users and groups a right instead of their present one. Raises CannotGrant.
 
         An outside address becomes a guest. `is_command`: an administrator invites.
+        For `conditions`, see `Grants.give`.
         """
         items = _grant_items(view.require(Manage))
         common, known = self._common, {each.name for each in await self.shares(view)}
@@ -133,6 +136,7 @@ class CalendarSharing:
                 can_edit=right == "write",
                 maker=view.user,
                 replaces=ended,
+                conditions=conditions,
             )
             if REMINDED in view.collection.properties:
                 for user in await self._users(name):
@@ -143,6 +147,19 @@ class CalendarSharing:
                 await self._notify(view, name, right)
         if known.intersection(names):
             await self._calendars.report_ended_rights(view.owner)
+
+    @retry_on_conflict
+    async def change_share(
+        self, view: CalendarView[BusyTimes], name: str, right: ShareRight, base: Base
+    ) -> bool:
+        """Change the right of a share, and return whether it exists. Raises CannotGrant and EditConflict."""
+        items = _grant_items(view.require(Manage))
+        conditions = await self._common.grants.if_unchanged(FEATURE, view.owner, items, name)
+        stored = next((each.right for each in await self.shares(view) if each.name == name), None)
+        merged = base.merge({"right": right}, {"right": stored})["right"]
+        if merged == right:
+            await self.share(view, [name], right, conditions=conditions)
+        return merged is not None
 
     async def unshare(self, view: CalendarView[BusyTimes], name: str) -> None:
         """End the share with a user or group. Doing it again is no error."""
@@ -193,14 +210,18 @@ class CalendarSharing:
 
     @retry_on_conflict
     async def set_link(
-        self, opened: CalendarView[BusyTimes], right: LinkRight | None
+        self, opened: CalendarView[BusyTimes], right: LinkRight | None, base: Base = NO_BASE
     ) -> PublicLink | None:
         """Create the link, or change what it shows. None revokes it, and a later one has another address.
 
-        An orphaned link becomes the user's, see `is_orphaned`.
+        An orphaned link becomes the user's, see `is_orphaned`. Raises EditConflict.
         """
         view = opened.require(Manage)
         old = await view.refresh()
+        if right is not None and base:
+            link = await self._link(view)
+            if base.merge({"right": right}, {"right": link and link.right})["right"] != right:
+                return link
         properties = without_link(old.properties)
         table, environment = self._common.table, self._common.environment
         secret = old.properties.get(LINK) or environment.entropy(16).hex()

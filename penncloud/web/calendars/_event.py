@@ -49,9 +49,16 @@ from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, day_path, done, undo_text
 from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.calendars._successors import successor_in_place, successors_of_update
-from penncloud.web.calendars._typed import When, chosen_minutes, in_zone_of, read_choice
+from penncloud.web.calendars._typed import (
+    REMINDER_LABELS,
+    When,
+    chosen_minutes,
+    in_zone_of,
+    read_choice,
+)
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import LinkPreview, Pages, WebContext
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
@@ -261,7 +268,9 @@ class EventPages(Pages):
     async def reminders(self, request: WebRequest, key: str, name: str) -> bytes:
         opened = await open_event(self._context, request, key, name)
         readers = self._cloud.feature(CalendarsFeature).reminders.of_readers
-        await readers.choose(opened.view, opened.item, chosen_minutes(request.form()))
+        form = request.form()
+        with ask_on_conflict(REMINDER_LABELS, form):
+            await readers.choose(opened.view, opened.item, chosen_minutes(form), read_base(form))
         return done(request, tr("Reminders saved"), opened.day(time_zone(request)))
 
     async def notes(self, request: WebRequest, key: str, name: str) -> bytes:

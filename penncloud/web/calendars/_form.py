@@ -8,7 +8,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Listed, tr, translate, trc
+from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import EditConflict
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Component
@@ -21,6 +23,7 @@ from penncloud.services.calendars.view import NoSuchObject, ObjectChanged
 from penncloud.services.collections.collections import DEFAULT, BadObject, NoSuchCollection
 from penncloud.services.identity.profiles import city_zones
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.store.table import Conflict
 from penncloud.web.calendars._attendees import (
     read_addresses,
     rooms_by_address,
@@ -29,6 +32,7 @@ from penncloud.web.calendars._attendees import (
     with_refusals,
 )
 from penncloud.web.calendars._event import Opened, open_event, read_scope
+from penncloud.web.calendars._merging import conflict_text, merge_event
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done
 from penncloud.web.calendars._sidebar import read_sidebar
@@ -54,21 +58,6 @@ _REFUSALS: Final = (
 )
 # The fields that the address of the form can fill in.
 _PREFILLED: Final = ("title", "description", "attendees")
-_NAMES: Final = {
-    "calendar": trc("somebody else changed …", "the calendar"),
-    "title": trc("somebody else changed …", "the title"),
-    "repetition": trc("somebody else changed …", "the repetition"),
-    "place": trc("somebody else changed …", "the place"),
-    "description": trc("somebody else changed …", "the description"),
-    "attendees": trc("somebody else changed …", "the attendees"),
-    "rooms": trc("somebody else changed …", "the rooms"),
-    "reminders": trc("somebody else changed …", "the reminders"),
-    "attachments": trc("somebody else changed …", "the attachments"),
-    "when": trc("somebody else changed …", "the time"),
-    "is_private": trc("somebody else changed …", "the privacy"),
-    "is_free": trc("somebody else changed …", "the free time"),
-    "meeting": trc("somebody else changed …", "the meeting room"),
-}
 
 
 def _proposed(query: Form, now: datetime, zone: tzinfo) -> When:
@@ -94,25 +83,6 @@ def _texts(typed: Typed, changed: Collection[str], old: Occurrence | None) -> di
         old and "place" not in changed and place == one_line(old.component.text("LOCATION"))
     )
     return {"description": description} | ({} if is_same_place else {"place": place})
-
-
-def _conflict_text(names: list[str], present: Typed) -> str:
-    described = []
-    for name in names:
-        value = getattr(present, name)
-        text = value.text if isinstance(value, When) else value
-        is_text = isinstance(text, str) and name != "calendar"
-        field = _NAMES[name]
-        described.append(
-            tr("{field} (now “{value}”)", field=field, value=translate(text)[:500])
-            if is_text
-            else field
-        )
-    return tr(
-        "While you were editing, somebody else changed {fields}."
-        " Nothing is saved yet. Save again to keep what you have typed.",
-        fields=Listed.of(described),
-    )
 
 
 def _read_form(request: WebRequest) -> tuple[Typed, Typed]:
@@ -167,6 +137,7 @@ class EventForm(Pages):
         typed = await self._stored(request, event)
         return await self._page(request, typed, typed, event)
 
+    @retry_on_conflict
     async def save(self, request: WebRequest, key: str, name: str) -> bytes:
         opened, typed = _read_form(request)
         try:
@@ -181,13 +152,15 @@ class EventForm(Pages):
         present = await self._stored(request, event)
         try:
             mine = await self._changes(typed, opened)
-            theirs = present.changes(opened)
-            typed, opened = replace(present, **mine), present
-            if both := [x for x in mine if x in theirs and mine[x] != theirs[x]]:
-                return await self._page(
-                    request, typed, opened, event, _conflict_text(both, present), status=409
-                )
+            typed = await merge_event(self._context, request.form(), opened, mine, present)
+            opened = present
             return await self._update(request, event, typed, present)
+        except EditConflict as conflict:
+            typed = replace(present, **mine)
+            message = conflict_text(conflict, present)
+            return await self._page(request, typed, present, event, message, status=409)
+        except ObjectChanged as error:
+            raise Conflict(0, None) from error
         except _REFUSALS as error:
             return await self._page(request, typed, opened, event, sentence(error))
 

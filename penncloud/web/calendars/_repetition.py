@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 from attrs import evolve
 
-from penncloud.platform.i18n import Listed, tr, trc, trn
+from penncloud.platform.i18n import Listed, message_of, tr, trc, trn
 from penncloud.services.calendars.ical.fields import BadEvent
 from penncloud.services.calendars.ical.rules import (
     WEEKDAYS,
@@ -23,6 +23,7 @@ from penncloud.services.calendars.ical.rules import (
 )
 from penncloud.services.calendars.ical.series import Series
 from penncloud.services.calendars.ical.times import Time, time_text
+from penncloud.services.collections.collections import BadObject
 from penncloud.web.calendars._dates import date_text, weekday_name
 from penncloud.web.core.forms import parse_number
 
@@ -82,6 +83,18 @@ class Repetition(msgspec.Struct, frozen=True):
             parts["UNTIL"] = time_text(until)
         return rule_text(parts)
 
+    def text(self, start: date | None = None, until: date | None = None) -> str:
+        """Return the `rule` in plain words, or what is wrong with it."""
+        if not self.repeat:
+            return tr("Does not repeat")
+        if self.repeat == KEPT:
+            return _OTHER_RULE
+        start = start or date(_LEAP_YEAR, 1, 1)
+        try:
+            return _rule_in_words(parse_rule(self.rule(start, until), start))
+        except BadObject as error:
+            return message_of(error)
+
 
 def repetition_of(series: Series, shown: date) -> Repetition:
     """Return the fields for a series whose form shows the day `shown`."""
@@ -114,8 +127,11 @@ def repetition_text(series: Series) -> str:
     """Return a text such as "Every 2 weeks on Monday and Friday, 10 times", or "" if nothing repeats."""
     if not series.rules:
         return tr("One of a series") if series.repeats else ""
-    rule = series.rules[0]
-    text = _pattern_text(rule) if len(series.rules) == 1 and rule.frequency in _UNITS else None
+    return _rule_in_words(series.rules[0]) if len(series.rules) == 1 else _OTHER_RULE
+
+
+def _rule_in_words(rule: Rule) -> str:
+    text = _pattern_text(rule) if rule.frequency in _UNITS else None
     if text is None:
         return _OTHER_RULE
     if rule.count:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from datetime import time
+from datetime import date, datetime, time
+from functools import partial
+from typing import Any, Final
 
 from penncloud.platform.i18n import tr, translate
-from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS
+from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, SettingsChange
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.preferences import (
     OPAQUE,
@@ -19,14 +22,58 @@ from penncloud.services.calendars.preferences import (
 from penncloud.services.calendars.reader_reminders import offered_choice
 from penncloud.services.calendars.view import COLOR, HIDDEN, BusyTimes, CalendarView
 from penncloud.services.collections.collections import DEFAULT, BadCollection
+from penncloud.web.calendars._dates import date_text, weekday_name
 from penncloud.web.calendars._listing import COLORS, color_of
 from penncloud.web.calendars._results import ERRORS, done
 from penncloud.web.calendars._sidebar import read_sidebar
-from penncloud.web.calendars._typed import chosen_minutes, read_clock
+from penncloud.web.calendars._typed import (
+    REMINDER_LABELS,
+    chosen_minutes,
+    read_clock,
+    reminder_text,
+)
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+
+
+def _hours_text(hours: tuple[time, time]) -> str:
+    start, end = (date_text(datetime.combine(date(2000, 1, 1), each), "jm") for each in hours)
+    return tr("{start} to {end}", start=start, end=end)
+
+
+_LABELS: Final[dict[str, str | Shown]] = {
+    "title": tr("Name"),
+    "color": Shown(tr("Color"), lambda color: COLORS.get(color, tr("As set in an app"))),
+    "is_opaque": tr("Show me as busy during its events"),
+    "reminder": Shown(
+        tr("Default reminder"), lambda x: tr("Never") if x is None else reminder_text(x)
+    ),
+    "hours": Shown(tr("Working hours"), _hours_text),
+    "days": Shown(tr("Days"), lambda days: ", ".join(map(weekday_name, days))),
+}
+
+
+def _settings_of(view: CalendarView[BusyTimes]) -> dict[str, Any]:
+    return {
+        "title": translate(view.shown_title),
+        "color": color_of(view),
+        "is_opaque": transparency_of(view) == OPAQUE,
+    }
+
+
+def _merge(base: Base, typed: dict[str, Any], view: CalendarView[BusyTimes]) -> SettingsChange:
+    stored = _settings_of(view)
+    merged = base.merge(typed, stored)
+    properties = {}
+    if merged["color"] != stored["color"]:
+        properties[COLOR] = merged["color"]
+    if "is_opaque" in merged:
+        properties[TRANSPARENCY] = OPAQUE if merged["is_opaque"] else TRANSPARENT
+    title = view.title if merged["title"] == stored["title"] else merged["title"]
+    return SettingsChange(title, properties=properties)
 
 
 class SettingsPages(Pages):
@@ -49,31 +96,40 @@ class SettingsPages(Pages):
 
     async def show_new(self, request: WebRequest) -> bytes:
         used = {color_of(each) for each in await self._cloud.calendars.of(request.login.name)}
-        return await self._page(request, None, "", min(COLORS, key=used.__contains__))
+        typed = {"title": "", "color": min(COLORS, key=used.__contains__)}
+        return await self._page(request, None, typed, NO_BASE)
 
     async def create(self, request: WebRequest) -> bytes:
         title, color = request.form().text("title"), request.form().text("color", "")
         try:
             await self._cloud.calendars.create(request.login.name, title, properties={COLOR: color})
         except BadCollection as error:
-            return await self._page(request, None, title, color, sentence(error))
+            typed = {"title": title, "color": color}
+            return await self._page(request, None, typed, NO_BASE, sentence(error))
         return see_other(request, "/calendar")
 
     async def show(self, request: WebRequest, key: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)
-        return await self._page(request, view, view.shown_title, color_of(view))
+        stored = _settings_of(view)
+        return await self._page(request, view, stored, Base.of(stored))
 
     async def save(self, request: WebRequest, key: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)
-        title, color = request.form().text("title"), request.form().text("color", color_of(view))
+        form = request.form()
+        base = read_base(form)
+        typed: dict[str, Any] = {
+            "title": form.text("title"),
+            "color": form.text("color", color_of(view)),
+        }
+        if sent := form.all("transparency"):
+            typed["is_opaque"] = OPAQUE in sent
         try:
-            changes = {} if color == color_of(view) else {COLOR: color}
-            if sent := request.form().all("transparency"):
-                changes[TRANSPARENCY] = OPAQUE if OPAQUE in sent else TRANSPARENT
-            stored = view.title if title == translate(view.shown_title) else title
-            await self._cloud.calendars.update(view, title=stored, properties=changes)
+            with ask_on_conflict(_LABELS, form):
+                await self._cloud.calendars.edit(view, partial(_merge, base, typed))
         except BadCollection as error:
-            return await self._page(request, view, title, color, sentence(error))
+            return await self._page(
+                request, view, _settings_of(view) | typed, base, sentence(error)
+            )
         return see_other(request, "/calendar")
 
     async def set_visibility(self, request: WebRequest, key: str) -> bytes:
@@ -85,7 +141,9 @@ class SettingsPages(Pages):
     async def set_reminders(self, request: WebRequest, key: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)
         readers = self._cloud.feature(CalendarsFeature).reminders.of_readers
-        await readers.choose(view, None, chosen_minutes(request.form()))
+        form = request.form()
+        with ask_on_conflict(REMINDER_LABELS, form):
+            await readers.choose(view, None, chosen_minutes(form), read_base(form))
         return done(request, tr("Reminders saved"), None)
 
     async def delete(self, request: WebRequest, key: str) -> bytes:
@@ -99,8 +157,8 @@ class SettingsPages(Pages):
         self,
         request: WebRequest,
         view: CalendarView[BusyTimes] | None,
-        title: str,
-        color: str,
+        typed: dict[str, Any],
+        base: Base,
         problem: str = "",
     ) -> bytes:
         present = color_of(view) if view else next(iter(COLORS))
@@ -110,11 +168,10 @@ class SettingsPages(Pages):
             problem,
             sidebar=await read_sidebar(self._context, request),
             view=view,
-            title=title,
-            color=color,
+            **typed,
+            base=base,
             colors=COLORS if present in COLORS else COLORS | {present: tr("As set in an app")},
             max_title=MAX_TITLE_CHARACTERS,
-            is_opaque=view and transparency_of(view) == OPAQUE,
             choice=view and offered_choice(view),
             can_share=view and view.can_manage,
             can_leave=view and await self._cloud.feature(CalendarsFeature).sharing.can_leave(view),
@@ -128,9 +185,8 @@ class PreferencePages(Pages):
         app.route("/calendar/preferences", methods=["POST"])(self.save)
 
     async def show(self, request: WebRequest) -> bytes:
-        return await self._page(
-            request, await preferences_of(self._cloud.calendars, request.login.name)
-        )
+        chosen = await preferences_of(self._cloud.calendars, request.login.name)
+        return await self._page(request, chosen, Base.of(chosen.edited_values))
 
     async def save(self, request: WebRequest) -> bytes:
         form = request.form()
@@ -140,13 +196,17 @@ class PreferencePages(Pages):
             _clock(form.text("work_end")),
             tuple(day for day in range(7) if str(day) in form.all("work_days")),
         )
+        base = read_base(form)
         try:
-            await set_preferences(self._cloud.calendars, request.login.name, chosen)
+            with ask_on_conflict(_LABELS, form):
+                await set_preferences(self._cloud.calendars, request.login.name, chosen, base)
         except BadCollection as error:
-            return await self._page(request, chosen, sentence(error))
+            return await self._page(request, chosen, base, sentence(error))
         return see_other(request, "/calendar/preferences?saved=1")
 
-    async def _page(self, request: WebRequest, chosen: Preferences, problem: str = "") -> bytes:
+    async def _page(
+        self, request: WebRequest, chosen: Preferences, base: Base, problem: str = ""
+    ) -> bytes:
         done = tr("Saved.") if request.query.text("saved", "") else ""
         return self._context.page(
             request,
@@ -154,6 +214,7 @@ class PreferencePages(Pages):
             problem,
             sidebar=await read_sidebar(self._context, request),
             chosen=chosen,
+            base=base,
             done=done,
         )
 

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final, get_args
 
 from penncloud.platform.i18n import tr, translate
+from penncloud.services.base.edits import Base
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.sharing import LinkRight, PublicLink, Share, ShareRight
@@ -18,6 +19,7 @@ from penncloud.web.calendars._typed import read_choice
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.core.request import WebRequest
 
@@ -32,6 +34,13 @@ _REFUSALS: Final = (
     Refusal(403, "not_allowed", NotAllowed),
 )
 _UNKNOWN_RIGHT: Final = tr("Invalid request: unknown right.")
+_RIGHTS: Final = {
+    None: tr("No access"),
+    "busy": tr("Only busy times"),
+    "read": tr("See events"),
+    "write": tr("See and change events"),
+}
+_LABELS: Final = {"right": Shown(tr("Access"), lambda right: _RIGHTS[right])}
 
 api = Endpoints("calendars")
 
@@ -127,6 +136,7 @@ def mount_sharing(app: Application, context: WebContext) -> None:
             shares=shares,
             people=await cloud.people.get_many([view.owner, *(each.name for each in shares)]),
             link=await sharing.link(view),
+            base_of=lambda given: Base.of({"right": given and given.right}),
             entered=request.form(),
         )
 
@@ -139,7 +149,13 @@ def mount_sharing(app: Application, context: WebContext) -> None:
         try:
             names = user_names(form.text("names"), context.cluster.domains)
             right = read_choice(form.text("right"), get_args(ShareRight), _UNKNOWN_RIGHT)
-            await sharing.share(view, names, right)
+            if (base := read_base(form)) and len(names) == 1:
+                with ask_on_conflict(_LABELS, form):
+                    exists = await sharing.change_share(view, names[0], right, base)
+                if not exists:
+                    return see_other(request, f"{calendar_path(view)}/sharing?done=removed")
+            else:
+                await sharing.share(view, names, right)
         except (CannotGrant, AmbiguousNames) as error:
             return await show(
                 request,
@@ -154,9 +170,10 @@ def mount_sharing(app: Application, context: WebContext) -> None:
         right = None
         if "revoke" not in form.fields:
             right = read_choice(form.text("right"), get_args(LinkRight), _UNKNOWN_RIGHT)
-        await sharing.set_link(view, right)
+        with ask_on_conflict(_LABELS, form):
+            link = await sharing.set_link(view, right, read_base(form))
         return see_other(
-            request, f"{calendar_path(view)}/sharing?done={'linked' if right else 'revoked'}"
+            request, f"{calendar_path(view)}/sharing?done={'linked' if link else 'revoked'}"
         )
 
     @route("/calendar/<key>/leave", methods=["POST"])

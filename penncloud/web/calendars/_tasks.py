@@ -11,6 +11,7 @@ from urllib.parse import quote
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr, translate
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.links import link_of
@@ -24,9 +25,11 @@ from penncloud.services.calendars.subtasks import (
 )
 from penncloud.services.calendars.tasks import Task, TaskFields
 from penncloud.services.calendars.undo import Step, steps_back
-from penncloud.services.calendars.view import ObjectChanged
+from penncloud.services.calendars.view import Item, ObjectChanged
 from penncloud.services.collections.collections import DEFAULT, BadObject
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.store.table import Conflict
+from penncloud.web.calendars._merging import has_base, merge_task
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, done, undo_text
 from penncloud.web.calendars._task_form import TypedTask
@@ -88,10 +91,11 @@ class TaskPages(Pages):
         return _done(request, tr("Task added"), await steps_back(view, old, item))
 
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
-        task, zone = await self._open(request, key, name), time_zone(request)
-        typed = TypedTask.of(task, self._lists.row(task, zone), zone)
+        task = await self._open(request, key, name)
+        typed = self._stored(request, task)
         return await self._page(request, task, typed, typed)
 
+    @retry_on_conflict
     async def save(self, request: WebRequest, key: str, name: str) -> bytes:
         task, form = await self._open(request, key, name), request.form()
         if form.text("delete", ""):
@@ -102,8 +106,14 @@ class TaskPages(Pages):
         target = task.view if chosen == key else await self._cloud.calendars.open(user, chosen)
         try:
             target.require(Edit)
-            fields = typed.fields(opened, task.due, self._now(request))
-            item = await self._tasks.update(task, fields)
+            if has_base(form):
+                task.view.require(Edit)
+                present = self._stored(request, task)
+                typed = merge_task(form, opened, typed, present)
+                opened = present
+            elif form.text("keeps_time", ""):
+                typed = replace(typed, due_time=self._stored(request, task).due_time)
+            item = await self._update(task, typed.fields(opened, task.due, self._now(request)))
             if target.key == task.view.key:
                 steps = await steps_back(task.view, task.item, item)
             else:
@@ -115,6 +125,16 @@ class TaskPages(Pages):
                 raise WebError(400, sentence(error)) from None
             return await self._page(request, task, typed, opened, sentence(error))
         return _done(request, tr("Task saved"), steps)
+
+    async def _update(self, task: Task, fields: TaskFields) -> Item:
+        try:
+            return await self._tasks.update(task, fields)
+        except ObjectChanged as error:
+            raise Conflict(0, None) from error
+
+    def _stored(self, request: WebRequest, task: Task) -> TypedTask:
+        zone = time_zone(request)
+        return TypedTask.of(task, self._lists.row(task, zone), zone)
 
     async def tick(self, request: WebRequest, key: str, name: str) -> bytes:
         task, form = await self._open(request, key, name), request.form()

@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.cache import memoized
-from penncloud.platform.i18n import Listed, message_of, tr, trn
+from penncloud.platform.i18n import message_of, tr, translate, trn
 from penncloud.services.calendars.ical.fields import Alarm, BadEvent, alarms_of
 from penncloud.services.calendars.ical.links import (
     Attachment,
@@ -31,6 +31,7 @@ from penncloud.services.calendars.ical.times import Time, zone_of
 from penncloud.services.identity.profiles import BadProfile, check_time_zone, find_zone
 from penncloud.web.calendars._dates import date_text
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_of
+from penncloud.web.core.edits import Shown
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form, parse_number
 
@@ -101,15 +102,6 @@ class When(msgspec.Struct, frozen=True):
     def weekday(self) -> str:
         day = read_day(self.start_date)
         return WEEKDAYS[day.weekday()] if day else ""
-
-    @property
-    def text(self) -> str:
-        """Only for a result of `of`."""
-        times = (self.start_date, self.start_time), (self.end_date, self.end_time)
-        skeleton = "yMMMd" if self.all_day else "yMMMdjm"
-        start, end = (date_text(datetime.fromisoformat("T".join(x)), skeleton) for x in times)
-        span = tr("{start} to {end}", start=start, end=end)
-        return span if self.all_day else Listed.of((span, self.zone), " ")
 
     def time_zone(self, reader: tzinfo) -> tzinfo:
         """Raises BadEvent."""
@@ -287,3 +279,10 @@ def reminder_text(minutes: int) -> str:
             1: trn("{count} minute after the start", "{count} minutes after the start", count),
         }
     return texts[unit]
+
+
+REMINDER_LABELS: Final = {
+    "minutes": Shown(
+        tr("Reminders"), lambda chosen: "\n".join(translate(reminder_text(x)) for x in chosen)
+    )
+}

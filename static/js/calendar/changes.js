@@ -81,8 +81,8 @@ export function perform({ effects = [], send, text, canUndo = false }) {
     text,
     async send() {
       const result = await tracked(send);
-      // It can know more, such as that a room is not free.
-      if (isApplied && (result.message !== text || (canUndo && !result.undo))) {
+      // It can know more, such as that a room is not free. A question about a conflict has hidden the notice.
+      if (isApplied && (result.wasAsked || result.message !== text || (canUndo && !result.undo))) {
         showResult(result);
       }
       return result;

@@ -1,11 +1,12 @@
 // The details and the form of an event, in the dialog of the calendar or as a page. Forms are sent without leaving the page, so
 // nothing that was typed is lost if the server cannot be reached.
 
+import { resolveConflict } from "../core/conflicts.js";
 import { Drafts } from "../core/drafts.js";
 import { fetchWatched, repeating, RequestFailed } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { isPlainClick, parsePage } from "../core/navigation.js";
-import { showNotice } from "../core/notice.js";
+import { hideNotice, showNotice } from "../core/notice.js";
 import { keepDraft } from "./drafts.js";
 import { assist } from "./event-form.js";
 
@@ -43,6 +44,13 @@ async function send(form, body) {
   });
   if (response.headers.get("content-type") === "application/json") {
     const result = await response.json();
+    if (result.conflict) {
+      hideNotice(); // It says already that the event is saved.
+      if (await resolveConflict(result.conflict, { body })) {
+        const answer = await send(form, body);
+        return answer.result ? { result: { ...answer.result, wasAsked: true } } : answer;
+      }
+    }
     if (!response.ok) {
       throw new Error(result.error);
     }

@@ -12,3 +12,19 @@ export function editsOf(draft) {
   const opened = JSON.parse(fields.get("opened") ?? "{}");
   return [...fields].filter(([name, value]) => name === "calendar" || (name in opened && value !== opened[name]));
 }
+
+/**
+ * Return `opened` for a form that gets the edits of a draft. These hide newer values, which the user has thus not seen.
+ * @param {string} opened
+ * @param {string} draft
+ */
+export function openedWithDraft(opened, draft) {
+  const values = JSON.parse(opened);
+  const earlier = JSON.parse(new URLSearchParams(draft).get("opened") ?? "{}");
+  for (const [name, typed] of editsOf(draft)) {
+    if (typed !== values[name]) {
+      values[name] = earlier[name];
+    }
+  }
+  return JSON.stringify(values);
+}

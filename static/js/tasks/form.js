@@ -3,7 +3,7 @@
 import { Drafts } from "../core/drafts.js";
 import { holdPage } from "../core/leaving.js";
 import { afterActions } from "../core/notice.js";
-import { editsOf } from "./edits.js";
+import { editsOf, openedWithDraft } from "./edits.js";
 import { bodyOf, send } from "./requests.js";
 import { addRow } from "./rows.js";
 
@@ -12,7 +12,10 @@ const drafts = new Drafts("calendar-draft:", { isPerTab: true, isText: true });
 
 /** @param {HTMLFormElement} form @param {string} url */
 function keepDraft(form, url) {
-  for (const [name, value] of editsOf(drafts.read(url) ?? "")) {
+  const draft = drafts.read(url) ?? "";
+  const opened = /** @type {HTMLInputElement} */ (form.elements.namedItem("opened"));
+  opened.value = openedWithDraft(opened.value, draft);
+  for (const [name, value] of editsOf(draft)) {
     const field = /** @type {HTMLInputElement | null} */ (form.elements.namedItem(name));
     if (field && field.value !== value) {
       field.value = value;

@@ -1,0 +1,171 @@
+"""Merges the form of an event or task with what others have saved since it was opened.
+
+These forms carry the values with which they were `opened`, and the base follows from those. Their field
+`base` has only the author's choices. The forms of version 0.6 lack it, and cannot show the question.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, Final
+
+from msgspec.structs import asdict, replace
+
+from penncloud.platform.i18n import Listed, tr, translate, trc
+from penncloud.services.base.edits import Base, EditConflict, values_of
+from penncloud.services.base.list_edits import base_with_items, merge_with_items
+from penncloud.services.calendars.ical.fields import Alarm, BadEvent
+from penncloud.services.formats.addresses import NamedAddress
+from penncloud.services.mail.message.typed_addresses import as_typed
+from penncloud.web.calendars._attendees import read_addresses
+from penncloud.web.calendars._dates import date_text
+from penncloud.web.calendars._repetition import Repetition
+from penncloud.web.calendars._task_form import TypedTask
+from penncloud.web.calendars._task_rows import PRIORITIES
+from penncloud.web.calendars._typed import Typed, When, read_day, reminder_text
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
+from penncloud.web.core.forms import Form
+
+_MOMENTS: Final = ("due", "reminder")  # of a task, each with a date and a time
+
+
+def _moment_text(day: str, clock: str) -> str:
+    """Return what was typed if it is not a time."""
+    typed = f"{day} {clock}".strip()
+    try:
+        return date_text(datetime.fromisoformat(typed), "yMMMdjm" if clock else "yMMMd")
+    except (ValueError, OverflowError):
+        return typed
+
+
+def _when_text(when: When) -> str:
+    start = _moment_text(when.start_date, "" if when.all_day else when.start_time)
+    end = _moment_text(when.end_date, "" if when.all_day else when.end_time)
+    span = tr("{start} to {end}", start=start, end=end)
+    return span if when.all_day else Listed.of((span, when.zone), " ")
+
+
+def _alarms_text(alarms: Iterable[Alarm]) -> str:
+    mail = trc("way to reach somebody", "Mail")
+    lines = []
+    for each in alarms:
+        way = mail if each.action == "EMAIL" else tr("Notification")
+        lines.append(Listed.of((reminder_text(each.minutes_before), way), ", "))
+    return "\n".join(map(translate, lines))
+
+
+def _priority_text(typed: str) -> str:
+    return next((text for number, text in PRIORITIES.items() if str(number) == typed), typed)
+
+
+_TASK_LABELS: Final = {
+    "title": Shown(tr("Title")),
+    "notes": Shown(tr("Notes"), is_long=True),
+    "due": Shown(tr("Due"), lambda moment: _moment_text(*moment)),
+    "repeat": Shown(trc("repetition", "Repeat"), lambda repeat: Repetition(repeat).text()),
+    "priority": Shown(tr("Priority"), _priority_text),
+    "assignee": Shown(tr("Assigned to")),
+    "reminder": Shown(tr("Remind me"), lambda moment: _moment_text(*moment)),
+}
+
+
+def _event_labels(event: Typed) -> dict[str, Shown]:
+    start = read_day(event.when.start_date)
+    return {
+        "calendar": Shown(tr("Calendar")),
+        "title": Shown(tr("Title")),
+        "when": Shown(tr("When"), _when_text),
+        "repetition": Shown(
+            trc("repetition", "Repeat"), lambda x: x.text(start, read_day(x.until))
+        ),
+        "place": Shown(tr("Place")),
+        "description": Shown(tr("Description"), is_long=True),
+        "attendees": Shown(tr("Attendees")),
+        "rooms": Shown(tr("Rooms and instruments")),
+        "reminders": Shown(tr("Reminders"), _alarms_text),
+        "attachments": Shown(
+            tr("Attachments"), lambda files: "\n".join(x.name or x.url for x in files)
+        ),
+        "is_private": Shown(tr("Private")),
+        "is_free": Shown(tr("Show the time as free")),
+        "meeting": Shown(tr("Video call")),
+    }
+
+
+def has_base(form: Form) -> bool:
+    return "base" in form.fields
+
+
+def _base(form: Form, opened: Mapping[str, object]) -> Base:
+    return Base.parse(f"{base_with_items(opened)} {read_base(form)}")
+
+
+async def merge_event(
+    context: WebContext, form: Form, opened: Typed, changes: Mapping[str, Any], present: Typed
+) -> Typed:
+    """Return `present` with the author's changes. Raises ConflictQuestion, or without a base EditConflict."""
+    seen = _with_lists(values_of(opened, changes))
+    mine = _with_lists(changes)
+    theirs = _with_lists(values_of(present, changes))
+    people: dict[str, NamedAddress] = {}
+    if "attendees" in changes and present.attendees != opened.attendees:
+        with suppress(BadEvent):  # An app has stored a bad address. The texts are compared then.
+            people = await _list_attendees(context, seen, mine, theirs)
+    if has_base(form):
+        with ask_on_conflict(_event_labels(present), form):
+            merged = merge_with_items(_base(form, seen), mine, theirs)
+    else:
+        merged = merge_with_items(base_with_items(seen), mine, theirs)
+    if isinstance(merged.get("attendees"), tuple):
+        merged["attendees"] = as_typed(people[each] for each in merged["attendees"])
+    return replace(present, **merged)
+
+
+def _with_lists(values: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: list(x) if isinstance(x, tuple) else x for name, x in values.items()}
+
+
+async def _list_attendees(
+    context: WebContext, *versions: dict[str, Any]
+) -> dict[str, NamedAddress]:
+    """Replace each text of attendees by its addresses, and return the people. Raises BadEvent."""
+    found = [await read_addresses(context, each["attendees"]) for each in versions]
+    people: dict[str, NamedAddress] = {}
+    for version, addresses in zip(versions, found, strict=True):
+        version["attendees"] = sorted(addresses)
+        people |= addresses
+    return people
+
+
+def conflict_text(conflict: EditConflict, present: Typed) -> str:
+    """Return the message above the form of an event that has no base."""
+    labels, described = _event_labels(present), []
+    for each in conflict.fields:
+        shown = labels[each.name]
+        value = translate(shown.text_of(each.stored))[:500]
+        described.append(tr("{field} (now “{value}”)", field=shown.label, value=value))
+    return tr(
+        "While you were editing, somebody else changed {fields}."
+        " Nothing is saved yet. Save again to keep what you have typed.",
+        fields=Listed.of(described),
+    )
+
+
+def merge_task(form: Form, opened: TypedTask, typed: TypedTask, present: TypedTask) -> TypedTask:
+    """Return `present` with the author's changes. Raises ConflictQuestion."""
+    base = _base(form, _task_values(opened))
+    with ask_on_conflict(_TASK_LABELS, form):
+        merged = base.merge(_task_values(typed), _task_values(present))
+    for name in _MOMENTS:
+        merged[f"{name}_date"], merged[f"{name}_time"] = merged.pop(name)
+    return TypedTask(**merged)
+
+
+def _task_values(task: TypedTask) -> dict[str, Any]:
+    values = asdict(task)
+    for name in _MOMENTS:
+        values[name] = values.pop(f"{name}_date"), values.pop(f"{name}_time")
+    return values
