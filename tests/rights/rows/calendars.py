@@ -225,6 +225,7 @@ CALENDAR = [
     sees(f"GET ({PAGE}/sharing|{API}/shares)", MANAGE, shows="newcomer"),
     does(f"GET {API}/link", MANAGE),
     changes(f"POST {PAGE}/sharing (names=stranger&right=read|remove=newcomer)", MANAGE),
+    changes(f"POST {PAGE}/sharing names=newcomer&right=read&base=x:y", MANAGE),
     changes(f'(PUT|DELETE) {API}/shares/newcomer {{"right": "write"}}', MANAGE),
     does(f'(POST {PAGE}/link right=busy|PUT {API}/link {{"right": "busy"}})', MANAGE),
     changes(f"(POST {PAGE}/link revoke=1|DELETE {API}/link)", MANAGE),
