@@ -306,6 +306,15 @@ class ChatTests(PurgeCase):
         self.do(self.cloud.chat.deletion.start(self.send(f"GET {_CHANNEL}").json["id"]))
         self.assert_gone()
 
+    def test_channel_in_the_trash(self):
+        self.add_message()
+        channel = self.send(f"GET {_CHANNEL}").json["id"]
+        self.do(self.cloud.chat.trash().add(channel))
+        self.wait()
+        self.assertTrue(self.traces())
+        self.purge()
+        self.assertEqual(self.traces(), [])
+
 
 class CalendarAndContactTests(PurgeCase):
     def assert_gone(self):

@@ -24,9 +24,11 @@ from penncloud.cli._command import (
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import SYSTEM
+from penncloud.services.base.trash import KEPT_DAYS
 from penncloud.services.chat.channels.channels import ChannelChanges
 from penncloud.services.chat.channels.overview import ChatChannel
 from penncloud.services.cloud import Cloud
+from penncloud.services.formats.times import utc_time
 
 
 def add_to(commands: Any) -> None:
@@ -67,11 +69,25 @@ def add_to(commands: Any) -> None:
     unarchive = add_command(
         actions, "unarchive", "open an archived channel again", partial(_archive, False)
     )
-    delete = add_command(actions, "delete", "delete a channel with its messages and files", _delete)
-    delete.add_argument("--yes", action="store_true", help="confirm; this cannot be undone")
-    for parser in (list_, show):
+    delete = add_command(
+        actions,
+        "delete",
+        "move a channel with its messages and files to the trash",
+        _delete,
+        details=f"It can be restored for {KEPT_DAYS} days, or until `penncloud purge`.",
+    )
+    delete.add_argument("--yes", action="store_true", help="confirm")
+    trash = add_command(actions, "trash", "list the deleted channels that can be restored", _trash)
+    restore = add_command(
+        actions,
+        "restore",
+        "bring a deleted channel back, without guests and webhooks",
+        _restore,
+        details="Of several channels with one name, it takes the last deleted. For another one, give its id.",
+    )
+    for parser in (list_, show, trash):
         add_json_option(parser)
-    named = (show, create, set_, add, remove, archive, unarchive, delete)
+    named = (show, create, set_, add, remove, archive, unarchive, delete, restore)
     for parser in named:
         parser.add_argument("channel", metavar="CHANNEL", help="name of the channel")
     for parser in (add, remove):
@@ -83,7 +99,7 @@ def add_to(commands: Any) -> None:
         )
     for parser in (create, add):
         add_url_option(parser)
-    for parser in (list_, *named):
+    for parser in (list_, trash, *named):
         add_cluster_options(parser)
 
 
@@ -179,10 +195,30 @@ def _delete(arguments: argparse.Namespace) -> int:
         channel = (await cloud.chat.admin.open(arguments.channel)).channel
         if not arguments.yes:
             raise ConfigurationError(
-                f"add --yes to delete #{channel.name} with all its messages; this cannot be undone"
+                f"add --yes to move #{channel.name} with all its messages to the trash"
             )
         await cloud.chat.admin.delete(actor(), channel.id)
-        await cloud.chat.deletion.delete_data(channel.id)
+        await cloud.chat.trash().settle(channel.id)
         print(f"Deleted #{channel.name}.")
 
     return with_cloud(arguments, delete)
+
+
+def _trash(arguments: argparse.Namespace) -> int:
+    async def show(cloud: Cloud) -> None:
+        channels = [
+            {"name": x.channel.name, "id": x.channel.id, "deleted": utc_time(x.deleted_at)}
+            async for x in cloud.chat.trash().latest()
+        ]
+        rows = [(x["name"], x["id"], f"{x['deleted']:%Y-%m-%d %H:%M} UTC") for x in channels]
+        print_list(arguments, ("CHANNEL", "ID", "DELETED"), rows, channels=channels)
+
+    return with_cloud(arguments, show)
+
+
+def _restore(arguments: argparse.Namespace) -> int:
+    async def restore(cloud: Cloud, by: str) -> str:
+        channel, remarks = await cloud.chat.admin.restore(by, arguments.channel)
+        return "\n".join([f"Restored #{channel.name}.", *remarks])
+
+    return change_cloud(arguments, restore)

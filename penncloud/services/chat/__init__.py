@@ -11,6 +11,7 @@ message is `Messages.post`.
 - `text/`: from the text of a message to HTML
 - `indexing`, `search`: the text index of each channel; the search in all of them
 - `webhooks`, `slack/`: messages from programs; Slack's formats and its exports
-- `group_channels`, `administration`, `deletion`: channels of groups; changes by administrators; deleting one
+- `group_channels`, `administration`: channels of groups; changes by administrators
+- `trash`, `deletion`: deleting and restoring a channel; deleting it forever
 - `authorship`: the messages in an export, and those of a deleted account
 """

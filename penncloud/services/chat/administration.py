@@ -8,10 +8,11 @@ from typing import Final, Unpack
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.rights import SYSTEM, Read
+from penncloud.services.base.trash import CannotRestore
 from penncloud.services.chat.access import Access, group_members
-from penncloud.services.chat.channels.channels import ChannelChanges, Channels
-from penncloud.services.chat.deletion import ChannelDeletion
+from penncloud.services.chat.channels.channels import ChannelChanges, Channels, channel_name
 from penncloud.services.chat.model import BadChannel, Channel, NoSuchChannel
+from penncloud.services.chat.trash import ChannelTrash
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import NoSuchAccount, check_not_foreign, get_account
 from penncloud.services.identity.guests.recipients import stored_name
@@ -23,12 +24,12 @@ _NAMES_IN_ENTRY: Final = 50
 class ChannelAdministration:
     """`actor` is for the audit log. The methods raise NoSuchChannel, BadChannel and Unavailable."""
 
-    def __init__(self, common: Common, channels: Channels, deletion: ChannelDeletion) -> None:
+    def __init__(self, common: Common, channels: Channels, trash: ChannelTrash) -> None:
         self._table = common.table
         self._audit = common.audit
         self._guests = common.guests
         self._channels = channels
-        self._deletion = deletion
+        self._trash = trash
 
     async def open(self, name: str) -> Access[Read]:
         """Return a channel by its name or id. Direct conversations are not for administrators."""
@@ -72,7 +73,7 @@ class ChannelAdministration:
             await self._audit.record(actor, f"remove {user} from channel", access.channel.name)
 
     async def delete(self, actor: str, name: str) -> Channel:
-        """Delete a channel. A job deletes its data within minutes."""
+        """Move a channel to the trash."""
         channel = (await self.open(name)).channel
         if channel.is_general:
             raise BadChannel(tr("#general cannot be deleted."))
@@ -85,9 +86,21 @@ class ChannelAdministration:
                 )
             )
         entry = await self._audit.start(actor, "delete channel", channel.name)
-        await self._deletion.start(channel.id)
+        await self._trash.add(channel.id)
         await self._audit.finish(entry, "done")
         return channel
+
+    async def restore(self, actor: str, name: str) -> tuple[Channel, Sequence[str]]:
+        """Restore the channel with this id, or the last one with this name. Return it with remarks.
+
+        Raises CannotRestore, NotInTrash.
+        """
+        async for trashed in self._trash.latest():
+            channel = trashed.channel
+            if name == channel.id or channel_name(name) == channel.name:
+                restored = await self._trash.bring_back(actor, channel.id)
+                return (await self.open(channel.id)).channel, restored.remarks
+        raise CannotRestore(f"the trash has no channel {name}; see `penncloud channel trash`")
 
     async def _record_members(self, actor: str, channel: Channel, users: Sequence[str]) -> None:
         for some in chunks(users, _NAMES_IN_ENTRY):

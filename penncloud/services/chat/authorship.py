@@ -23,13 +23,16 @@ from penncloud.services.chat.access import Access, find_access, unchecked_access
 from penncloud.services.chat.channels.channels import Channels
 from penncloud.services.chat.channels.lists import Lists
 from penncloud.services.chat.deletion import delete_row
+from penncloud.services.chat.history import History
 from penncloud.services.chat.model import (
     ANY_CHANGES,
     CHANGES,
     INFO,
+    MEMBERS,
     MESSAGES,
     REPLIES,
     SENT,
+    TRASHED,
     BadChannel,
     Channel,
     Message,
@@ -39,7 +42,7 @@ from penncloud.services.chat.model import (
 from penncloud.services.chat.posting.attachments import Attachments, exported_path
 from penncloud.services.chat.posting.typists import forget_typists
 from penncloud.services.formats.times import utc_time
-from penncloud.services.identity.accounts import NoSuchAccount
+from penncloud.services.identity.accounts import NoSuchAccount, find_person_account, is_person_name
 from penncloud.services.identity.profiles import former_member
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import Conflict, Table
@@ -95,26 +98,41 @@ class Authorship:
 
         The `successor` is the user that a guest becomes, and gets both.
         """
-        async for access in self._channels_of(user):
-            channel, has_changed = access.channel, False
-            row = channel_row(self._table, channel.id)
+        async for channel_id in self._lists.all_ever(user):
+            row = channel_row(self._table, channel_id)
+            access = await find_access(self._table, SYSTEM, channel_id)
+            if access is None:
+                await self._forget_in_trash(channel_id, user, successor)
+                continue
+            channel = access.channel
             if successor:
                 await self._pass_on(access, user, successor)
-            for pages in (row.pages(MESSAGES), row.pages(REPLIES)):
-                async for page in pages:
-                    named = [each for each in page if _names(each.value, user)]
-                    for batch in chunks(named, _RENAMED_AT_ONCE):
-                        await _rename(row, batch, user, successor)
-                        has_changed = True
-            if has_changed:
-                await row.mutate([CHANGES.append(ANY_CHANGES)])
-            await row.delete_all(SENT.under(user))
+            await _rename_everywhere(row, user, successor)
             await forget_typists(self._table, channel.id)
             if user in channel.people:
                 await self._channels.release(by_people(channel.people), channel.id)
                 await self._leave_conversation(channel, user)
             elif channel.has_own_members:
                 await self._channels.drop_member(channel, user)
+
+    async def _forget_in_trash(self, channel_id: str, user: str, successor: str) -> None:
+        row = channel_row(self._table, channel_id)
+        if await row.read(TRASHED):
+            if successor:
+                await self._lists.note_author(successor, channel_id)
+            await _rename_everywhere(row, user, successor)
+
+    async def forget_departed(self, channel_id: str, since: float) -> None:
+        """Replace the names of the accounts that were deleted since a time without `forget` for a channel."""
+        row = channel_row(self._table, channel_id)
+        names = set(await row.keys(MEMBERS))
+        async for message in History(row).everything():
+            names.update((message.author, message.pinned_by), *message.reactions.values())
+        for name in sorted(filter(is_person_name, names)):
+            if not await self._lists.has_been_in(name, channel_id):
+                account = await find_person_account(self._table, name)
+                if account is None or account.created >= int(since):
+                    await _rename_everywhere(row, name, "")
 
     async def _pass_on(self, access: Access[Read], guest: str, user: str) -> None:
         await self._lists.note_author(user, access.channel.id)
@@ -144,6 +162,19 @@ class Authorship:
             await delete_row(row, last=INFO)
         else:
             await row.put_if_version(INFO, info.version, replace(info.value, people=people))
+
+
+async def _rename_everywhere(row: Row, user: str, successor: str) -> None:
+    has_changed = False
+    for pages in (row.pages(MESSAGES), row.pages(REPLIES)):
+        async for page in pages:
+            named = [each for each in page if _names(each.value, user)]
+            for batch in chunks(named, _RENAMED_AT_ONCE):
+                await _rename(row, batch, user, successor)
+                has_changed = True
+    if has_changed:
+        await row.mutate([CHANGES.append(ANY_CHANGES)])
+    await row.delete_all(SENT.under(user))
 
 
 async def _rename(

@@ -1,4 +1,4 @@
-"""Deleting a channel with all its data.
+"""Deleting a channel with all its data forever. Administrators first move it to the `trash`.
 
 One mutation replaces the cell `info` by `deleted`, which ends all access. The rest can be interrupted, and a
 job repeats it. That job also deletes what requests in flight have written meanwhile.
@@ -22,7 +22,9 @@ from penncloud.services.chat.model import (
     GENERAL_ID,
     INFO,
     MEMBERS,
+    TRASHED,
     Channel,
+    TrashedChannel,
     audience_of,
     by_people,
     channel_row,
@@ -68,20 +70,25 @@ class ChannelDeletion:
             await self._jobs.schedule(CHANNEL_DELETION, channel_id, MARGIN_S)
             await row.mutate([*info.replace(None), _DELETED.put(info.value)])
         if channel := await row.get(_DELETED):
-            await self._release_names(channel)
+            await self.release_names(channel)
             await self._documents.audience_changed(audience_of(channel_id))
+
+    @retry_on_conflict
+    async def start_for_trashed(self, trashed: TrashedChannel) -> None:
+        """Like `start`, unless the channel has been restored."""
+        row = channel_row(self._table, trashed.channel.id)
+        slot = await row.read(TRASHED)
+        if slot.value == trashed:
+            await self._jobs.schedule(CHANNEL_DELETION, trashed.channel.id, MARGIN_S)
+            await row.mutate([*slot.replace(None), _DELETED.put(trashed.channel)])
 
     async def delete_data(self, channel_id: str) -> None:
         """Handle the job `CHANNEL_DELETION`."""
         row = channel_row(self._table, channel_id)
-        if await row.read(INFO) or channel_id == GENERAL_ID:
+        if any(await row.read_many((INFO, TRASHED))) or channel_id == GENERAL_ID:
             return
         if channel := await row.get(_DELETED):
-            await self._release_names(channel)
-            # A renaming that was interrupted has left a second name.
-            async for name in DIRECTORY.open(self._table).scan(BY_NAME):
-                if name.value == channel_id:
-                    await self._channels.release(name.column, channel_id)
+            await self.release_all_names(channel)
             await self._attachments.delete_all(channel_id)
             await forget_typists(self._table, channel_id)
             for user in channel.people or await group_members(self._table, channel.group):
@@ -93,7 +100,14 @@ class ChannelDeletion:
         await delete_row(row, last=_DELETED)
         await self._jobs.schedule(INDEXING, channel_id)  # It deletes the index of the messages.
 
-    async def _release_names(self, channel: Channel) -> None:
+    async def release_all_names(self, channel: Channel) -> None:
+        """Also release a second name, which an interrupted renaming has left."""
+        await self.release_names(channel)
+        async for name in DIRECTORY.open(self._table).scan(BY_NAME):
+            if name.value == channel.id:
+                await self._channels.release(name.column, channel.id)
+
+    async def release_names(self, channel: Channel) -> None:
         name = by_people(channel.people) if channel.is_direct else BY_NAME[channel.name]
         await self._channels.release(name, channel.id)
         if channel.group:

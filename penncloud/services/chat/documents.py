@@ -13,7 +13,7 @@ from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.rights import SYSTEM, Edit, Read
 from penncloud.services.chat.access import Access, access_stamp, find_access
 from penncloud.services.chat.channels.channels import Channels
-from penncloud.services.chat.model import audience_of
+from penncloud.services.chat.model import INFO, TRASHED, audience_of, channel_row
 from penncloud.services.chat.posting.messages import Messages
 from penncloud.services.cooperation import Document, DocumentFolder, SharedDocuments
 from penncloud.services.identity.audiences import AudienceSource
@@ -48,7 +48,8 @@ class ChannelAudiences(AudienceSource):
     async def shows_poll(self, key: str, poll_id: str) -> bool:
         access = await find_access(self._table, SYSTEM, key)
         if access is None:
-            return False
+            # The polls of a channel in the trash return with it.
+            return any(await channel_row(self._table, key).read_many((INFO, TRASHED)))
         page = await access.history.latest()
         while not any(each.poll == poll_id for each in page.messages):
             if not (page.more and page.messages):

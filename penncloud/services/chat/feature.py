@@ -48,6 +48,7 @@ from penncloud.services.chat.saved import REMINDING, SAVED_ROWS, SavedMessages
 from penncloud.services.chat.search import CHANNEL, MESSAGE, ChatSearch
 from penncloud.services.chat.slack.records import IMPORTS_ROW, EarlierImports
 from penncloud.services.chat.statuses import STATUS_ROW, Statuses
+from penncloud.services.chat.trash import SETTLING, TRASH_ROW, ChannelTrash
 from penncloud.services.chat.webhooks import Webhooks
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
@@ -75,6 +76,7 @@ class ChatFeature(Feature):
         SAVED_ROWS,
         STATUS_ROW,
         THREAD_ROWS,
+        TRASH_ROW,
         TYPING_ROWS,
         UPLOAD_ROWS,
     )
@@ -103,9 +105,12 @@ class ChatFeature(Feature):
         self.unread = UnreadCounts(common.table, common.environment, self.lists)
         self.overview = Overview(common)
         self.deletion = ChannelDeletion(common, self.channels, self.lists, self.attachments)
-        self.admin = ChannelAdministration(common, self.channels, self.deletion)
         self.of_groups = GroupChannels(common.table, self.channels, self.lists, self.deletion)
         self._authorship = Authorship(common.table, self.channels, self.lists, self.attachments)
+        self._trash = ChannelTrash(
+            common, self.channels, self.lists, self.attachments, self._authorship, self.deletion
+        )
+        self.admin = ChannelAdministration(common, self.channels, self._trash)
         self._search = ChatSearch(common, self.channels, self.lists)
         self._indexer = Indexer(common)
 
@@ -114,12 +119,16 @@ class ChatFeature(Feature):
             self._table, self.lists, self._common.people, self._environment.now
         )
 
+    def trash(self) -> ChannelTrash:
+        return self._trash
+
     def offers(self) -> Sequence[object]:
         return (ChannelAudiences(self._table, self.channels),)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {
             CHANNEL_DELETION: self.deletion.delete_data,
+            SETTLING: self._trash.settle,
             COLLECTION: self.attachments.collect,
             NOTIFYING: self._notifier.handle_marks,
             REMINDING: self.saved.remind,
@@ -180,6 +189,7 @@ class ChatFeature(Feature):
         return Inheritance()  # The messages stay.
 
     async def delete(self, owner: str) -> None:
+        await self._trash.forget_group(owner)
         await self.attachments.delete_unsent(owner)
         await self.statuses.clear(owner)
         await self.webhooks.end_all(owner)
@@ -191,6 +201,7 @@ class ChatFeature(Feature):
 
     async def purge(self, key: str, *, is_urgent: bool) -> None:
         if is_urgent:
+            await self._trash.purge(key)
             if await self._common.jobs.find(CHANNEL_DELETION, key):
                 await self._common.job_runner.run_now(CHANNEL_DELETION, key)
             await self.attachments.blobs.collect_now(channel_row(self._table, key))
@@ -200,6 +211,7 @@ class ChatFeature(Feature):
         ids = {each.decode() for each in await DIRECTORY.open(self._table).values(WHOLE_ROW)}
         # The directory lacks deleted channels, and the conversations with deleted users.
         ids.update(await self._common.purging.requested_keys(self.name))
-        for kind in (CHANNEL_DELETION, COLLECTION, INDEXING):
+        ids.update([each.channel.id async for each in self._trash.latest()])
+        for kind in (CHANNEL_DELETION, COLLECTION, INDEXING, SETTLING):
             ids.update([key async for key, _ in self._common.jobs.all(kind) if key])
         return sorted({GENERAL_ID, *ids})

@@ -16,7 +16,7 @@ Servers of version 0.3 read and append the cells `m/` of `general`, and ignore u
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Final, Literal
 from urllib.parse import quote
 
 import msgspec
@@ -33,12 +33,14 @@ from penncloud.services.base.records import (
     ChangeLog,
     Column,
     Columns,
+    Identity,
     Row,
     RowKind,
     Slot,
     digest,
     json_of,
 )
+from penncloud.services.base.trash_list import TRASH_LIST
 from penncloud.store.table import PutCell, Table
 
 GENERAL_ID: Final = "C000000000000"
@@ -118,6 +120,21 @@ class Channel(msgspec.Struct, frozen=True, omit_defaults=True):
         return "/chat" if self.is_general else f"/chat/c/{quote(self.name or self.id)}"
 
 
+class TrashedChannel(msgspec.Struct, frozen=True):
+    channel: Channel
+    deleted_ms: int
+    group: Identity
+
+    @property
+    def deleted_at(self) -> float:
+        return self.deleted_ms / 1000
+
+    @property
+    def entry(self) -> Column[Literal[True]]:
+        """The column in the list of the trash."""
+        return TRASH_LIST[self.deleted_ms, self.channel.id]
+
+
 class Attachment(msgspec.Struct, frozen=True, omit_defaults=True):
     """A file in a message. `width` and `height` are those of its preview in pixels, or 0 if it has none."""
 
@@ -184,6 +201,9 @@ CHANNEL_ROWS: Final = RowKind(
     includes=[BLOB_CELLS],
 )
 INFO: Final = CHANNEL_ROWS.column("info", json_of(Channel), "the settings")
+TRASHED: Final = CHANNEL_ROWS.column(
+    "trashed", json_of(TrashedChannel), "the settings, while the channel is in the trash"
+)
 MEMBERS: Final = CHANNEL_ROWS.columns("member/USER", MARK, "a member")
 MEMBER_COUNT: Final = CHANNEL_ROWS.column("members", COUNTER, "the cells `member/`")
 REMOVALS: Final = CHANNEL_ROWS.column("removals", COUNTER, "increases whenever a member leaves")

@@ -18,6 +18,7 @@ from penncloud.services.base.records import UNKNOWN, Identity
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.secrets import Secret
+from penncloud.services.base.trash import CannotRestore, NotInTrash
 from penncloud.services.common import Common
 from penncloud.services.formats.csv_tables import write_rows
 from penncloud.services.forms.answers import Answers, id_for
@@ -39,11 +40,13 @@ from penncloud.services.forms.rows import (
     OWNER_ROWS,
     POLL_ROW,
     TOTALS,
+    TRASHED,
     UPKEEP,
     VOTERS,
     AnswerFile,
     FileReferences,
 )
+from penncloud.services.forms.trash import TRASH_EXPIRY, FormTrash, as_restored
 from penncloud.services.forms.upkeep import FormNotifications, Upkeep
 from penncloud.services.identity.accounts import find_identity
 from penncloud.services.identity.public_links import StolenLinks
@@ -70,13 +73,17 @@ class FormsFeature(Feature):
         self.answers = Answers(common, self.forms)
         self.links = FormLinks(common, self.forms)
         self.dates = DatePolls(common, self.forms)
+        self._trash = FormTrash(common, self.forms)
         self._upkeep = Upkeep(common, self.forms, self.answers, self.dates)
 
     def offers(self) -> Sequence[object]:
         return AudiencePolls(self._table, self.forms), self.links
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
-        return {UPKEEP: self._upkeep.run}
+        return {UPKEEP: self._upkeep.run, TRASH_EXPIRY: self._trash.expire}
+
+    def trash(self) -> FormTrash:
+        return self._trash
 
     def notification_source(self) -> FormNotifications:
         return FormNotifications(self.forms)
@@ -175,6 +182,7 @@ class FormsFeature(Feature):
         await self.delete(guest)
 
     async def delete(self, owner: str) -> None:
+        await self._trash.empty(owner)
         async for entry in OWNER_ROWS.open(self._table, owner).scan(OWNED):
             access = await self.forms.as_system(entry.key[-ID_CHARS:])
             if access is None:
@@ -185,13 +193,19 @@ class FormsFeature(Feature):
         await super().delete(owner)
 
     async def purge(self, key: str, *, is_urgent: bool) -> None:
+        if is_urgent:
+            await self._trash.purge(key)
         await self._upkeep.clean(key)
 
     async def further_purge_keys(self) -> list[str]:
-        return [key async for key, _ in self._common.jobs.all(UPKEEP) if key]
+        jobs = self._common.jobs
+        return sorted(
+            {key for kind in (UPKEEP, TRASH_EXPIRY) async for key, _ in jobs.all(kind) if key}
+        )
 
     async def repair_restored(self, row: bytes) -> None:
         for owner in OWNER_ROWS.values_of(row) or ():
+            await self._trash.schedule_all(owner)
             async for access in self.forms.all_of(owner):
                 await self.forms.count(access.form)
 
@@ -204,22 +218,32 @@ class FormsFeature(Feature):
                 restoration.present += 1
                 continue
             try:
-                await self._common.quotas.check(restoration.owner, access.totals.size_bytes)
-                await self._copy(saved.forms, access)
-            except (BlobDamaged, QuotaExceeded) as error:
+                await self._bring_back(saved.forms, access)
+            except (BlobDamaged, CannotRestore, QuotaExceeded) as error:
                 restoration.add(title, str(error))
             else:
                 restoration.add(title)
 
+    async def _bring_back(self, saved: Forms, access: Access[Edit]) -> None:
+        form = access.form
+        trashed = await self.forms.row(form.id).get(TRASHED)
+        if trashed and trashed.form.owner != form.owner:
+            raise CannotRestore(f"it is in the trash of {trashed.form.owner}")
+        try:
+            # The form in the trash also has the answers that came after the backup.
+            await self._trash.restore(form.owner, form.id, closes=True)
+        except NotInTrash:
+            await self._common.quotas.check(form.owner, access.totals.size_bytes)
+            await self._copy(saved, access)
+
     async def _copy(self, saved: Forms, access: Access[Edit]) -> None:
         """Restore a deleted form, closed and without its public link. It appears with the last write."""
-        design = replace(access.form.design, is_public=False)
-        form = replace(access.form, design=design, link_secret="", is_closed=True)
+        form, totals = as_restored(access.form, access.totals, is_closed=True)
         source, row = saved.row(form.id), self.forms.row(form.id)
         await self.forms.erase(form.id)
         await self.forms.enlist(form)
         async for answer in source.scan(ANSWERS):
-            order = [] if design.is_anonymous else [ORDER[answer.value.position].mark()]
+            order = [] if form.design.is_anonymous else [ORDER[answer.value.position].mark()]
             await row.mutate([answer.column.put(answer.value), *order])
         async for file in source.scan(FILES):
             writer = await self.forms.blobs.create(row)
@@ -227,10 +251,6 @@ class FormsFeature(Feature):
                 await writer.write(piece)
             copy = AnswerFile(file.value.name, await writer.finish())
             await row.mutate([*writer.publish_operations(), file.column.put(copy)])
-        size_bytes = (
-            access.totals.size_bytes + len(FORM.encode(form)) - len(FORM.encode(access.form))
-        )
-        totals = replace(access.totals, untold={}, unannounced=0, size_bytes=size_bytes)
         await row.mutate(
             [FORM.put(form), TOTALS.put(totals), VOTERS.put(await source.get(VOTERS) or [])]
         )

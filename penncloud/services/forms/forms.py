@@ -47,6 +47,7 @@ from penncloud.services.forms.rows import (
     POLL_ROW,
     POLLS,
     TOTALS,
+    TRASHED,
     UPKEEP,
     Form,
     FormKind,
@@ -165,6 +166,8 @@ class Forms:
             form_id = digest_of(
                 await self.tokens.sign(f"form {identity} {owner} {audience} {token}")
             )
+            while not audience and await self.row(form_id).read(TRASHED):
+                form_id = digest_of(form_id)
         design = checked_design(design, self._new_id)
         form = self._with_link(
             Form(form_id, owner, kind, design, int(common.environment.now()), audience, zone=zone)
@@ -295,7 +298,7 @@ class Forms:
         return await self.change(access.form.id, apply)
 
     async def delete(self, access: Access[Edit]) -> None:
-        """Delete a form with its answers and files."""
+        """Delete a form with its answers and files forever. Users delete with `FormTrash.add`."""
         form = access.form
         operations: list[SubOperation] = [FORM.delete(), TOTALS.delete(), DELETED.put(form)]
         await self._common.jobs.mutate(self.row(form.id), operations, UPKEEP, form.id)

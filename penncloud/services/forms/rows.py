@@ -9,8 +9,18 @@ import msgspec
 from penncloud.platform.i18n import Locale
 from penncloud.services.base.blobs import BLOB_CELLS, BlobRef
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.records import INTEGER, MARK, TEXT, UNKNOWN, Identity, RowKind, json_of
+from penncloud.services.base.records import (
+    INTEGER,
+    MARK,
+    TEXT,
+    UNKNOWN,
+    Column,
+    Identity,
+    RowKind,
+    json_of,
+)
 from penncloud.services.base.references import BackupCell, Reference, ReferenceFinder
+from penncloud.services.base.trash_list import TRASH_CELLS, TRASH_LIST
 from penncloud.services.forms.questions import Design, Values
 from penncloud.services.forms.totals import Totals
 
@@ -80,6 +90,17 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
         return not self.is_closed and (self.design.closes_s is None or now < self.design.closes_s)
 
 
+class TrashedForm(msgspec.Struct, frozen=True):
+    form: Form
+    deleted_ms: int
+    size_bytes: int
+
+    @property
+    def entry(self) -> Column[Literal[True]]:
+        """The column in the row of the owner."""
+        return TRASH_LIST[self.deleted_ms, self.form.id]
+
+
 class Answer(msgspec.Struct, frozen=True, omit_defaults=True):
     """An answer. That to an anonymous form has only `id` and `values`.
 
@@ -108,7 +129,9 @@ class AnswerFile(msgspec.Struct, frozen=True):
     blob: BlobRef
 
 
-OWNER_ROWS: Final = RowKind("forms/{owner}", "The list of an owner's forms.", is_counted=True)
+OWNER_ROWS: Final = RowKind(
+    "forms/{owner}", "The list of an owner's forms.", includes=[TRASH_CELLS], is_counted=True
+)
 OWNED: Final = OWNER_ROWS.columns("form/POSITION", INTEGER, "the bytes that are counted for a form")
 ANSWERED: Final = OWNER_ROWS.columns(
     "answered/POSITION", MARK, "a form that the user may have answered by name"
@@ -124,6 +147,9 @@ POLLS: Final = POLL_ROW.columns(
 
 FORM_ROWS: Final = RowKind("form/{id}", "A form or poll with its answers.", includes=[BLOB_CELLS])
 FORM: Final = FORM_ROWS.column("form", json_of(Form), "the questions and settings")
+TRASHED: Final = FORM_ROWS.column(
+    "trashed", json_of(TrashedForm), "the form, while it is in the trash"
+)
 DELETED: Final = FORM_ROWS.column(
     "deleted", json_of(Form), "the form, while its row is being deleted"
 )

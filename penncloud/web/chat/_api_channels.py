@@ -170,7 +170,7 @@ async def change_any_channel(call: Call, name: Name, body: ChannelChange) -> Cha
 
 @admin_api.route("DELETE", "/channels/{name}", NO_SUCH_CHANNEL, BAD_CHANNEL)
 async def delete_channel(call: Call, name: Name) -> None:
-    """Delete a channel. Its messages and files are gone a few minutes later."""
+    """Move a channel with its messages and files to the trash, where it stays for 30 days."""
     await call.cloud.chat.admin.delete(call.user, name)
 
 

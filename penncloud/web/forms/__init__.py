@@ -38,7 +38,7 @@ _ERRORS: Final[ErrorStatuses] = {
 
 def mount(app: Application, context: WebContext) -> None:
     feature = context.cloud.feature(FormsFeature)
-    editor = EditorPages(context, feature.forms)
+    editor = EditorPages(context, feature.forms, feature.trash())
     answering = AnswerPages(context, feature.forms, feature.answers, feature.dates)
     results = ResultPages(context, feature)
     context.navigation.add(tr("Forms"), "/forms", icon="chart")

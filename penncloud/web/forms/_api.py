@@ -226,8 +226,8 @@ async def change_form(call: Call, form: str, body: FormChange) -> PublicForm:
 
 @api.route("DELETE", "/forms/{form}", _MISSING, _NOT_ALLOWED)
 async def delete_form(call: Call, form: str) -> None:
-    """Delete a form with its answers and files."""
-    await _feature(call).forms.delete((await _open(call, form)).require(Edit))
+    """Move a form with its answers and files to the trash. The poll of a channel is deleted for good."""
+    await _feature(call).trash().add((await _open(call, form)).require(Edit))
 
 
 @api.route(

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.rights import Edit, NotAllowed
+from penncloud.services.base.trash import KEPT_DAYS
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.forms.forms import Access, FormChanged, Forms
 from penncloud.services.forms.questions import (
@@ -24,6 +25,7 @@ from penncloud.services.forms.questions import (
     QuestionKind,
     bad_places,
 )
+from penncloud.services.forms.trash import FormTrash
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
@@ -53,6 +55,7 @@ _KINDS: Final[dict[QuestionKind, str]] = {
 class EditorPages:
     _context: WebContext
     _forms: Forms
+    _trash: FormTrash
 
     async def show_list(self, request: WebRequest) -> bytes:
         user, query, context = request.login.name, request.query, self._context
@@ -125,8 +128,10 @@ class EditorPages:
     async def delete(self, request: WebRequest, address: str) -> bytes:
         access = await self._open(request, address)
         if not request.form().text("confirmed", ""):
-            return form_page(self._context, request, "delete.html", access, is_answer=False)
-        await self._forms.delete(access)
+            return form_page(
+                self._context, request, "delete.html", access, is_answer=False, kept_days=KEPT_DAYS
+            )
+        await self._trash.add(access)
         return see_other(request, f"/forms?owner={access.form.owner}")
 
     async def _open(self, request: WebRequest, address: str) -> Access[Edit]:

@@ -3,6 +3,7 @@
 import json
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.base.trash import CannotRestore
 from penncloud.services.chat.model import CHANNEL_ROWS
 from penncloud.services.identity.accounts import NoSuchAccount
 from tests.cli.people.test_accounts import CommandCase
@@ -42,6 +43,13 @@ class ChannelTests(CommandCase):
         self.assertRaises(ConfigurationError, self.channel, "delete", "hiring")
         self.assertIn("managers: grace\n", self.channel("show", "hiring"))
         self.channel("delete", "hiring", "--yes")
+        self.assertRegex(self.channel("trash"), f"hiring +{shown['channel']['id']} ")
+        self.assertEqual(self.channel("restore", "#Hiring"), "Restored #hiring.\n")
+        self.assertEqual(json.loads(self.channel("show", "hiring", "--json")), shown)
+        self.assertEqual(json.loads(self.channel("trash", "--json")), {"channels": []})
+        self.assertRaises(CannotRestore, self.channel, "restore", "hiring")
+        self.channel("delete", "hiring", "--yes")
+        self.successResultOf(self.world.cloud.chat.purge(shown["channel"]["id"], is_urgent=True))
         left = self.successResultOf(self.world.table.scan(CHANNEL_ROWS.row(shown["channel"]["id"])))
         self.assertFalse(left.cells)
         self.assertRegex(self.run_command("audit"), r"delete channel +hiring +done")

@@ -42,6 +42,7 @@ DIRECT = Thing(
     "conversation", MANAGER, {x: {MANAGER, EDITOR, DISABLED} for x in (READ, EDIT, BELONG)}
 )
 GENERAL = Thing("general_channel", MANAGER, {READ: USERS})
+DELETED = Thing("deleted_channel", ADMIN, {READ: {ADMIN}})
 
 PAGE = "/chat/c/$channel"
 API = "/api/v1/chat/channels/$channel"
@@ -72,6 +73,9 @@ def build(world):
     world.make(GENERAL, WRITE)
     for thing in (PRIVATE, PUBLIC, GROUP, DIRECT):
         _add_messages(world, thing)
+    deleted = world.send(MANAGER, 'POST /api/v1/chat/channels {"name": "$secret"}', DELETED)
+    world.define(DELETED, channel=deleted.json["id"])
+    world.make(DELETED, "DELETE /api/v1/channels/$channel")
 
 
 def _add_messages(world, thing):
@@ -199,8 +203,13 @@ OPEN_TO_USERS = [
     does("LIVE channels:statuses", USERS),
     hears("chat", USERS, WRITE),
 ]
+TRASH = [
+    sees("GET /trash?part=chat", READ),
+    changes("POST /trash?part=chat id=chat:$channel(|&action=delete)", READ),
+]
 
 SECTIONS = [
+    Section("trash", [DELETED], "chat", TRASH),
     Section("notifications", (PRIVATE, GROUP), "chat", NOTIFICATIONS),
     Section("views", (PRIVATE, GROUP, DIRECT), "chat", VIEWS),
     Section("list", [DIRECT], "chat", CONVERSATION),

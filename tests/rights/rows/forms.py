@@ -38,6 +38,9 @@ def build(world):
         world.define(thing, key=form["id"], form_owner=owner, public=form["path"])
         world.make(thing, f"POST {PAGE} multipart q-a=$secret&q-file=$secret")
         world.define(thing, answer=world.make(thing, f"GET {API}/answers").json["answers"][0]["id"])
+        old = f'{{"owner": "{owner}", "design": {{"title": "$secret"}}}}'
+        world.define(thing, trashed=world.make(thing, f"POST /api/v1/forms {old}").json["id"])
+        world.make(thing, "DELETE /api/v1/forms/$trashed")
     design = '{"design": {"title": "Seminar", "has_waiting_list": true, "places": %d}}'
     seminar = "/api/v1" + world.make(OWN, f"POST /api/v1/forms {design % 0}").json["path"]
     world.make(OWN, f'PUT {seminar}/answer {{"values": {{}}}}')
@@ -50,6 +53,8 @@ ROWS = [
     changes("POST /forms owner=$form_owner&title=New", EDIT),
     does("POST /forms copy=$key&title=New", EDIT),
     changes('POST /api/v1/forms {"owner": "$form_owner", "design": {"title": "New"}}', EDIT),
+    sees("GET /trash?part=forms", EDIT),
+    changes("POST /trash?part=forms id=forms:$trashed(|&action=delete)", EDIT),
     does(f"GET {PAGE}/edit", EDIT),
     changes(f"POST {PAGE}/(edit title=New|closed closed=1)", EDIT),
     changes(f"POST {PAGE}(|/answers/$answer)/delete confirmed=1", EDIT),

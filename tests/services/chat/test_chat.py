@@ -347,7 +347,7 @@ class InterruptionTests(ChatCase):
         renaming = self.channels.update(self.create(), name="team")
         self.interrupt(renaming, lambda row, x: row == DIRECTORY.row() and "name/lab" in repr(x))
         deleted = self.do(self.chat.admin.delete("admin", "team"))
-        self.do(self.chat.deletion.delete_data(deleted.id))
+        self.do(self.chat.trash().settle(deleted.id))
         self.assertEqual(self.create().channel.name, "lab")
 
 

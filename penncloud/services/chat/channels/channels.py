@@ -244,7 +244,7 @@ class Channels:
         if "managers" in changed:
             await self._check_managers(old, changes["managers"])
         if "name" in changed:
-            await self._claim_name(changes["name"], old.id)
+            await self.claim_name(changes["name"], old.id)
         new = await _change(manager.writable_row(), old.id, fields)
         if manager.is_audited():
             await self.record_changes(access.user, old, new, changes)
@@ -420,7 +420,8 @@ class Channels:
             user, Notification(key, MENTION.name, title, channel.topic, url, actor)
         )
 
-    async def _claim_name(self, name: str, channel_id: str) -> None:
+    async def claim_name(self, name: str, channel_id: str) -> None:
+        """Let a name lead to a channel. Raises ChannelNameTaken."""
         if name == GENERAL_NAME:
             raise _taken(name)
         try:

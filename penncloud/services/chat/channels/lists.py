@@ -169,6 +169,10 @@ class Lists:
                     seen.add(channel_id)
                     yield channel_id
 
+    async def has_been_in(self, user: str, channel_id: str) -> bool:
+        """Return whether a channel was ever listed for this account, and not only for a namesake."""
+        return any(await self._row(user).read_many((_ENTRIES[channel_id], _FORMER[channel_id])))
+
     @retry_on_conflict
     async def add(self, user: str, channel: Channel, *, is_closed: bool = False) -> None:
         """Put a channel into a list, unless it is there. Its messages so far count as read.

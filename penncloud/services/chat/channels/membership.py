@@ -21,6 +21,7 @@ from penncloud.services.base.records import COUNTER, MARK, json_of
 from penncloud.services.chat.model import (
     CHANNEL_ROWS,
     INFO,
+    MEMBER_COUNT,
     MEMBERS,
     Channel,
     channel_in,
@@ -101,6 +102,27 @@ async def find_successor(table: Table, channel: Channel, manager: str) -> str:
         return ""
     members = [each for each in await by_seniority(table, channel) if each not in channel.managers]
     return await _first_enabled(table, members)
+
+
+async def present_managers(table: Table, channel: Channel) -> tuple[str, ...]:
+    """Return the managers of a channel that leaves the trash, with a successor if none of them can act."""
+    members = await by_seniority(table, channel)
+    managers = [each for each in channel.managers if each in members]
+    needs_successor = channel.managers and not await _first_enabled(table, managers)
+    if needs_successor and (successor := await _first_enabled(table, members)):
+        managers.append(successor)
+    return tuple(sorted(managers))
+
+
+@retry_on_conflict
+async def drop_from_trashed(table: Table, channel_id: str, user: str) -> None:
+    """End a membership in a channel that is in the trash."""
+    row = channel_row(table, channel_id)
+    member, follower = await row.read_many((MEMBERS[user], _FOLLOWERS[user]))
+    if follower:
+        await row.mutate([*follower.replace(None), _FOLLOWER_COUNT.add(-1)])
+    if member:
+        await row.mutate([*member.replace(None), MEMBER_COUNT.add(-1)])
 
 
 async def _first_enabled(table: Table, users: Iterable[str]) -> str:

@@ -282,6 +282,21 @@ class Attachments:
         following = await self.blobs.next_collection(row)
         return min(times if following is None else [*times, following], default=None)
 
+    async def set_counted(self, channel_id: str, *, is_counted: bool) -> None:
+        """Free the space of a channel's files for the trash, or count them again, even beyond a quota."""
+        for columns in (_UNSENT, _FILES):
+            async for each in self._row(channel_id).scan(columns):
+                size = max(each.value.blob.size, MIN_COUNTED_BYTES) if is_counted else 0
+                await self._recount(channel_id, each.value, size)
+
+    @retry_on_conflict
+    async def _recount(self, channel_id: str, file: StoredFile, size: int) -> None:
+        uploads = UPLOAD_ROWS.open(self._table, file.host or file.uploader)
+        # Without an entry, the uploader is deleted, and the name may be somebody else's.
+        entry = await uploads.read(_SIZES[channel_id, file.blob.id])
+        if entry.value is not None and entry.value != size:
+            await uploads.mutate([*entry.replace(size), *add_to_used(size - entry.value)])
+
     async def delete_all(self, channel_id: str) -> None:
         """Delete all files of a channel, before its row is deleted."""
         row = self._row(channel_id)

@@ -1,0 +1,208 @@
+"""The trash of forms.
+
+One mutation replaces the cell `form` by `trashed`. The answers and files stay where they are. Servers of 0.6
+find no form in such a row, and leave it alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
+from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.base.records import Row, Slot
+from penncloud.services.base.rights import Edit, Right
+from penncloud.services.base.trash import KEPT_S, NotInTrash, Restored, TrashBin, TrashItem
+from penncloud.services.base.trash_list import latest_entries
+from penncloud.services.common import Common
+from penncloud.services.forms.answers import MAX_FORM_BYTES
+from penncloud.services.forms.forms import ADDRESS, Access, Forms
+from penncloud.services.forms.rows import (
+    DELETED,
+    FORM,
+    OWNER_ROWS,
+    TOTALS,
+    TRASHED,
+    UPKEEP,
+    Form,
+    TrashedForm,
+)
+from penncloud.services.forms.totals import Totals
+from penncloud.services.identity.grants import member_right
+from penncloud.services.identity.groups import find_group
+from penncloud.store.table import Conflict, SubOperation
+
+TRASH_EXPIRY: Final = JobKind("forms-trash", "Deletes a form whose time in the trash has ended.")
+_OWNERS_AT_ONCE: Final = 16
+
+
+def as_restored(old: Form, totals: Totals, *, is_closed: bool) -> tuple[Form, Totals]:
+    """Return a form without its public link, and with nothing that its job would still send."""
+    design = replace(old.design, is_public=False)
+    form = replace(old, design=design, link_secret="", is_closed=is_closed)
+    if design != old.design:
+        form = replace(form, revision=old.revision + 1)
+    if old.event and old.event.step == "chosen":
+        form = replace(form, event=None, outcome="")
+    elif old.event:
+        form = replace(form, event=replace(old.event, step="sent"))
+    size_bytes = totals.size_bytes + len(FORM.encode(form)) - len(FORM.encode(old))
+    return form, replace(totals, untold={}, unannounced=0, size_bytes=size_bytes)
+
+
+@frozen
+class FormTrash(TrashBin):
+    """The key of an item is the id of its form. The methods raise Unavailable."""
+
+    _common: Common
+    _forms: Forms
+
+    async def add(self, access: Access[Edit]) -> None:
+        """Delete a form for a user. The poll of a channel has no trash, like its message."""
+        if access.form.audience:
+            await self._forms.delete(access)
+            return
+        form_id, jobs = access.form.id, self._common.jobs
+        await jobs.schedule(TRASH_EXPIRY, form_id, TRASH_EXPIRY.delay_s)
+        await self._move(form_id, int(self._common.environment.now() * 1000))
+        await self._forms.count(access.form)
+        await self._common.purging.request_notifications()
+
+    @retry_on_conflict
+    async def _move(self, form_id: str, deleted_ms: int) -> None:
+        row = self._forms.row(form_id)
+        form, totals = await row.read_many((FORM, TOTALS))
+        if form.value is None or totals.value is None:
+            return
+        trashed = TrashedForm(form.value, deleted_ms, totals.value.size_bytes)
+        await self._list(form.value.owner).mark(trashed.entry)
+        # Rewriting the totals makes the changes that are in flight fail.
+        await row.mutate([*totals.replace(totals.value), FORM.delete(), TRASHED.put(trashed)])
+
+    async def items(
+        self, user: str, limit: int, before: tuple[float, str] | None
+    ) -> Sequence[TrashItem]:
+        async def latest_of(owner: str) -> list[TrashItem]:
+            items = []
+            async for trashed in self._kept(owner, before):
+                items.append(_item(trashed, user))
+                if len(items) == limit:
+                    break
+            return items
+
+        groups = await self._common.groups.find_all(await self._common.groups.of(user))
+        owners = [user, *(x.name for x in groups if member_right(x, user) >= Right.EDIT)]
+        found = await gather_limited(_OWNERS_AT_ONCE, map(latest_of, owners))
+        merged = [item for items in found for item in items]
+        return sorted(merged, key=lambda each: each.position, reverse=True)[:limit]
+
+    @retry_on_conflict
+    async def restore(self, user: str, key: str, *, closes: bool = False) -> Restored:
+        """`user` can also be the group that owns the form."""
+        slot, trashed = await self._open(user, key)
+        row, old = self._forms.row(key), trashed.form
+        old_totals = await row.get(TOTALS, Totals())
+        form, totals = as_restored(old, old_totals, is_closed=closes or old.is_closed)
+        await self._common.quotas.check(form.owner, totals.size_bytes)
+        await self._forms.enlist(form)
+        operations = [*slot.replace(None), FORM.put(form), TOTALS.put(totals)]
+        await self._common.jobs.mutate(row, operations, UPKEEP, key)
+        await self._forms.count(form)
+        await self._list(form.owner).delete(trashed.entry)
+        remarks, title = [], form.design.title
+        if old.link_secret:
+            remarks.append(tr("The public link to “{title}” no longer works.", title=title))
+        if old_totals.untold or form.event != old.event:
+            remarks.append(tr("Waiting messages about “{title}” were not sent.", title=title))
+        return Restored(f"/forms/{key}/results", tuple(remarks))
+
+    async def remove(self, user: str, key: str) -> None:
+        _, trashed = await self._open(user, key)
+        await self._erase(trashed)
+
+    async def empty(self, owner: str) -> None:
+        async for trashed in self._kept(owner):
+            await self._erase(trashed)
+
+    async def purge(self, form_id: str) -> None:
+        """Delete a form forever, if it is in the trash."""
+        if trashed := await self._forms.row(form_id).get(TRASHED):
+            await self._erase(trashed)
+
+    async def schedule_all(self, owner: str) -> None:
+        async for trashed in self._kept(owner):
+            await self._common.jobs.schedule(TRASH_EXPIRY, trashed.form.id)
+
+    async def expire(self, form_id: str) -> float | None:
+        """Handle the job `TRASH_EXPIRY`. It also completes an `add` that was interrupted."""
+        trashed = await self._forms.row(form_id).get(TRASHED)
+        if trashed is None:
+            return None
+        ends = trashed.deleted_ms / 1000 + KEPT_S
+        if ends <= self._common.environment.now():
+            await self._erase(trashed)
+            return None
+        await self._forms.count(trashed.form)
+        await self._limit_size(trashed.form.owner)
+        return ends
+
+    async def _limit_size(self, owner: str) -> None:
+        """Drop the oldest forms. Otherwise, uploading and deleting in turn could fill the disks."""
+        if quota := await self._common.quotas.quota(owner):
+            room_bytes = quota + MAX_FORM_BYTES
+            async for trashed in self._kept(owner):
+                room_bytes -= trashed.size_bytes
+                if room_bytes < 0:
+                    await self._erase(trashed)
+
+    async def _erase(self, trashed: TrashedForm) -> None:
+        form = trashed.form
+        row = self._forms.row(form.id)
+        slot = await row.read(TRASHED)
+        if slot.value != trashed:
+            return
+        operations: list[SubOperation] = [*slot.replace(None), TOTALS.delete(), DELETED.put(form)]
+        with suppress(Conflict):  # Somebody has just restored or erased it.
+            await self._common.jobs.mutate(row, operations, UPKEEP, form.id)
+            await self._list(form.owner).delete(trashed.entry)
+            await self._forms.erase(form.id)
+
+    async def _open(self, user: str, key: str) -> tuple[Slot[TrashedForm], TrashedForm]:
+        if not ADDRESS.fullmatch(key):
+            raise NotInTrash
+        slot = await self._forms.row(key).read(TRASHED)
+        if slot.value is None:
+            raise NotInTrash
+        owner = slot.value.form.owner
+        group = await find_group(self._common.table, owner)
+        may_edit = user == owner or member_right(group, user) >= Right.EDIT
+        # The list ends with its owner, so a later one with the same name has no entry.
+        if not (may_edit and await self._list(owner).get(slot.value.entry)):
+            raise NotInTrash
+        return slot, slot.value
+
+    async def _kept(
+        self, owner: str, before: tuple[float, str] | None = None
+    ) -> AsyncIterator[TrashedForm]:
+        async for deleted_ms, form_id in latest_entries(self._list(owner), before):
+            trashed = await self._forms.row(form_id).get(TRASHED)
+            if trashed and (trashed.form.owner, trashed.deleted_ms) == (owner, deleted_ms):
+                yield trashed
+
+    def _list(self, owner: str) -> Row:
+        return OWNER_ROWS.open(self._common.table, owner)
+
+
+def _item(trashed: TrashedForm, user: str) -> TrashItem:
+    form = trashed.form
+    place = "" if form.owner == user else form.owner
+    label = tr("Form") if form.kind == "form" else tr("Poll")
+    return TrashItem(
+        form.id, "form", label, "chart", form.design.title, trashed.deleted_ms / 1000, place
+    )
