@@ -97,6 +97,15 @@ class Base:
     def __bool__(self) -> bool:
         return bool(self._digests)
 
+    @property
+    def names(self) -> Sequence[str]:
+        """The fields, in the order in which the page has named them."""
+        return list(self._digests)
+
+    def with_defaults(self, values: Mapping[str, object]) -> Base:
+        """Return a base whose author has seen these values in the fields that this one does not name."""
+        return Base.parse(f"{Base.of(values)} {self}")
+
     def has_seen(self, name: str, value: object) -> bool:
         """Return whether the author has seen this value in a field."""
         return self._digests.get(name) == _digest(value)
