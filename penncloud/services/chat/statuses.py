@@ -13,6 +13,7 @@ import msgspec
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import RowCache, RowKind, json_of, valid_until
 from penncloud.services.chat.text.emojis import emoji_for, one_emoji
 from penncloud.services.formats.times import utc_time
@@ -43,6 +44,26 @@ STATUS_ROW: Final = RowKind("chat-statuses", "The statuses of all users.")
 _STATUSES: Final = STATUS_ROW.columns("status/USER", json_of(Status), "emoji, text and end")
 
 
+def status_fields(status: Status | None) -> dict[str, Status | None]:
+    """Return the one field of an edit: an end belongs to its text. Forms have the end in whole seconds."""
+    if status and status.ends:
+        status = Status(status.emoji, status.text, status.ends // 1)
+    return {"status": status}
+
+
+def _checked(emoji: str, text: str, ends: float | None) -> Status | None:
+    emoji, text = emoji.strip()[:100], " ".join(text.split())
+    if not (emoji or text):
+        return None
+    symbol = one_emoji(emoji or DEFAULT_EMOJI) or emoji_for(emoji)
+    if symbol is None:
+        raise BadStatus(tr("Choose one emoji."))
+    if len(text) > MAX_STATUS_CHARACTERS:
+        raise BadStatus(tr("This status is too long."))
+    text = "".join(each for each in text if unicodedata.category(each) not in ("Cc", "Cs"))
+    return Status(symbol, text, ends)
+
+
 class Statuses:
     """The methods raise Unavailable."""
 
@@ -68,19 +89,19 @@ class Statuses:
             valid_until(min(ends))
         return found
 
-    async def set(self, user: str, emoji: str, text: str, ends: float | None = None) -> None:
-        """Replace a user's status. Without an emoji and a text, clear it. Raises BadStatus."""
-        emoji, text = emoji.strip()[:100], " ".join(text.split())
-        if not (emoji or text):
-            await self.clear(user)
-            return
-        symbol = one_emoji(emoji or DEFAULT_EMOJI) or emoji_for(emoji)
-        if symbol is None:
-            raise BadStatus(tr("Choose one emoji."))
-        if len(text) > MAX_STATUS_CHARACTERS:
-            raise BadStatus(tr("This status is too long."))
-        text = "".join(each for each in text if unicodedata.category(each) not in ("Cc", "Cs"))
-        await self._row.mutate([_STATUSES[user].put(Status(symbol, text, ends))])
+    async def set(
+        self, user: str, emoji: str, text: str, ends: float | None = None, base: Base = NO_BASE
+    ) -> None:
+        """Replace a user's status. Without an emoji and a text, clear it. Raises BadStatus, EditConflict."""
+        typed = _checked(emoji, text, ends)
+
+        def change(stored: Status | None) -> Status | None:
+            if stored is None or not stored.is_valid(self._now()):
+                return typed
+            mine = status_fields(typed)
+            return typed if base.merge(mine, status_fields(stored)) == mine else stored
+
+        await self._row.update(_STATUSES[user], change)
 
     async def clear(self, user: str) -> None:
         if await self._row.get(_STATUSES[user]):

@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from attrs import define, field, frozen
+from attrs import define, evolve, field, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.connections.connection_table import client_key
@@ -22,11 +22,13 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Size, tr
 from penncloud.platform.i18n.locales import NEUTRAL, reader_locale
 from penncloud.services.base.blobs import BlobWriter
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import UNKNOWN, Identity, name_of
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
 from penncloud.services.forms.forms import Access, Change, FormChanged, Forms, NoSuchForm, digest_of
+from penncloud.services.forms.merging import EXISTS_FIELD, merge_answers
 from penncloud.services.forms.questions import (
     MAX_ANSWERS,
     MAX_LINE_CHARS,
@@ -69,6 +71,13 @@ _PAGE: Final = 100
 
 class CannotAnswer(PennCloudError):
     """The form is closed, or does not take this answer. The message tells why."""
+
+
+class AnswerIsGone(CannotAnswer):
+    def __init__(self) -> None:
+        super().__init__(
+            tr("This answer was withdrawn or deleted meanwhile. Send it again to give a new one.")
+        )
 
 
 class NoSuchAnswer(PennCloudError):
@@ -127,6 +136,7 @@ class Submission:
     address: str = ""
     client: str = ""
     uploads: Mapping[str, Upload] = field(factory=dict)
+    base: Base = NO_BASE
 
 
 @define
@@ -213,7 +223,8 @@ class Answers:
     async def submit(self, access: Access[Read], sent: Submission) -> tuple[Answer, int]:
         """Store or replace an answer. Return it with its position on the waiting list, or 0.
 
-        Raises BadAnswer, CannotAnswer, FormChanged, NoPlace, TooManyAttempts, and the errors of `scan`.
+        Raises BadAnswer, CannotAnswer, EditConflict, FormChanged, NoPlace, TooManyAttempts, and the
+        errors of `scan`.
         """
         form = access.form
         self._check_audience(access)
@@ -356,7 +367,8 @@ class Answers:
             raise FormChanged(tr("Somebody has changed this form meanwhile."))
         stored = await change.row.read(ANSWERS[request.answer_id])
         old, size_bytes = stored.value, totals.size_bytes
-        answer = self._checked(form, request, old)
+        merged = self._merged(form, request, old)
+        answer = self._checked(form, merged, old)
         if old is None and totals.answers >= (
             MAX_DATE_ANSWERS if form.kind == "date" else MAX_ANSWERS
         ):
@@ -375,8 +387,8 @@ class Answers:
             design.tallies(old.values) if old else (),
             design.tallies(answer.values),
         )
-        await self._replace_files(change, answer, request.files)
-        for upload in (request.sent.uploads[x] for x in request.files if x in answer.values):
+        await self._replace_files(change, answer, merged.files)
+        for upload in (request.sent.uploads[x] for x in merged.files if x in answer.values):
             await upload.writer.check_not_expired()
             change.operations += upload.writer.publish_operations()
         if totals.size_bytes + len(ANSWERS.encode(answer)) - stored.size > max(
@@ -394,6 +406,23 @@ class Answers:
         change.operations.append(written := stored.column.put(answer))
         totals.size_bytes += len(written.value) - stored.size
         return answer, totals.position(answer.id)
+
+    def _merged(self, form: Form, request: _Request, old: Answer | None) -> _Request:
+        """Return a request that keeps what was changed elsewhere. Raises AnswerIsGone, EditConflict."""
+        base = request.sent.base
+        if old is None and base.has_seen(EXISTS_FIELD, True):
+            raise AnswerIsGone
+        if old is None or not base:
+            return request
+        typed = self._checked(form, request, old)
+        for key, file in request.files.items():
+            if old.values.get(key) != (file.name,):
+                # An upload is a change, also with the name of the file that its author has seen.
+                typed.values[key] = (file.name, "")
+        merged = merge_answers(base, form.design, typed, old)
+        files = {k: x for k, x in request.files.items() if x.name in merged.values.get(k, ())}
+        sent = evolve(request.sent, values=merged.values, name=merged.name, address=merged.address)
+        return evolve(request, sent=sent, files=files)
 
     def _checked(self, form: Form, request: _Request, old: Answer | None) -> Answer:
         design, sent = form.design, request.sent

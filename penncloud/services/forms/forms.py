@@ -19,6 +19,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.concurrency import KeyedLock, gather_limited, retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.migrations import VERSION_OF_0_6
 from penncloud.services.base.records import USED, Columns, Row
 from penncloud.services.base.rights import (
@@ -32,6 +33,7 @@ from penncloud.services.base.rights import (
 )
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.common import Common
+from penncloud.services.forms.merging import merge_designs
 from penncloud.services.forms.questions import BadForm, Design, checked_design, revised
 from penncloud.services.forms.rows import (
     ANSWERED,
@@ -168,7 +170,7 @@ class Forms:
             )
             while not audience and await self.row(form_id).read(TRASHED):
                 form_id = digest_of(form_id)
-        design = checked_design(design, self._new_id)
+        design = self.checked(design)
         form = self._with_link(
             Form(form_id, owner, kind, design, int(common.environment.now()), audience, zone=zone)
         )
@@ -259,19 +261,31 @@ class Forms:
         listed = [x for key, x in zip(keys, found, strict=False) if x and x.form.position == key]
         return listed, keys[limit - 1] if len(keys) > limit else ""
 
+    def checked(self, design: Design) -> Design:
+        """Return a design as it would be stored. Raises BadForm."""
+        return checked_design(design, self._new_id)
+
     async def revise(
-        self, access: Access[Edit], design: Design, revision: int | None = None
+        self,
+        access: Access[Edit],
+        design: Design,
+        revision: int | None = None,
+        base: Base = NO_BASE,
     ) -> Form:
-        """Replace the design, if it has this `revision`. Raises BadForm, FormChanged, QuotaExceeded."""
-        design = checked_design(design, self._new_id)
+        """Merge a design by its `base`. Without one, replace the design if it has this `revision`.
+
+        Raises BadForm, EditConflict, FormChanged, QuotaExceeded.
+        """
+        design = self.checked(design)
         room = await self._common.quotas.room(access.form.owner)
 
         async def apply(change: Change) -> Form:
             old = change.form
-            new = revised(old.design, design, change.totals.used_tallies)
+            merged = self.checked(merge_designs(base, design, old.design)) if base else design
+            new = revised(old.design, merged, change.totals.used_tallies)
             if new == old.design:
                 return old
-            if revision not in (None, old.revision):
+            if not base and revision not in (None, old.revision):
                 raise FormChanged(tr("Somebody has changed this form meanwhile."))
             change.form = self._with_link(replace(old, design=new, revision=old.revision + 1))
             if (added := len(FORM.encode(change.form)) - len(FORM.encode(old))) > 0:

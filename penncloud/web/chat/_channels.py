@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access
@@ -34,6 +35,7 @@ from penncloud.web.chat._frame import (
 from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.group_members import DONE, PER_PAGE
@@ -42,6 +44,12 @@ from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {**DONE, "settings": tr("Settings saved.")}
 _REFUSALS: Final = (AmbiguousNames, BadChannel, NoSuchAccount)
+_SETTINGS: Final = {
+    "name": tr("Name"),
+    "topic": tr("Topic"),
+    "managers": tr("Managers"),
+    "is_private": tr("Private"),
+}
 _SWITCHER_CHANNELS: Final = 6
 _CACHED_BYTES: Final = 16 * 1024 * 1024
 
@@ -182,6 +190,7 @@ class _ChannelPages(ChatPages):
         chat, access = self._cloud.chat, await self._open(request, name)
         channel, last = access.channel, request.query.text("after", "")
         names = await chat.overview.members_after(channel, last, PER_PAGE + 1)
+        sent_base = read_base(request.form()) if problem else NO_BASE
         return await self._form_page(
             request,
             "details",
@@ -191,6 +200,7 @@ class _ChannelPages(ChatPages):
             last=names[PER_PAGE - 1] if names[PER_PAGE:] else "",
             people=await self._cloud.people.get_many([*names, *channel.managers]),
             addresses={} if request.login.is_guest else await self._cloud.guests.addresses(names),
+            base=sent_base or Base.of(values_of(channel, _SETTINGS)),
             may_manage=await access.may_manage(),
             done=_DONE.get(request.query.text("done", ""), ""),
         )
@@ -205,7 +215,8 @@ class _ChannelPages(ChatPages):
             elif action == "remove":
                 await channels.remove(access, form.text("member"))
             else:
-                await channels.update(access, **self._settings(form))
+                with ask_on_conflict(_SETTINGS, form):
+                    await channels.update(access, read_base(form), **self._settings(form))
         except _REFUSALS as error:
             return await self.details(request, access.channel.id, sentence(error))
         return see_other(request, f"/chat/c/{access.channel.id}/details?done={action}")

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import msgspec
 
-from penncloud.platform.i18n import message_of
+from penncloud.platform.i18n import message_of, tr
+from penncloud.services.base.edits import Base
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.model import BadMessage, NoSuchMessage
 from penncloud.services.chat.posting.attachments import NoSuchAttachment
 from penncloud.services.chat.posting.flood import TooManyMessages
+from penncloud.services.chat.posting.messages import clean_text
 from penncloud.services.cooperation import CannotCreateDocument
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.quotas import QuotaExceeded
@@ -18,6 +20,7 @@ from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.chat._rendering import rendered_for_author
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.edits import Shown, ask_on_conflict
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
@@ -31,7 +34,11 @@ class _NewMessage(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class _Edit(msgspec.Struct, forbid_unknown_fields=True):
+    """`seen` is the text before the edit. A message that is still being sent has no base from a server."""
+
     text: str
+    seen: str | None = None
+    base: str = ""
 
 
 class _Reaction(msgspec.Struct, forbid_unknown_fields=True):
@@ -100,8 +107,15 @@ class _Posting(ChatPages):
 
     async def edit(self, request: WebRequest, name: str, message_id: str) -> bytes:
         access = await self._open(request, name)
-        text = await self._stored_text(access, request.json(_Edit).text)
-        await self._cloud.chat.messages.edit(access, message_id, text)
+        edit = request.json(_Edit)
+        mentions = await self._guest_mentions(access, f"{edit.text}\n{edit.seen}")
+        base = Base.parse(edit.base)
+        if edit.seen is not None:
+            base = base.with_defaults({"text": clean_text(mentions.stored(edit.seen))})
+        with ask_on_conflict({"text": Shown(tr("Message"), mentions.typed, is_long=True)}):
+            await self._cloud.chat.messages.edit(
+                access, message_id, mentions.stored(edit.text), base
+            )
         return json_response(request, {})
 
     async def delete(self, request: WebRequest, name: str, message_id: str) -> bytes:

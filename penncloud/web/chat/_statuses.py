@@ -5,11 +5,14 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 from datetime import datetime, time, timedelta, tzinfo
+from functools import partial
 from typing import Any, Final
 
 import msgspec
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import Base
 from penncloud.services.chat.statuses import (
     DEFAULT_EMOJI,
     MAX_STATUS_CHARACTERS,
@@ -17,11 +20,15 @@ from penncloud.services.chat.statuses import (
     BadStatus,
     Status,
     Statuses,
+    status_fields,
 )
+from penncloud.services.formats.times import local_message
 from penncloud.web.chat._frame import frame_values
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.edits import ConflictQuestion, Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import later_time, time_zone
 from penncloud.web.core.topics import Batch, Event, FullyStampedFeed
@@ -70,12 +77,31 @@ def _end_time(choice: str, typed: str, zone: tzinfo, now: float) -> float | None
     return later_time("", typed if choice == "typed" else choice, zone, now)
 
 
+def _base_of(form: Form) -> Base:
+    """The dialog is filled from the feed, so the field `seen` has the status itself, as JSON."""
+    try:
+        seen = msgspec.json.decode(form.text("seen", ""), type=Status | None)
+    except (msgspec.DecodeError, RecursionError):
+        return read_base(form)
+    return read_base(form).with_defaults(status_fields(seen))
+
+
+def _status_text(zone: tzinfo, status: Status | None) -> str:
+    if status is None:
+        return ""
+    text = f"{status.emoji} {status.text}"
+    if status.ends is None:
+        return text
+    return tr("{status} (until {time})", status=text, time=local_message(status.ends, zone))
+
+
 class _StatusPages(Pages):
     async def show(self, request: WebRequest) -> bytes:
         statuses = self._cloud.chat.statuses
         if not request.wants_page:
             return json_response(request, _complete_data(await statuses.all()))
-        return await self._page(request, await statuses.of(request.login.name))
+        own = await statuses.of(request.login.name)
+        return await self._page(request, own, msgspec.json.encode(own).decode())
 
     async def change(self, request: WebRequest) -> bytes:
         form, statuses, user = request.form(), self._cloud.chat.statuses, request.login.name
@@ -86,20 +112,32 @@ class _StatusPages(Pages):
                 await statuses.clear(user)
             else:
                 ends = _end_time(form.text("ends", ""), form.text("ends_at", ""), zone, now)
-                await statuses.set(user, emoji, text, ends)
+                shown = Shown(tr("Your status"), partial(_status_text, zone))
+                with ask_on_conflict({"status": shown}, form):
+                    await statuses.set(user, emoji, text, ends, _base_of(form))
         except (BadStatus, WebError) as error:
-            if not request.wants_page:
+            if isinstance(error, ConflictQuestion) or not request.wants_page:
                 raise
-            return await self._page(request, Status(emoji, text), sentence(error))
+            return await self._page(
+                request, Status(emoji, text), form.text("seen", ""), sentence(error)
+            )
         if request.wants_page:
             return see_other(request, "/chat/status?done=1")
         return await self.show(request)
 
-    async def _page(self, request: WebRequest, own: Status | None, problem: str = "") -> bytes:
+    async def _page(
+        self, request: WebRequest, own: Status | None, seen: str, problem: str = ""
+    ) -> bytes:
         values = await frame_values(self._context, request) | {"is_place": False}
         is_done = bool(request.query.text("done", ""))
         return self._context.page(
-            request, "chat/status.html", **values, own=own, problem=problem, is_done=is_done
+            request,
+            "chat/status.html",
+            **values,
+            own=own,
+            seen=seen,
+            problem=problem,
+            is_done=is_done,
         )
 
 

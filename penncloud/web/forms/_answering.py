@@ -18,6 +18,7 @@ from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.base.virus_scanner import ScannerUnavailable, ScanRefused
 from penncloud.services.forms.answers import (
     MAX_FILE_BYTES,
+    AnswerIsGone,
     Answers,
     CannotAnswer,
     Submission,
@@ -26,10 +27,12 @@ from penncloud.services.forms.answers import (
 )
 from penncloud.services.forms.dates import DatePolls
 from penncloud.services.forms.forms import Access, FormChanged, Forms
+from penncloud.services.forms.merging import answer_base
 from penncloud.services.forms.questions import MAX_FILE_QUESTIONS, BadAnswer
 from penncloud.services.forms.totals import NoPlace
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import LinkPreview, WebContext
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import (
     MAX_TEXT_BYTES,
@@ -41,6 +44,7 @@ from penncloud.web.core.forms import (
 )
 from penncloud.web.core.forms import Form as Fields
 from penncloud.web.core.request import WebRequest
+from penncloud.web.forms._labels import answer_labels
 from penncloud.web.forms._pages import form_page, open_form, path_of, zone_for
 
 MAX_BODY_BYTES: Final = (MAX_FILE_QUESTIONS + 1) * MAX_FILE_BYTES
@@ -75,11 +79,13 @@ class AnswerPages:
                 if receipt
                 else ""
             )
-            return await self._questions(request, access, Submission({}), problem, 404)
+            blank = Submission({}, base=answer_base(access.form.design, None))
+            return await self._questions(request, access, blank, problem, 404)
         receipt = "" if own.author else receipt
         if request.query.text("change", ""):
+            base = answer_base(access.form.design, own)
             return await self._questions(
-                request, access, Submission(own.values, receipt, own.name, own.address)
+                request, access, Submission(own.values, receipt, own.name, own.address, base=base)
             )
         return form_page(self._context, request, "answered.html", access, own=own, receipt=receipt)
 
@@ -128,8 +134,13 @@ class AnswerPages:
                 409,
             )
         elif not problems:
+            labels = answer_labels(access.form.design, zone_for(request, access.form))
             try:
-                await self._answers.submit(access, sent)
+                with ask_on_conflict(labels, fields, has_file=bool(sent.uploads)):
+                    await self._answers.submit(access, sent)
+            except AnswerIsGone as error:
+                problem, status = sentence(error), 409
+                sent = evolve(sent, base=answer_base(access.form.design, None))
             except BadAnswer as error:
                 problems = dict(error.problems)
             except (CannotAnswer, FormChanged, NoPlace, UploadExpired) as error:
@@ -208,7 +219,9 @@ def _submission(
     if not receipt and needs_receipt(access):
         files = [(each.name, each.writer.size) for each in uploads.values()]
         receipt = uid_of(fields) if access.user else uid_of(fields, values, name, address, files)
-    return Submission(values, receipt, name, address, request.client_address, uploads)
+    return Submission(
+        values, receipt, name, address, request.client_address, uploads, read_base(fields)
+    )
 
 
 @define

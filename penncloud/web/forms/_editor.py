@@ -12,43 +12,34 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.base.trash import KEPT_DAYS
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.forms.forms import Access, FormChanged, Forms
+from penncloud.services.forms.merging import design_base
 from penncloud.services.forms.questions import (
     BadForm,
     Design,
     Option,
     Question,
-    QuestionKind,
     bad_places,
 )
 from penncloud.services.forms.trash import FormTrash
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form as Fields
 from penncloud.web.core.forms import parse_number, uid_of
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
+from penncloud.web.forms._labels import KINDS, design_labels
 from penncloud.web.forms._pages import form_page, path_of
 
 _PAGE: Final = 30
-_KINDS: Final[dict[QuestionKind, str]] = {
-    "text": tr("Short text"),
-    "paragraph": tr("Long text"),
-    "choice": tr("One choice"),
-    "checkboxes": tr("Several choices"),
-    "dropdown": tr("Drop-down list"),
-    "scale": tr("Scale from 1 to 5"),
-    "number": trc("type of a question", "Number"),
-    "date": tr("Date"),
-    "email": tr("Mail address"),
-    "file": tr("File"),
-}
 
 
 @frozen
@@ -94,14 +85,19 @@ class EditorPages:
 
     async def show(self, request: WebRequest, address: str) -> bytes:
         access = await self._open_design(request, address)
-        return self._page(request, access, access.form.design, access.form.revision)
+        form = access.form
+        return self._page(request, access, form.design, form.revision, design_base(form.design))
 
     async def save(self, request: WebRequest, address: str) -> bytes:
         access, fields = await self._open_design(request, address), request.form()
         design = _read_design(fields, access.form.design, time_zone(request))
         revision = parse_number(fields.text("revision", ""))
+        base = read_base(fields)
         try:
-            saved = await self._forms.revise(access, design, revision)
+            with ask_on_conflict(
+                design_labels(design, access.form.design, time_zone(request)), fields
+            ):
+                saved = await self._forms.revise(access, design, revision, base)
         except FormChanged:
             problem: str = tr(
                 "Somebody has changed this form meanwhile. Save again to replace their changes, "
@@ -114,11 +110,16 @@ class EditorPages:
             if request.wants_page:
                 return see_other(request, f"{path_of(access)}/edit?saved=1")
             return self._page(
-                request, await self._open(request, address), saved.design, saved.revision
+                request,
+                await self._open(request, address),
+                saved.design,
+                saved.revision,
+                design_base(saved.design),
+                sent_base=design_base(self._forms.checked(design)),
             )
         if not request.wants_page:
             raise WebError(status, problem)
-        return self._page(request, access, design, revision, problem, status=status)
+        return self._page(request, access, design, revision, base, problem=problem, status=status)
 
     async def set_closed(self, request: WebRequest, address: str) -> bytes:
         access = await self._open(request, address)
@@ -149,10 +150,13 @@ class EditorPages:
         access: Access[Edit],
         draft: Design,
         revision: int | None,
-        problem: str = "",
+        base: Base,
         *,
+        problem: str = "",
         status: int = 422,
+        sent_base: Base = NO_BASE,
     ) -> bytes:
+        """`sent_base` is for a script that has saved, and goes on showing what it has sent."""
         return form_page(
             self._context,
             request,
@@ -161,9 +165,11 @@ class EditorPages:
             problem,
             status=status,
             draft=draft,
+            base=base,
+            sent_base=sent_base,
             revision=revision or "",
             last_day=_last_day(draft, time_zone(request)),
-            kinds=_KINDS,
+            kinds=KINDS,
             blank=Question("text", ""),
             is_saved=bool(request.query.text("saved", "")),
         )
@@ -186,7 +192,7 @@ def _read_design(fields: Fields, old: Design, zone: tzinfo) -> Design:
                 options.setdefault(question_id, []).append(Option(value, option_id, places))
     questions = (
         Question(
-            next((x for x in _KINDS if x == fields.text(f"kind-{each}", "")), "text"),
+            next((x for x in KINDS if x == fields.text(f"kind-{each}", "")), "text"),
             fields.text(f"title-{each}"),
             tuple(options.get(each, ())),
             each,

@@ -47,6 +47,20 @@ function showPin(message, isOn) {
   message.toggleAttribute("data-pinned", isOn);
 }
 
+const postChange = (url, json) => ask(url, json, { keepalive: true });
+
+async function postEdit(url, json) {
+  try {
+    // Without a time limit, because the user may be asked about a conflict.
+    await ask(url, json, { keepalive: true, signal: undefined });
+  } catch (error) {
+    if (error.status !== 400) {
+      throw error;
+    }
+    await postChange(url, { text: json.text }); // Servers of 0.6 refuse the other keys.
+  }
+}
+
 export class MessageChanges {
   #channel;
   #lists;
@@ -96,8 +110,8 @@ export class MessageChanges {
       const shown = text === before ? rendered.cloneNode(true) : Object.assign(part(".message-text"), { textContent: text });
       partToChange(element, ".message-content").querySelector(".message-text")?.replaceWith(shown);
     };
-    const json = (text) => ({ text });
-    return this.#change(message.dataset.id, "", "", { states: [before, after], show, json, text: tr("Message edited") });
+    const json = (text) => ({ text, seen: text === after ? before : after, base: "" });
+    return this.#change(message.dataset.id, "", "", { states: [before, after], show, json, post: postEdit, text: tr("Message edited") });
   }
 
   /** Return the text of a message as it was typed. Throws RequestFailed. */
@@ -110,7 +124,7 @@ export class MessageChanges {
     return (await ask(channelUrl(this.#channel, `messages/${id}`))).text;
   }
 
-  #change(id, path, detail, { states: [before, after], show, json, text }) {
+  #change(id, path, detail, { states: [before, after], show, json, post = postChange, text }) {
     const key = id + path + detail;
     const change = this.#unconfirmed.get(key) ?? { id, requests: 0 };
     const display = (state) => {
@@ -124,7 +138,7 @@ export class MessageChanges {
       change.requests += 1;
       this.#unconfirmed.set(key, change);
       try {
-        await ask(channelUrl(this.#channel, `messages/${id}${path}`), json(state), { keepalive: true });
+        await post(channelUrl(this.#channel, `messages/${id}${path}`), json(state));
       } finally {
         change.requests -= 1;
         if (change.requests === 0) {

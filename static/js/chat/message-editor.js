@@ -47,6 +47,12 @@ export class MessageEditor {
       this.#save();
     });
     this.#form.addEventListener("reset", () => this.#close());
+    this.#form.addEventListener("message-deleted", () => {
+      this.#close();
+      if (!this.#field.readOnly) {
+        tellUnsaved(this.#source, this.#field.value);
+      }
+    });
     this.#field.addEventListener("input", () => this.#changed());
     this.#form.addEventListener("keydown", (event) => this.#press(event));
   }
@@ -166,6 +172,8 @@ export class MessageEditor {
       drafts.save(this.#channel, { id: message.dataset.id, source, text });
       if (message.isConnected) {
         this.#show(message, { source, text });
+      } else {
+        tellUnsaved(source, text);
       }
     }
   }

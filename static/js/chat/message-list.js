@@ -180,6 +180,7 @@ export class MessageList extends EventTarget {
   #put({ id, html, is_new: isNew }) {
     const present = this.find(id);
     if (!html) {
+      present?.querySelector(".message-editor")?.dispatchEvent(new Event("message-deleted"));
       this.#remove(present);
       return;
     }

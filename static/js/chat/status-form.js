@@ -20,18 +20,24 @@ function fill(form, values) {
   field(form, "text").focus();
 }
 
-function openDialog() {
-  const form = /** @type {HTMLFormElement} */ (document.importNode(blankForm, true));
+/** Fill a form with the user's present status. @param {HTMLFormElement} form */
+function showOwn(form) {
   const status = statusOf(userName);
   const ends = status?.ends ? new Date(status.ends * 1000).toISOString() : "";
+  form.querySelector("option:first-child:not([value=''])")?.remove(); // the end of an earlier status
   if (status?.ends) {
     field(form, "ends").prepend(new Option(endText(status.ends), ends));
   }
   field(form, "clear").hidden = !status;
+  fill(form, { emoji: status?.emoji, text: status?.text, ends, seen: JSON.stringify(status) });
+}
+
+function openDialog() {
+  const form = /** @type {HTMLFormElement} */ (document.importNode(blankForm, true));
   dialog.querySelector(".status-form")?.remove();
   dialog.append(form);
   dialog.showModal();
-  fill(form, { ...status, ends });
+  showOwn(form);
 }
 
 /** @type {(form: HTMLFormElement, submitter: HTMLElement | null) => Promise<void>} */
@@ -49,10 +55,7 @@ async function save(form, submitter) {
     return;
   }
   const isCleared = !statusOf(userName);
-  field(form, "clear").hidden = isCleared;
-  if (isCleared) {
-    fill(form, { emoji: "", text: "", ends: "" });
-  }
+  showOwn(form);
   form.closest("dialog")?.close();
   showNotice(isCleared ? tr("Status cleared") : tr("Status saved"));
 }

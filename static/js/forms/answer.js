@@ -1,5 +1,6 @@
 // Answering a form. Texts survive a reload, and chosen files survive a refusal and the death of a server.
 
+import { resolveConflict } from "../core/conflicts.js";
 import { Drafts } from "../core/drafts.js";
 import { tr } from "../core/i18n.js";
 import { reportTimeZone } from "../core/times.js";
@@ -10,10 +11,15 @@ const PAUSE_MS = 3000;
 /** @type {Drafts<{nonce: string, entries: import("./entries.js").Entries}>} */
 const drafts = new Drafts("form-answer:", { isPerTab: true });
 
-/** Post a form until a server answers, which recognizes a repetition. @param {HTMLFormElement} form */
-async function post(form) {
+/** @param {HTMLFormElement} form */
+function bodyOf(form) {
   const data = new FormData(form);
-  const body = form.enctype === "multipart/form-data" ? data : new URLSearchParams([...data].map(([name, value]) => [name, String(value)]));
+  return form.enctype === "multipart/form-data" ? data : new URLSearchParams([...data].map(([name, value]) => [name, String(value)]));
+}
+
+/** Post a form until a server answers, which recognizes a repetition.
+ * @param {HTMLFormElement} form @param {FormData | URLSearchParams} body */
+async function post(form, body) {
   for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
     try {
       const response = await fetch(form.action, { method: "POST", body });
@@ -50,14 +56,19 @@ function showRefusal(page) {
 }
 
 /** @param {HTMLFormElement} form */
-async function send(form) {
-  const reply = await post(form);
+async function send(form, body = bodyOf(form)) {
+  const reply = await post(form, body);
   const type = reply?.response.headers.get("content-type") ?? "";
   if (reply?.response.ok) {
     drafts.remove(form.dataset.draft);
     location.assign(reply.response.url);
   } else if (reply && type.includes("json")) {
-    showProblem(JSON.parse(reply.text).error);
+    const { error, conflict } = JSON.parse(reply.text);
+    if (conflict && await resolveConflict(conflict, { body })) {
+      await send(form, body);
+    } else {
+      showProblem(error);
+    }
   } else if (reply?.text.includes("data-reply")) {
     showRefusal(new DOMParser().parseFromString(reply.text, "text/html"));
   } else {

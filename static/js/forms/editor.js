@@ -13,12 +13,14 @@ import { entriesOf, fieldsIn, fill, find } from "./entries.js";
 const form = /** @type {HTMLFormElement} */ (document.getElementById("form-editor"));
 const questions = find("#questions");
 const revision = find("[name='revision']", form);
+const base = find("[name='base']", form);
 const problem = find("#problem");
-/** @type {Drafts<{revision: string, entries: Entries}>} */
+/** @type {Drafts<{revision: string, base?: string, entries: Entries}>} */
 const drafts = new Drafts(`form-design:${form.getAttribute("action")}`, { isPerTab: true });
 const shortId = () => newId().slice(0, 8);
 const state = () => JSON.stringify(entriesOf(form));
 let savedState = "";
+let savedBase = base.value;
 
 /** @param {Element} root */
 const removeSpareFields = (root) => root.querySelectorAll(".unscripted").forEach((each) => each.remove());
@@ -59,8 +61,9 @@ function questionsFor(entries) {
   return made;
 }
 
-/** @param {Entries} entries */
-function show(entries) {
+/** @param {Entries} entries @param {string} theirBase */
+function show(entries, theirBase) {
+  base.value = theirBase;
   fill(form, entries);
   questions.replaceChildren(...questionsFor(entries));
   noteChange();
@@ -71,7 +74,7 @@ function noteChange() {
   find("#save-state").textContent = isChanged ? tr("Not saved yet") : "";
   find("[data-action='discard']").hidden = !isChanged;
   if (isChanged) {
-    drafts.save("", { revision: revision.value, entries: entriesOf(form) });
+    drafts.save("", { revision: revision.value, base: base.value, entries: entriesOf(form) });
   } else {
     drafts.remove();
   }
@@ -112,8 +115,9 @@ const ACTIONS = {
   },
   discard() {
     const entries = entriesOf(form);
-    show(JSON.parse(savedState));
-    showNotice(tr("Changes discarded."), () => show(entries));
+    const discardedBase = base.value;
+    show(JSON.parse(savedState), savedBase);
+    showNotice(tr("Changes discarded."), () => show(entries, discardedBase));
   },
 };
 
@@ -126,16 +130,29 @@ function insertOptions(option, labels) {
   noteChange();
 }
 
-/** @param {Entries} entries @param {boolean} replacesOthers */
+/** Show what a save has merged in, unless the user has typed on. @param {Document} page @param {Entries} sent */
+function adoptSaved(page, sent) {
+  const saved = find("[name='base']", page);
+  savedState = JSON.stringify(sent);
+  savedBase = base.value = saved?.dataset.sent ?? "";
+  if (saved && saved.value !== savedBase && state() === savedState) {
+    removeSpareFields(page.body);
+    show(entriesOf(find("#form-editor", page)), saved.value);
+    savedState = state();
+    savedBase = saved.value;
+  }
+}
+
+/** Servers of 0.6 know no base, and go by the revision. @param {Entries} entries @param {boolean} replacesOthers */
 async function save(entries, replacesOthers) {
-  const body = new URLSearchParams([["revision", replacesOthers ? "" : revision.value], ...entries]);
+  const body = new URLSearchParams([["revision", replacesOthers ? "" : revision.value], ["base", base.value], ...entries]);
   const response = await request(form.action, { method: "POST", isRepeatable: true, body });
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   revision.value = find("[name='revision']", page).value;
   document.title = page.title;
   find("#form-head").replaceWith(find("#form-head", page));
   activateCopyButtons(find("#form-head"));
-  savedState = JSON.stringify(entries);
+  adoptSaved(page, entries);
   noteChange();
   showNotice(tr("Saved."));
 }
@@ -204,7 +221,8 @@ if (!questions.children.length) {
 }
 savedState = state();
 const draft = drafts.read();
-if (draft?.revision === revision.value) {
-  show(draft.entries);
+if (draft && (draft.base || draft.revision === revision.value)) {
+  revision.value = draft.revision;
+  show(draft.entries, draft.base ?? base.value);
 }
 form.dataset.ready = "";

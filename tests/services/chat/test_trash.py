@@ -1,5 +1,7 @@
 """Deleted channels come back with their contents, and without the rights that have ended."""
 
+from msgspec.structs import replace
+
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.trash import KEPT_S, CannotRestore, NotInTrash
 from penncloud.services.chat.channels.lists import LIST_ROWS
@@ -7,6 +9,8 @@ from penncloud.services.chat.model import NoSuchChannel, channel_row
 from penncloud.services.chat.webhooks import NoSuchWebhook
 from penncloud.services.cooperation import Poll
 from penncloud.services.forms.feature import FormsFeature
+from penncloud.services.identity.accounts import ACCOUNT
+from penncloud.services.identity.rows import USER_ROWS
 from tests.harness.chat import attach, latest
 from tests.harness.jobs import run_due_jobs
 from tests.services.chat.test_chat import ChatCase
@@ -17,7 +21,11 @@ class TrashTests(ChatCase):
     def setUp(self):
         super().setUp()
         self.trash, self.forms = self.chat.trash(), self.cloud.feature(FormsFeature).forms
-        self.do(self.cloud.accounts.create("root1", PASSWORD, is_admin=True))
+        self.do(
+            USER_ROWS.open(self.table, "carl").update(
+                ACCOUNT, lambda x: replace(x, administrator=True)
+            )
+        )
         self.lab = self.create(is_private=True, members=["berta"])
         self.key = self.lab.channel.id
         self.file = self.do(attach(self.cloud, "anna", "a.txt", b"x" * 2000, channel="lab"))
@@ -25,10 +33,10 @@ class TrashTests(ChatCase):
         self.poll = self.do(self.messages.post_poll(self.lab, Poll("Tea?", "AB"), "1")).poll
 
     def delete(self, name="lab"):
-        return self.do(self.chat.admin.delete("root1", name)).id
+        return self.do(self.chat.admin.delete("carl", name)).id
 
     def restore(self):
-        return " ".join(self.do(self.trash.restore("root1", self.key)).remarks)
+        return " ".join(self.do(self.trash.restore("carl", self.key)).remarks)
 
     def wait(self, *seconds):
         for each in seconds:
@@ -58,12 +66,12 @@ class TrashTests(ChatCase):
     def test_each_end_leaves_nothing(self):
         for end in (
             lambda: self.wait(KEPT_S),
-            lambda: self.do(self.trash.remove("root1", self.key)),
+            lambda: self.do(self.trash.remove("carl", self.key)),
         ):
             self.setUp()
             self.delete()
             end()
-            self.refuses(NotInTrash, self.trash.restore("root1", self.key))
+            self.refuses(NotInTrash, self.trash.restore("carl", self.key))
             self.wait(100)
             for row in (channel_row(self.table, self.key), self.forms.row(self.poll)):
                 self.assertFalse(self.do(row.has_any()))
@@ -101,7 +109,7 @@ class TrashTests(ChatCase):
     def replace_anna(self):
         self.do(self.world.delete("anna"))
         self.wait(4000)
-        self.do(self.cloud.deletions.release("anna", actor="root1"))
+        self.do(self.cloud.deletions.release("anna", actor="carl"))
         self.do(self.cloud.accounts.create("anna", PASSWORD))
 
     def test_the_namesake_of_a_deleted_manager_gets_nothing(self):

@@ -592,3 +592,27 @@ test("formatting shows in a draft and in an edit", async (t) => {
   await tab.press("ArrowUp");
   await tab.shows(".message-editor .as-bold", ["<b>"]);
 });
+
+test("two edits of a message meet", async (t) => {
+  const user = await signUp(t);
+  await user.api("POST", "chat/channels", { name: "meeting" });
+  const path = `chat/channels/meeting/messages/${(await say(user, "meeting", "one")).id}`;
+  const tab = await user.open("/chat/c/meeting");
+  const begin = async (shown) => {
+    await choose(tab, shown, "Edit");
+    await tab.hasValue("[aria-label='Edit message']", new RegExp(shown));
+    await tab.fill("Edit message", "mine");
+  };
+  for (const [shown, text, choice, kept] of [["one", "two", 1, "two"], ["two", "three", 2, /three\s*mine/]]) {
+    await begin(shown);
+    await user.api("PATCH", path, { text });
+    await eventually(() => assert.match(tab.document.querySelector(TEXTS).textContent, new RegExp(text)));
+    await tab.press("Enter");
+    await tab.click((await tab.find("dialog.conflict")).querySelectorAll("input")[choice]);
+    await tab.click("Save", "dialog.conflict");
+    await tab.shows(TEXTS, [kept]);
+  }
+  await begin("three");
+  await user.api("DELETE", path);
+  await tab.says("not saved: mine");
+});

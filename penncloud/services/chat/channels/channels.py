@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base, EditConflict, values_of
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import Column, Row
 from penncloud.services.base.rights import SYSTEM, Actor, Edit, Manage, Read
@@ -218,20 +219,26 @@ class Channels:
             return False
         return True
 
-    async def update(self, access: Access[Read], **changes: Unpack[ChannelChanges]) -> Channel:
-        """Change settings. Members may change the topic, managers all. Raises BadChannel, NotAllowed."""
+    async def update(
+        self, access: Access[Read], base: Base = NO_BASE, **changes: Unpack[ChannelChanges]
+    ) -> Channel:
+        """Change settings. Members may change the topic, managers all.
+
+        Raises BadChannel, EditConflict, NotAllowed.
+        """
         access.require_user()
         old = access.channel
         if "name" in changes:
             changes["name"] = channel_name(changes["name"])
         if "topic" in changes:
             changes["topic"] = _topic(changes["topic"])
-        changed = {field for field, value in changes.items() if getattr(old, field) != value}
+        merged = base.merge(changes, values_of(old, changes))
+        changed = {field for field, value in merged.items() if getattr(old, field) != value}
         if not changed:
             return old
         fields = {field: value for field, value in changes.items() if field in changed}
         if changed == {"topic"} and access.is_member:
-            return await _change(channel_row(self._table, old.id), old.id, fields)
+            return await _change(channel_row(self._table, old.id), old.id, fields, base)
         manager = await access.require(Manage)
         if old.is_general and changed != {"topic"}:
             raise BadChannel(tr("Only the topic of #general can be changed."))
@@ -243,14 +250,25 @@ class Channels:
             raise BadChannel(tr("A public channel cannot have guests. Remove them first."))
         if "managers" in changed:
             await self._check_managers(old, changes["managers"])
-        if "name" in changed:
-            await self.claim_name(changes["name"], old.id)
-        new = await _change(manager.writable_row(), old.id, fields)
+        new = await self._store_settings(manager, fields, base)
         if manager.is_audited():
             await self.record_changes(access.user, old, new, changes)
         if "name" in changed:
             await self.release(BY_NAME[old.name], old.id)
         return new
+
+    async def _store_settings(
+        self, access: Access[Manage], fields: dict[str, object], base: Base
+    ) -> Channel:
+        old, name = access.channel, str(fields.get("name", ""))
+        if name:
+            await self.claim_name(name, old.id)
+        try:
+            return await _change(access.writable_row(), old.id, fields, base)
+        except EditConflict:
+            if name and name != (await access.row.get(INFO, old)).name:
+                await self.release(BY_NAME[name], old.id)
+            raise
 
     async def _check_managers(self, channel: Channel, managers: Collection[str]) -> None:
         if any(map(is_outsider, managers)):
@@ -468,12 +486,12 @@ class Channels:
 
 
 @retry_on_conflict
-async def _change(row: Row, channel_id: str, fields: dict[str, object]) -> Channel:
+async def _change(row: Row, channel_id: str, fields: dict[str, object], base: Base) -> Channel:
     info = await row.read(INFO)
     present = channel_in(info, channel_id)
     if present is None:
         raise NoSuchChannel
-    changed = replace(present, **fields)
+    changed = replace(present, **base.merge(fields, values_of(present, fields)))
     await row.put_if_version(INFO, info.version, changed)
     return changed
 

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import tr
 from penncloud.platform.text.typed_text import with_newlines
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import Column
 from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read
 from penncloud.services.chat.access import Access
@@ -227,26 +228,32 @@ class Messages:
         )
         return await self._append(editor, message, "", ())
 
-    async def edit(self, access: Access[Read], message_id: str, text: str) -> Message:
-        """Replace the text of an own message. Raises BadMessage, NoSuchMessage, NotAllowed."""
+    async def edit(
+        self, access: Access[Read], message_id: str, text: str, base: Base = NO_BASE
+    ) -> Message:
+        """Replace the text of an own message. Raises BadMessage, EditConflict, NoSuchMessage, NotAllowed."""
         editor = await self._begin(access)
-        edited = await self._edit(editor, message_id, text)
+        edited = await self._edit(editor, message_id, clean_text(text), base)
         # A mutation has only one entry in the change log, so the twin needs its own.
         if edited.twin:
             with suppress(NoSuchMessage):
-                await self._edit(editor, edited.twin, text)
+                await self._edit(editor, edited.twin, edited.text, NO_BASE)
         return edited
 
     @retry_on_conflict
-    async def _edit(self, access: Access[Edit], message_id: str, text: str) -> Message:
+    async def _edit(self, access: Access[Edit], message_id: str, typed: str, base: Base) -> Message:
         message, unchanged = await self._read(access, message_id)
         if message.author != access.user:
             raise NotAllowed(tr("You can only edit your own messages."))
         if message.poll:
             raise NotAllowed(tr("The question of a poll cannot be changed."))
+        text = base.merge({"text": typed}, {"text": message.text})["text"]
         text = _checked_text(text, may_be_empty=bool(message.attachments))
-        if message.text == text:
+        if message.text == typed:
             return message
+        if message.text == text:
+            # The author's page already shows the typed text, and learns of the kept one from the log.
+            return await self._store(access, message, [unchanged])
         names = await resolve_names(self._table, access.user, text, access.channel)
         quoted = only_quoted(message.quoted, text)
         edited = replace(

@@ -1,0 +1,112 @@
+"""Merges two edits of a form's design, or of an answer, see `base.edits`. Nothing here does I/O.
+
+A question that both edits have is merged by its parts. Otherwise it is one field, whose value is None on the
+side that lacks it. So removing a question conflicts with any change to it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from penncloud.services.base.edits import Base, values_of
+from penncloud.services.forms.questions import Design, Question, Values
+from penncloud.services.forms.rows import Answer
+
+ORDER_FIELD: Final = "order"
+EXISTS_FIELD: Final = "-exists"
+_SETTINGS: Final = tuple(each for each in Design.__struct_fields__ if each != "questions")
+
+
+def design_base(design: Design) -> Base:
+    """The names of a question's fields are `PART-ID`."""
+    values = values_of(design, _SETTINGS)
+    for name, question in _questions(design).items():
+        values |= {name: question, **_parts(question)}
+    return Base.of(values)
+
+
+def merge_designs(base: Base, typed: Design, stored: Design) -> Design:
+    """Raises EditConflict."""
+    mine, theirs = _questions(typed), _questions(stored)
+    shared = mine.keys() & theirs.keys()
+    seen_order = [each for each in base.names if each in shared]
+
+    def fields_of(design: Design, questions: Mapping[str, Question]) -> dict[str, Any]:
+        values = values_of(design, _SETTINGS)
+        for name in mine | theirs:
+            values |= _parts(questions[name]) if name in shared else {name: questions.get(name)}
+        return values | {ORDER_FIELD: [each for each in questions if each in seen_order]}
+
+    base = base.with_defaults({**dict.fromkeys(mine | theirs), ORDER_FIELD: seen_order})
+    merged = base.merge(fields_of(typed, mine), fields_of(stored, theirs))
+    merged |= {name: _from_parts(mine[name].id, merged) for name in shared}
+    order = _with_additions(_with_additions(merged[ORDER_FIELD], list(mine)), list(theirs))
+    questions = tuple(merged[name] for name in order if merged[name])
+    return Design(questions=questions, **{name: merged[name] for name in _SETTINGS})
+
+
+def _questions(design: Design) -> dict[str, Question]:
+    return {f"question-{x.id}": replace(x, options=tuple(x.offered)) for x in design.asked}
+
+
+def _parts(question: Question) -> dict[str, Any]:
+    return {
+        f"title-{question.id}": question.title,
+        f"help-{question.id}": question.help,
+        f"required-{question.id}": question.is_required,
+        f"kind-{question.id}": (question.kind, question.options),
+    }
+
+
+def _from_parts(key: str, parts: Mapping[str, Any]) -> Question:
+    kind, options = parts[f"kind-{key}"]
+    return Question(
+        kind, parts[f"title-{key}"], options, key, parts[f"help-{key}"], parts[f"required-{key}"]
+    )
+
+
+def _with_additions(order: Sequence[str], edited: Sequence[str]) -> list[str]:
+    """Insert each name that only `edited` has after the one that precedes it there."""
+    result, place = list(order), 0
+    for name in edited:
+        if name not in result:
+            result.insert(place, name)
+        place = result.index(name) + 1
+    return result
+
+
+def answer_base(design: Design, answer: Answer | None) -> Base:
+    """The fields are `-name`, `-address`, the ids of questions, and `QUESTION-OPTION` for offered times."""
+    values = _answer_fields(design, answer) if answer else {}
+    return Base.of({**values, EXISTS_FIELD: answer is not None})
+
+
+def merge_answers(base: Base, design: Design, typed: Answer, stored: Answer) -> Answer:
+    """Raises EditConflict."""
+    base = base.with_defaults(_answer_fields(design, Answer("", {})))
+    merged = base.merge(_answer_fields(design, typed), _answer_fields(design, stored))
+    name, address = merged.pop("-name"), merged.pop("-address")
+    values: Values = {}
+    for field, value in merged.items():
+        key = field.partition("-")[0]
+        texts = (value,) if isinstance(value, str) else value
+        values[key] = (*values.get(key, ()), *texts)
+    return replace(typed, values=values, name=name, address=address)
+
+
+def _answer_fields(design: Design, answer: Answer) -> dict[str, Any]:
+    fields: dict[str, Any] = {"-name": answer.name, "-address": answer.address}
+    for question in design.asked:
+        given = answer.values.get(question.id, ())
+        if question.kind == "times":
+            for option in question.offered:
+                chosen = tuple(each for each in given if each.startswith(f"{option.id}:"))
+                fields[f"{question.id}-{option.id}"] = chosen
+        elif question.kind in ("text", "paragraph"):
+            fields[question.id] = "".join(given)
+        else:
+            fields[question.id] = given
+    return fields

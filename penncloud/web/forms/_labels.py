@@ -1,0 +1,81 @@
+"""What the pages call the types of questions, and the fields of `services.forms.merging` in a conflict."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import tzinfo
+from functools import partial
+from typing import Final
+
+from penncloud.platform.i18n import tr, translate, trc
+from penncloud.services.formats.times import local_message
+from penncloud.services.forms.merging import ORDER_FIELD
+from penncloud.services.forms.questions import Design, Option, Question, QuestionKind
+from penncloud.web.core.edits import Shown
+
+KINDS: Final[dict[QuestionKind, str]] = {
+    "text": tr("Short text"),
+    "paragraph": tr("Long text"),
+    "choice": tr("One choice"),
+    "checkboxes": tr("Several choices"),
+    "dropdown": tr("Drop-down list"),
+    "scale": tr("Scale from 1 to 5"),
+    "number": trc("type of a question", "Number"),
+    "date": tr("Date"),
+    "email": tr("Mail address"),
+    "file": tr("File"),
+}
+
+
+def design_labels(typed: Design, stored: Design, zone: tzinfo) -> dict[str, str | Shown]:
+    questions = (*stored.questions, *typed.questions)
+    titles = {f"question-{each.id}": each.title for each in questions}
+    labels: dict[str, str | Shown] = {
+        "title": tr("Title"),
+        "description": Shown(tr("Description"), is_long=True),
+        "confirmation": Shown(tr("Text after answering"), is_long=True),
+        "is_public": tr("Anybody with the link can answer"),
+        "is_anonymous": tr("Anonymous"),
+        "shows_results": tr("Show the totals to those who answer"),
+        "closes_s": Shown(tr("Last day"), lambda end: local_message(end - 1, zone) if end else ""),
+        "places": tr("Places in all"),
+        "has_waiting_list": tr("Waiting list"),
+        ORDER_FIELD: Shown(
+            tr("Order of the questions"), lambda x: "\n".join(titles[name] for name in x)
+        ),
+    }
+    for each in questions:
+        labels[f"question-{each.id}"] = Shown(tr("Question"), _question_text)
+        labels[f"title-{each.id}"] = tr("Question")
+        labels[f"help-{each.id}"] = Shown(each.title, is_long=True)
+        labels[f"required-{each.id}"] = tr("Required")
+        labels[f"kind-{each.id}"] = Shown(each.title, lambda value: _kind_text(*value))
+    return labels
+
+
+def _question_text(question: Question | None) -> str:
+    if question is None:
+        return tr("Question removed.")
+    lines = question.title, question.help, _kind_text(question.kind, question.options)
+    return "\n".join(filter(None, lines))
+
+
+def _kind_text(kind: QuestionKind, options: Sequence[Option]) -> str:
+    lines = [x.label if x.places is None else f"{x.label} ({x.places})" for x in options]
+    return "\n• ".join([translate(KINDS.get(kind, "")), *lines])
+
+
+def answer_labels(design: Design, zone: tzinfo) -> dict[str, str | Shown]:
+    labels: dict[str, str | Shown] = {"-name": tr("Your name"), "-address": tr("Your mail address")}
+    for question in design.questions:
+        text_of = partial(_answer_text, question, zone)
+        shown = Shown(question.title, text_of, is_long=question.kind == "paragraph")
+        labels[question.id] = shown
+        labels |= {f"{question.id}-{each.id}": shown for each in question.options}
+    return labels
+
+
+def _answer_text(question: Question, zone: tzinfo, value: str | tuple[str, ...]) -> str:
+    if isinstance(value, str):
+        return value
+    return ", ".join(filter(None, question.texts({question.id: value}, zone)))

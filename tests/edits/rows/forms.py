@@ -1,0 +1,36 @@
+from tests.edits.table import Editable, NoEdit
+
+_DESIGN = {"title": "Fair", "title-a": "Food", "title-b": "Note", "kind-b": "paragraph"}
+
+
+async def _editor(browser):
+    path = (await browser.post("/forms", {"title": "Fair"})).header("location")
+    await browser.post(path, _DESIGN)
+    return path
+
+
+async def _first_answer(browser):
+    return (await _editor(browser)).removesuffix("/edit") + "?change=1"
+
+
+async def _answer(browser):
+    path = await _first_answer(browser)
+    await browser.post(path, {"q-a": "Soup", "q-b": "None"})
+    return path
+
+
+_EDITOR, _ANSWER = "/forms/<address>/edit", "/forms/<address>"
+ROWS = [
+    Editable("settings", _EDITOR, _editor, ("description", "In May", "In June"), ("places", "20")),
+    Editable("question", _EDITOR, _editor, ("title-a", "Meal", "Dish"), ("help-a", "Only one")),
+    Editable("answer", _ANSWER, _answer, ("q-a", "Cake", "Tea"), ("q-b", "Late")),
+    Editable("first_answer", _ANSWER, _first_answer, ("q-b", "Early", "Late"), ("q-a", "Tea")),
+    NoEdit("creates", "/forms /forms/date"),
+    NoEdit(
+        "deletes",
+        "/forms/<address>/delete /forms/<address>/withdraw /forms/<address>/answers/<answer_id>/delete",
+    ),
+    NoEdit("sets one state", "/forms/<address>/closed"),
+    NoEdit("sets the user's vote, which the page shows live", "/polls/<poll_id>"),
+    NoEdit("a second choice is refused", "/forms/<address>/date"),
+]
