@@ -12,6 +12,7 @@ from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.identity.accounts import ACCOUNT
 from penncloud.services.identity.rows import USER_ROWS
 from tests.harness.chat import attach, latest
+from tests.harness.guests import allow_guests
 from tests.harness.jobs import run_due_jobs
 from tests.services.chat.test_chat import ChatCase
 from tests.services.leaving_world import PASSWORD
@@ -87,6 +88,7 @@ class TrashTests(ChatCase):
         )
 
     def test_guests_and_webhooks_do_not_return(self):
+        self.do(allow_guests(self.cloud))
         self.do(self.channels.add(self.open(SYSTEM, "lab"), ["eve@example.org"], notifies=False))
         [guest] = self.do(self.channels.guests(self.lab.channel))
         _, token = self.do(
@@ -149,7 +151,7 @@ class TrashTests(ChatCase):
 
     def test_it_ends_with_its_group(self):
         self.delete_channel_of_group()
-        self.do(self.world.delete("team"))
+        self.do(self.cloud.deletions.delete_group("team", actor="carl"))
         self.assertRaises(NotInTrash, self.restore)
 
 
