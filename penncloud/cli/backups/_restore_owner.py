@@ -1,4 +1,4 @@
-"""`penncloud restore --user`: bring the files and mail of one user or group back, while the cloud runs."""
+"""`penncloud restore --user`: bring the data of one user or group back, while the cloud runs."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import argparse
 import re
 import time
 from functools import partial
+from typing import Final
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import get_user_name
@@ -14,26 +15,33 @@ from penncloud.cli._progress import Progress
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backups.storage.one_owner import (
     can_restore,
+    not_restored,
     open_saved_cloud,
     restore_parts,
 )
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.base.restoration import Restoration
-from penncloud.services.cloud import FEATURES, Cloud
+from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.identity.groups import find_group
+
+# Scripts rely on the exit code for these. So they get the free space first, and others do not change it.
+_MAIN_PARTS: Final = ("files", "mail", "lists", "forms")
+_PARTS: Final = tuple(
+    dict.fromkeys([*_MAIN_PARTS, *(x.name for x in DECLARATIONS if can_restore(x))])
+)
 
 
 def add_owner_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--user",
         metavar="NAME",
-        help="restore only the files and mail that this user or group lacks, and delete nothing;"
+        help="restore only what this user or group lacks, and delete nothing;"
         " with --replace, changed files get their old content back",
     )
     parser.add_argument(
         "--only",
         type=str.lower,
-        choices=[each.name for each in FEATURES if can_restore(each)],
+        choices=_PARTS,
         help="with --user: restore only this",
     )
     parser.add_argument("--folder", metavar="PATH", help="with --user: restore only this folder")
@@ -61,18 +69,20 @@ def restore_owner(
     async def run(cloud: Cloud) -> int:
         progress.print(f"Reading {manifest.name}")
         parts = {
-            each.name: Restoration(
-                owner, day, partial(report, each.name), folder, arguments.replace
-            )
-            for each in FEATURES
-            if can_restore(each) and arguments.only in (None, each.name)
+            name: Restoration(owner, day, partial(report, name), folder, arguments.replace)
+            for name in _PARTS
+            if arguments.only in (None, name)
         }
         with open_saved_cloud(cloud, repository, manifest) as saved:
             async for name in restore_parts(cloud, saved, actor(), owner, parts):
                 progress.print(_summary(name, parts[name]))
                 for remark in parts[name].remarks:
                     progress.print(f"  {remark}")
-        done = parts.values()
+            if not folder and (names := await not_restored(cloud, saved, owner, arguments.only)):
+                progress.print("The backup also has this, which the command does not restore:")
+                for name in names:
+                    progress.print(f"  {name}")
+        done = [each for name, each in parts.items() if arguments.only or name in _MAIN_PARTS]
         if folder and not any(each.restored or each.present or each.failed for each in done):
             progress.print(f"The backup has nothing in the folder “{'/'.join(folder)}” of {owner}.")
             if folder[0] != owner and await find_group(cloud.table, owner):

@@ -19,6 +19,7 @@ Deleting an owner
 from __future__ import annotations
 
 import base64
+import re
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import ClassVar, Final, Self, final
 
@@ -31,9 +32,9 @@ from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
-from penncloud.services.base.records import USED, WHOLE_ROW, Row, RowKind
+from penncloud.services.base.records import USED, WHOLE_ROW, Row, RowKind, Span
 from penncloud.services.base.references import ReferenceFinder
-from penncloud.services.base.restoration import Restoration
+from penncloud.services.base.restoration import Restoration, lacks_cells
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.text_index.query import SearchQuery
@@ -111,6 +112,8 @@ class Feature:
     group_switch: ClassVar[str] = ""
     result_kinds: ClassVar[Sequence[ResultKind]] = ()  # what `search` finds
     is_purged_by_owner: ClassVar[bool] = False  # `purge` takes the name of each owner
+    # What `restore` leaves out: patterns of columns in owned rows, each with a name for administrators.
+    left_in_backup: ClassVar[Sequence[tuple[str, str]] | None] = None
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
     needs: ClassVar[Sequence[str]] = ()  # the earlier features without which it is not built
     parts: ClassVar[Sequence[Part]] = ()  # what an organisation can switch off
@@ -249,11 +252,36 @@ class Feature:
     async def restore(self, saved: Self, restoration: Restoration) -> None:
         """Add what an owner lacks of the data in `saved`, which reads a backup. By default, nothing."""
 
+    async def not_restored(self, saved: Self, owner: str) -> Sequence[str]:
+        """Name the kinds of data in `saved` that an owner still lacks after `restore`.
+
+        Without `left_in_backup`, any missing cell counts, and goes by the name of the feature.
+        """
+        declared = (("", self.name),) if self.left_in_backup is None else self.left_in_backup
+        names = []
+        for kind in (each for each in self.rows if each.is_owned):
+            patterns = {"", *(each.pattern for each in kind.declarations())}
+            old, row = kind.open(saved._table, owner), kind.open(self._table, owner)
+            for pattern, name in declared:
+                if pattern in patterns and await lacks_cells(row, old, _span_of(pattern)):
+                    names.append(name)
+        if (
+            self.left_in_backup is None
+            and await saved.has_data(owner)
+            and not await self.has_data(owner)
+        ):
+            names.append(self.name)
+        return names
+
     def has_owned_row(self, row: bytes) -> bool:
         return any(kind.matches(row) and kind.is_owned for kind in self.rows)
 
     async def repair_restored(self, row: bytes) -> None:
         """Repair what a restore has made untrue. Called for each owned row of this feature in the backup."""
+
+
+def _span_of(pattern: str) -> Span[bytes, bytes]:
+    return WHOLE_ROW.starting_with(re.split("[A-Z]", pattern)[0]) if pattern else WHOLE_ROW
 
 
 async def _cells_as_json(row: Row) -> AsyncIterator[bytes]:

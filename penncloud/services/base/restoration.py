@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import Any, Final
 
 from attrs import define, field
 
-from penncloud.services.base.records import TEXT, RowKind
+from penncloud.services.base.records import TEXT, Row, RowKind, Span
 from penncloud.store.table import BACKUP_ROW, Table
 
 BACKUPS_ROW: Final = RowKind(
@@ -38,6 +38,9 @@ class Restoration:
     report: Callable[[str, str], None]
     folder: Sequence[str] = ()
     replaces: bool = False
+    actor: str = field(init=False, default="")  # for the audit log
+    # The owner was created after the backup. Otherwise, a missing setting was probably removed on purpose.
+    is_new_owner: bool = field(init=False, default=False)
     restored: int = field(init=False, default=0)
     present: int = field(init=False, default=0)
     failed: int = field(init=False, default=0)
@@ -58,6 +61,14 @@ class Restoration:
         self.restored += not problem
         self.failed += bool(problem)
         self.report(item, problem)
+
+
+async def lacks_cells(row: Row, saved: Row, span: Span[Any, Any]) -> bool:
+    """Return whether the same row in a backup has columns in a span that this one does not have."""
+    async for page in saved.pages(span, max_value=0):
+        if page and not all(await row.read_many([each.column for each in page], max_value=0)):
+            return True
+    return False
 
 
 def _folded(names: Sequence[str]) -> list[str]:

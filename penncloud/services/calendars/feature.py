@@ -71,6 +71,10 @@ class CalendarsFeature(Feature):
         ),
     )
     needs = ("files", "mail")
+    left_in_backup = (
+        ("trash/ID/STAMP", "the trash of calendars"),
+        ("personal/OWNER/ID", "settings for the calendars of others"),
+    )
     rows = (CALENDAR_ROWS, PERSONAL_ROWS, LINK_ROW)
     group_switch = "has_calendar"
     has_pages = True

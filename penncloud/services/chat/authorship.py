@@ -43,9 +43,10 @@ from penncloud.services.chat.posting.attachments import Attachments, exported_pa
 from penncloud.services.chat.posting.typists import forget_typists
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import NoSuchAccount, find_person_account, is_person_name
+from penncloud.services.identity.groups import is_same_owner
 from penncloud.services.identity.profiles import former_member
 from penncloud.services.identity.rows import is_guest
-from penncloud.store.table import Conflict, Table
+from penncloud.store.table import PAGE_CELLS, Conflict, Table
 
 _RENAMED_AT_ONCE: Final = 25
 
@@ -125,14 +126,32 @@ class Authorship:
     async def forget_departed(self, channel_id: str, since: float) -> None:
         """Replace the names of the accounts that were deleted since a time without `forget` for a channel."""
         row = channel_row(self._table, channel_id)
-        names = set(await row.keys(MEMBERS))
-        async for message in History(row).everything():
-            names.update((message.author, message.pinned_by), *message.reactions.values())
-        for name in sorted(filter(is_person_name, names)):
+        for name in await _people_in(row):
             if not await self._lists.has_been_in(name, channel_id):
                 account = await find_person_account(self._table, name)
                 if account is None or account.created >= int(since):
                     await _rename_everywhere(row, name, "")
+
+    async def adopt_copy(self, channel_id: str, saved: Table) -> set[str]:
+        """Replace the names of deleted accounts in a channel from a backup. Return the other names."""
+        row, remaining = channel_row(self._table, channel_id), set()
+        for name in await _people_in(row):
+            if await is_same_owner(self._table, saved, name):
+                await self._lists.note_author(name, channel_id)
+                remaining.add(name)
+            else:
+                await _rename_everywhere(row, name, "")
+        return remaining
+
+    async def lacks_messages(self, saved: Authorship, author: str) -> bool:
+        """Return whether a backup has messages of an author that are gone."""
+        async for access in saved._channels_of(author):
+            own = [x.id async for x in access.history.everything() if x.author == author]
+            history = History(channel_row(self._table, access.channel.id))
+            for ids in chunks(own, PAGE_CELLS):
+                if sum(not each.is_deleted for each in await history.get_many(ids)) < len(ids):
+                    return True
+        return False
 
     async def _pass_on(self, access: Access[Read], guest: str, user: str) -> None:
         await self._lists.note_author(user, access.channel.id)
@@ -162,6 +181,13 @@ class Authorship:
             await delete_row(row, last=INFO)
         else:
             await row.put_if_version(INFO, info.version, replace(info.value, people=people))
+
+
+async def _people_in(row: Row) -> list[str]:
+    names = set(await row.keys(MEMBERS))
+    async for message in History(row).everything():
+        names.update((message.author, message.pinned_by), *message.reactions.values())
+    return sorted(filter(is_person_name, names))
 
 
 async def _rename_everywhere(row: Row, user: str, successor: str) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
+from typing import Self
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.declarations import (
@@ -17,6 +18,7 @@ from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
 from penncloud.services.base.records import WHOLE_ROW
+from penncloud.services.base.restoration import Restoration, lacks_cells
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.chat.administration import ChannelAdministration
@@ -32,7 +34,14 @@ from penncloud.services.chat.deletion import CHANNEL_DELETION, ChannelDeletion
 from penncloud.services.chat.documents import ChannelAudiences, ChannelDocuments
 from penncloud.services.chat.group_channels import GroupChannels
 from penncloud.services.chat.indexing import INDEX_ROWS, INDEXING, Indexer
-from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY, GENERAL_ID, channel_row
+from penncloud.services.chat.model import (
+    CHANNEL_ROWS,
+    DIRECTORY,
+    GENERAL_ID,
+    MESSAGES,
+    REPLIES,
+    channel_row,
+)
 from penncloud.services.chat.posting.attachments import (
     COLLECTION,
     UPLOAD_ROWS,
@@ -44,6 +53,7 @@ from penncloud.services.chat.posting.forwarding import Forwarding
 from penncloud.services.chat.posting.messages import Messages
 from penncloud.services.chat.posting.notifier import NOTIFYING, Notifier
 from penncloud.services.chat.posting.typists import TYPING_ROWS, Typing
+from penncloud.services.chat.restoring import ChannelRestore
 from penncloud.services.chat.saved import REMINDING, SAVED_ROWS, SavedMessages
 from penncloud.services.chat.search import CHANNEL, MESSAGE, ChatSearch
 from penncloud.services.chat.slack.records import IMPORTS_ROW, EarlierImports
@@ -67,6 +77,12 @@ class ChatFeature(Feature):
         ),
     )
     needs = ("files",)
+    left_in_backup = (
+        ("in/CHANNEL", "memberships in channels and direct conversations"),
+        ("saved/CHANNEL/ID", "saved chat messages"),
+        ("thread/CHANNEL/ROOT", "followed threads"),
+        ("file/CHANNEL/ID", "files in chat"),
+    )
     rows = (
         CHANNEL_ROWS,
         DIRECTORY,
@@ -111,6 +127,9 @@ class ChatFeature(Feature):
             common, self.channels, self.lists, self.attachments, self._authorship, self.deletion
         )
         self.admin = ChannelAdministration(common, self.channels, self._trash)
+        self._restore = ChannelRestore(
+            common, self.of_groups, self.attachments, self._authorship, self.deletion, self._trash
+        )
         self._search = ChatSearch(common, self.channels, self.lists)
         self._indexer = Indexer(common)
 
@@ -184,6 +203,21 @@ class ChatFeature(Feature):
             yield json_file("status.json", status.exported())
         async for file in self.attachments.export(owner):
             yield file
+
+    async def restore(self, saved: Self, restoration: Restoration) -> None:
+        if not restoration.folder:
+            await self._restore.run(saved._restore, restoration)
+
+    async def not_restored(self, saved: Self, owner: str) -> Sequence[str]:
+        names = list(await super().not_restored(saved, owner))
+        old, present = await saved.of_groups.find(owner), await self.of_groups.find(owner)
+        if old and present:
+            rows = channel_row(self._table, present.id), channel_row(saved._table, old.id)
+            if await lacks_cells(*rows, MESSAGES) or await lacks_cells(*rows, REPLIES):
+                names.append(f"deleted messages in #{old.name}")
+        if await self._authorship.lacks_messages(saved._authorship, owner):
+            names.append("deleted chat messages")
+        return names
 
     def inheritance(self) -> Inheritance:
         return Inheritance()  # The messages stay.

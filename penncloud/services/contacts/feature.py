@@ -68,6 +68,7 @@ class ContactsFeature(Feature):
             ),
         ),
     )
+    left_in_backup = (("trash/ID/STAMP", "the trash of contacts"),)
     rows = (CONTACT_ROWS,)
     has_pages = True
     is_purged_by_owner = True

@@ -61,6 +61,14 @@ class FilesFeature(Feature):
             tr("They are ordinary files, which can be viewed and downloaded but not edited here."),
         ),
     )
+    left_in_backup = (
+        ("grant/ITEM/GRANTEE", "shares of files"),
+        ("mount/ID", "files that others had shared"),
+        ("link/TOKEN", "public links to files"),
+        ("version/ID/NUMBER", "earlier versions of files"),
+        ("trash/ID", "the trash of files"),
+        ("favourite/ID", "favourite files"),
+    )
     rows = (
         FILE_ROWS,
         NAME_ROWS,

@@ -15,7 +15,7 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.parts import Part
 from penncloud.services.base.records import UNKNOWN, Identity
-from penncloud.services.base.restoration import Restoration
+from penncloud.services.base.restoration import Restoration, lacks_cells
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.trash import CannotRestore, NotInTrash
@@ -62,6 +62,10 @@ class FormsFeature(Feature):
         Part(name, tr("Forms"), tr("Forms and polls take no answers, also through public links.")),
     )
     needs = ("mail",)
+    left_in_backup = (
+        ("trash/MS/ID", "the trash of forms"),
+        ("answered/POSITION", "the list of answered forms"),
+    )
     rows = (FORM_ROWS, LINK_ROW, OWNER_ROWS, POLL_ROW)
     references = FileReferences
     has_pages = True
@@ -223,6 +227,23 @@ class FormsFeature(Feature):
                 restoration.add(title, str(error))
             else:
                 restoration.add(title)
+
+    async def not_restored(self, saved: Self, owner: str) -> Sequence[str]:
+        names = list(await super().not_restored(saved, owner))
+        async for access in saved.forms.all_of(owner):
+            old, title = access.form, access.form.design.title
+            row = self.forms.row(old.id)
+            form = await row.get(FORM)
+            if form is None:
+                names.append("polls in channels" if old.audience else f"the form “{title}”")
+                continue
+            if form.owner != owner and not old.audience:
+                names.append(f"the form “{title}”, which now belongs to {form.owner}")
+            if old.link_secret and old.link_secret != form.link_secret:
+                names.append(f"the public link to the form “{title}”")
+            if not old.audience and await lacks_cells(row, saved.forms.row(old.id), ANSWERS):
+                names.append(f"withdrawn or deleted answers to the form “{title}”")
+        return names
 
     async def _bring_back(self, saved: Forms, access: Access[Edit]) -> None:
         form = access.form

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
-from typing import Final
+from typing import Final, Self
 from urllib.parse import quote
 
 from attrs import define
@@ -16,10 +16,12 @@ from penncloud.services.base.declarations import (
     json_file,
     small_file,
 )
+from penncloud.services.base.edits import values_of
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Parts
+from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.text_index.query import SearchQuery
@@ -35,6 +37,8 @@ from penncloud.services.identity.groups import (
     MEMBERSHIP_ROWS,
     Groups,
     find_group,
+    group_members,
+    is_same_owner,
 )
 from penncloud.services.identity.invitations import INVITATION_ROW, Invitations
 from penncloud.services.identity.legacy import UnindexedRights
@@ -51,7 +55,7 @@ from penncloud.services.identity.logins.ways_in import ANNOUNCE, AccessNotificat
 from penncloud.services.identity.oidc.links import LINK_ROWS, forget_link, public_link
 from penncloud.services.identity.people import FOLLOW_PROFILE, INDEX_PEOPLE, People
 from penncloud.services.identity.presence import PRESENCE_ROW
-from penncloud.services.identity.profiles import DIRECTORY_ROW, Person
+from penncloud.services.identity.profiles import DIRECTORY_ROW, Person, Photo, ProfileChange
 from penncloud.services.identity.rows import (
     GROUP_ROW,
     GUEST_INDEX_ROW,
@@ -74,6 +78,14 @@ class IdentityFeature(Feature):
 
     name = "identity"
     result_kinds = (PERSON,)
+    left_in_backup = (
+        ("app/HASH", "app passwords"),
+        ("token/ID", "API tokens"),
+        ("two-factor", "second factors"),
+        ("photo/large", "the profile photo"),
+        ("to/FEATURE/ITEM/GRANTEE", "shares with others"),
+        ("from/FEATURE/OWNER/ITEM", "shares from others"),
+    )
     rows = (
         USER_ROWS,
         USER_INDEX_ROW,
@@ -147,6 +159,36 @@ class IdentityFeature(Feature):
             yield json_file("guest.json", fields)
         if photo := await self._people.photo(owner, is_large=True):
             yield small_file("photo.jpg", photo.content)
+
+    async def restore(self, saved: Self, restoration: Restoration) -> None:
+        """Fill the empty fields in the profile of an account that was created again."""
+        owner = restoration.owner
+        if restoration.folder or not (
+            restoration.is_new_owner and await self._accounts.exists(owner)
+        ):
+            return
+        old, present = await saved._people.get(owner), await self._people.get(owner)
+        texts = values_of(old, ("full_name", "time_zone", "language", "region"))
+        lacking = {
+            name: text for name, text in texts.items() if text and not getattr(present, name)
+        }
+        small, large = [await saved._people.photo(owner, is_large=each) for each in (False, True)]
+        if small and large and not present.photo:
+            lacking["photo"] = Photo(small.content, large.content)
+        if lacking:
+            await self._people.change(owner, ProfileChange(**lacking))
+            restoration.add("profile")
+
+    async def not_restored(self, saved: Self, owner: str) -> Sequence[str]:
+        names = list(await super().not_restored(saved, owner))
+        if groups := set(await saved._groups.of(owner)) - set(await self._groups.of(owner)):
+            names.append(f"memberships in groups: {', '.join(sorted(groups))}")
+        old_members = set(await group_members(saved._table, owner))
+        if members := old_members - set(await group_members(self._table, owner)):
+            names.append(f"members: {', '.join(sorted(members))}")
+        if not await is_same_owner(self._table, saved._table, owner):
+            names.append("the quota, roles and other settings of the account or group")
+        return names
 
     def inheritance(self) -> Inheritance:
         return Inheritance(deleted=(trc("data of a deleted account", "memberships"),))

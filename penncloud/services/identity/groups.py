@@ -97,6 +97,16 @@ async def find_owner(table: Table, name: str) -> Account | Group | None:
     return await find_account(table, name) or await find_group(table, name)
 
 
+async def is_same_owner(table: Table, saved: Table, name: str) -> bool:
+    """Return whether a name has the same user or group as in a backup."""
+    present, old = await find_owner(table, name), await find_owner(saved, name)
+    if present is None or old is None:
+        return False
+    if isinstance(present, Account) and isinstance(old, Account) and present.created != old.created:
+        return False
+    return present.identity == old.identity
+
+
 async def group_members(table: Table, name: str) -> tuple[str, ...]:
     """Return the members of a group, or () if it does not exist. Raises Unavailable."""
     group = await find_group(table, name)

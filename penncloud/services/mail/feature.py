@@ -33,7 +33,7 @@ from penncloud.services.mail.authentication.dkim_theft import DkimSecrets
 from penncloud.services.mail.authentication.srs import SRS_ROW
 from penncloud.services.mail.authentication.sts_policies import POLICIES_ROW
 from penncloud.services.mail.backups.references import MailReferences
-from penncloud.services.mail.backups.restoring import MailRestore
+from penncloud.services.mail.backups.restoring import MailRestore, missing_settings
 from penncloud.services.mail.bulk_changes import BulkChanges
 from penncloud.services.mail.conversations.lists import (
     GROUPING,
@@ -87,6 +87,11 @@ class MailFeature(Feature):
 
     name = "mail"
     usage_label = trc("what takes space", "mail")
+    left_in_backup = (
+        ("scheduled/ID", "the times of scheduled mail"),
+        ("image-senders", "the senders whose images are shown"),
+        ("model", "what the spam filter has learned"),
+    )
     rows = (
         MAILBOX_ROWS,
         INDEX_ROWS,
@@ -252,6 +257,14 @@ class MailFeature(Feature):
 
     async def restore(self, saved: Self, restoration: Restoration) -> None:
         await MailRestore(saved.delivery, self.delivery, restoration).run()
+
+    async def not_restored(self, saved: Self, owner: str) -> Sequence[str]:
+        names = await missing_settings(saved.mailbox(owner), self.mailbox(owner))
+        old = {str(each) for each in await saved.aliases.all() if owner in each.targets}
+        present = {str(each) for each in await self.aliases.all() if owner in each.targets}
+        if aliases := old - present:
+            names.append(f"mail addresses: {', '.join(sorted(aliases))}")
+        return [*names, *await super().not_restored(saved, owner)]
 
     def inheritance(self) -> Inheritance:
         return Inheritance(

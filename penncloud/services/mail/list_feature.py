@@ -48,6 +48,7 @@ class ListsFeature(Feature):
         ),
     )
     needs = ("mail",)
+    left_in_backup = (("post/ID", "waiting posts to the mailing list"),)
     rows = (LIST_ROWS,)
 
     def __init__(self, common: Common) -> None:

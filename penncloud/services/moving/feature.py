@@ -38,6 +38,7 @@ class MovingFeature(Feature):
 
     name = "moving"
     needs = ("files", "mail", "calendars", "contacts", "cluster")
+    left_in_backup = (("", "the record of what imports have copied"),)
     rows = (MOVED_ROWS, MOVES_ROW, MOVE_ROWS)
 
     def __init__(self, common: Common, origins: OriginMaker | None = None) -> None:

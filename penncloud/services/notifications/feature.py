@@ -27,6 +27,7 @@ class NotificationsFeature(Feature):
 
     name = "notifications"
     needs = ("mail",)
+    left_in_backup = (("settings", "settings of notifications"),)
     rows = (NOTIFICATIONS,)
     has_pages = True
 

@@ -18,6 +18,7 @@ class PushFeature(Feature):
 
     name = "push"
     needs = ("notifications",)
+    left_in_backup = (("devices", "devices for push messages"),)
     rows = (DEVICES, SIGNING_KEY)
     has_pages = True
 

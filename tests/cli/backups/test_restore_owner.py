@@ -1,7 +1,8 @@
-"""What `penncloud restore --user` says about a folder that the backup lacks."""
+"""What `penncloud restore --user` restores, and what it says about the rest."""
 
 import contextlib
 import io
+from functools import partial
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -9,10 +10,22 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli._main import run
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.repository import Repository
+from penncloud.services.base.declarations import Feature
+from penncloud.services.base.records import TEXT, RowKind
 from penncloud.services.cloud import DECLARATIONS
+from penncloud.services.mail.settings.filters import Filter
+from penncloud.services.mail.settings.mail_settings import (
+    MailSettings,
+    change_settings,
+    read_settings,
+)
+from tests.harness.chat import attach
+from tests.harness.jobs import run_due_jobs
 from tests.harness.memory_connector import MemoryConnector
+from tests.harness.memory_table import MemoryTable
 from tests.services.backups.test_backups import MemorySnapshot
-from tests.services.leaving_world import LeavingWorld
+from tests.services.chat.test_chat import ChatCase
+from tests.services.leaving_world import PASSWORD, LeavingWorld
 
 
 class FolderTests(SynchronousTestCase):
@@ -34,3 +47,118 @@ class FolderTests(SynchronousTestCase):
         restore = "restore", target, "--user=lab"
         self.assertIn("begin with “lab/”", command(1, *restore, "--folder=Plans"))
         self.assertNotIn("begin with", command(1, *restore, "--folder=lab/Plans"))
+
+
+class WholeOwnerTests(ChatCase):
+    def command(self, *words, code=0):
+        connector = MemoryConnector(self.cloud, finish=self.do)
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            self.assertEqual(run([*words, "--coordinators=127.0.0.1:1"], connector), code)
+        return output.getvalue()
+
+    def back_up(self):
+        target = self.mktemp()
+        with contextlib.closing(Repository(Path(target))) as repository:
+            repository.open_to_write()
+            saved = MemorySnapshot(self.table, 3), repository, self.world.environment
+            self.do(create_backup(*saved, "c", lambda _: None, features=DECLARATIONS))
+        return partial(self.command, "restore", target)
+
+    def release(self, name):
+        self.do(self.cloud.deletions.complete(name))
+        self.clock.advance(4000)
+        self.do(self.cloud.deletions.release(name, actor="admin"))
+
+    def replace_anna(self):
+        self.do(self.cloud.deletions.start("anna", actor="admin"))
+        self.release("anna")
+        self.do(self.cloud.accounts.create("anna", PASSWORD))
+
+    def create_lab(self, *members):
+        self.do(self.cloud.groups.create("lab"))
+        self.do(self.cloud.groups.add("lab", *members))
+        self.do(self.cloud.groups.update("lab", has_channel=True))
+
+    def replace_lab(self, *members):
+        self.do(self.cloud.deletions.start_group("lab", actor="admin"))
+        self.release("lab")
+        self.create_lab(*members)
+
+    def test_a_new_account_gets_its_settings_and_the_rest_is_named(self):
+        self.create_lab("anna")
+        mailbox = self.cloud.mail.mailbox("anna")
+        folder = self.do(mailbox.folder_list.create("Bills"))
+        rule = Filter("subject", "bill", folder.id, forward_to=("eve@example.org",))
+        self.do(change_settings(mailbox, lambda _: MailSettings([rule], signature="Yours")))
+        self.do(self.cloud.people.update("anna", full_name="Anna Berg"))
+        message = self.say("Oops")
+        restore = partial(self.back_up(), "--user=anna")
+        self.assertNotIn("also has", restore())
+
+        self.do(change_settings(mailbox, lambda _: MailSettings()))
+        self.do(self.messages.delete(self.open(), message.id))
+        self.assertRegex(restore(), "(?s)also has.*mail filters.*signatures.*deleted chat messages")
+
+        self.replace_anna()
+        output = restore()
+        self.assertRegex(output, "(?s)also has.*groups: lab.*forwarding.*memberships in channels")
+        self.assertNotRegex(output, "filters|signatures")
+        mailbox = self.cloud.mail.mailbox("anna")
+        settings = self.do(read_settings(mailbox))
+        self.assertEqual((settings.signature, settings.forwarding_targets), ("Yours", set()))
+        self.assertEqual(self.do(mailbox.folder(settings.filters[0].folder)).folder.name, "Bills")
+        self.assertEqual(self.do(self.cloud.people.get("anna")).full_name, "Anna Berg")
+        self.assertNotRegex(restore(), "[1-9] restored")
+
+    def test_the_channel_of_a_deleted_group_returns_once(self):
+        self.create_lab("anna", "berta", "carl")
+        first = self.say("First", channel="lab")
+        file = self.do(attach(self.cloud, "berta", "a.txt", b"x" * 2000, channel="lab"))
+        berta = self.open("berta", "lab")
+        reply = self.do(self.messages.post(berta, "", "a" * 8, thread=first.id, attachments=[file]))
+        restore = partial(self.back_up(), "--user=lab")
+        self.replace_anna()
+        self.replace_lab("anna", "berta")
+        self.assertRegex(restore(), "(?s)chat: 1 restored.*members: carl")
+        self.assertIn("chat: 0 restored, 1 still there", restore())
+        self.clock.advance(100)
+        self.do(run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment))
+
+        self.say("Later", channel="lab")
+        berta, attachments = self.open("berta", "lab"), self.chat.attachments
+        shown = [(x.author, x.text) for x in self.do(berta.history.latest()).messages]
+        self.assertEqual(shown, [("anna (former member)", "First"), ("anna", "Later")])
+        self.assertEqual(self.unread("berta")["lab"], 1)
+        self.assertEqual(self.do(attachments.find(berta, file)).blob.size, 2000)
+        self.assertEqual(self.do(attachments.used_bytes("berta")), 2000)
+        self.do(self.messages.delete(berta, reply.id))
+        self.assertEqual(self.do(attachments.used_bytes("berta")), 0)
+        self.assertIn("deleted messages in #lab", restore())
+
+    def test_a_channel_in_use_stays_and_fails_the_command_only_if_it_was_asked_for(self):
+        self.create_lab("anna")
+        self.say("Old", channel="lab")
+        restore = partial(self.back_up(), "--user=lab")
+        self.replace_lab("anna")
+        self.say("New", channel="lab")
+        self.assertIn("Not restored: #lab", restore())
+        restore("--only=chat", code=1)
+        self.assertEqual(self.texts(self.open("anna", "lab").channel), ["New"])
+
+    def test_a_feature_that_declares_nothing_is_named(self):
+        kind = RowKind("memos/{owner}", "Memos.")
+
+        class Memos(Feature):
+            name, rows = "memos", (kind,)
+
+        self.do(kind.open(self.table, "anna").put(kind.column("memo", TEXT, "a memo"), "Milk"))
+        saved = Memos(self.table)
+        self.assertEqual(self.do(Memos(MemoryTable()).not_restored(saved, "anna")), ["memos"])
+        self.assertEqual(self.do(saved.not_restored(saved, "anna")), [])
+
+    def test_the_declared_patterns_exist(self):
+        for feature in DECLARATIONS:
+            owned = {
+                x.pattern for kind in feature.rows if kind.is_owned for x in kind.declarations()
+            }
+            self.assertEqual(dict(feature.left_in_backup or ()).keys() - owned - {""}, set())

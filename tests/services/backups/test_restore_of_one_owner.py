@@ -8,7 +8,11 @@ from pathlib import Path
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.backups.storage.create import create_backup
-from penncloud.services.backups.storage.one_owner import open_saved_cloud, restore_parts
+from penncloud.services.backups.storage.one_owner import (
+    not_restored,
+    open_saved_cloud,
+    restore_parts,
+)
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.cloud import DECLARATIONS
@@ -64,6 +68,7 @@ class RestoreTests(SynchronousTestCase):
 
         with open_saved_cloud(cloud, self.repository, self.manifest) as saved:
             self.wait(restore(saved))
+            self.left = self.wait(not_restored(cloud, saved, owner, None))
         return sorted(items)
 
     async def mail(self):
@@ -145,7 +150,7 @@ class RestoreTests(SynchronousTestCase):
         self.assertRaisesRegex(NoSuchAccount, "create it first", self.restore)
 
     def test_backups_of_releases(self):
-        for release, count in (("0.1", 36), ("0.2", 36), ("0.3", 41)):
+        for release, count in (("0.1", 36), ("0.2", 36), ("0.3", 43)):
             directory = Path(self.mktemp())
             with tarfile.open(RELEASES / f"{release}.tar.xz") as archive:
                 archive.extractall(directory, [each for each in archive if "backup/" in each.name])
@@ -155,5 +160,7 @@ class RestoreTests(SynchronousTestCase):
             self.wait = self.world.run
             self.wait(self.world.cloud.accounts.create("alice", "correct horse"))
             restored = self.restore("alice")
+            self.assertIn("deleted chat messages", self.left)
             self.assertLessEqual({"INBOX: Grüße", "Sent: Lunch?", "Work/notes.txt"}, set(restored))
             self.assertEqual((len(restored), self.restore("alice")), (count, []))
+        self.assertLessEqual({"filters", "signature"}, set(restored))

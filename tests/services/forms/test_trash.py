@@ -122,3 +122,6 @@ class TrashTests(FormsCase):
         self.delete()
         self.do(self.feature.restore(saved, restoration))
         self.assertEqual((self.open().totals.answers, self.keys()), (2, []))
+        self.do(self.answers.delete(self.open(), self.uploaded.id))
+        left = " ".join(self.do(self.feature.not_restored(saved, "ada")))
+        self.assertRegex(left, "public link.*deleted answers")

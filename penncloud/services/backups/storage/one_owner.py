@@ -21,7 +21,8 @@ from penncloud.services.base.declarations import Feature
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import NoSuchAccount
-from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.groups import find_group, is_same_owner
+from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.client.mutations import MutationMethods
 from penncloud.store.client.reads import ReadMethods
 from penncloud.store.lsm.entry import PutEffect
@@ -52,10 +53,26 @@ async def restore_parts(
     """
     await _check_owner(cloud, saved, owner)
     await cloud.audit.record(actor, "restore from backup", owner)
+    is_new_owner = not await is_same_owner(cloud.table, saved.table, owner)
+    features = {x.name: (x, old) for x, old in zip(cloud.features, saved.features, strict=True)}
+    for name, restoration in parts.items():
+        feature, old = features[name]
+        restoration.actor = actor
+        restoration.is_new_owner = is_new_owner
+        try:
+            await feature.restore(old, restoration)
+        except QuotaExceeded as error:
+            restoration.add(f"the rest of {name}", str(error))
+        yield name
+
+
+async def not_restored(cloud: Common, saved: Common, owner: str, only: str | None) -> list[str]:
+    """Name what the backup has and the owner still lacks, in all features or only in one."""
+    names: list[str] = []
     for feature, old in zip(cloud.features, saved.features, strict=True):
-        if feature.name in parts:
-            await feature.restore(old, parts[feature.name])
-            yield feature.name
+        if only in (None, feature.name):
+            names += await feature.not_restored(old, owner)
+    return list(dict.fromkeys(names))
 
 
 async def _check_owner(cloud: Common, saved: Common, owner: str) -> None:

@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -30,7 +30,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Size, tr
-from penncloud.services.base.blobs import BlobRef, Blobs, UploadExpired
+from penncloud.services.base.blobs import BlobDamaged, BlobRef, Blobs, UploadExpired
 from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.declarations import ExportedFile
 from penncloud.services.base.jobs.queue import JobKind
@@ -282,6 +282,29 @@ class Attachments:
         following = await self.blobs.next_collection(row)
         return min(times if following is None else [*times, following], default=None)
 
+    async def copy_all(
+        self, saved: Attachments, old_id: str, channel_id: str, uploaders: Collection[str]
+    ) -> AsyncIterator[str]:
+        """Copy the files of a channel from a backup, and yield the names of those that are damaged there.
+
+        The files of people who are not among the `uploaders` count for nobody.
+        """
+        row = self._row(channel_id)
+        async for each in saved._row(old_id).scan(_FILES):
+            old, writer = each.value, await self.blobs.create(row)
+            try:
+                async for piece in saved.read(old):
+                    await writer.write(piece)
+            except BlobDamaged:
+                await writer.abort()
+                yield old.attachment.name
+                continue
+            uploader = old.uploader if old.uploader in uploaders else ""
+            file = StoredFile(old.attachment, await writer.finish(), uploader, old.uploaded)
+            await row.mutate([*writer.publish_operations(), each.column.put(file)])
+            if uploader:
+                await self._count(channel_id, file, MAX_COUNTER)
+
     async def set_counted(self, channel_id: str, *, is_counted: bool) -> None:
         """Free the space of a channel's files for the trash, or count them again, even beyond a quota."""
         for columns in (_UNSENT, _FILES):
@@ -293,7 +316,7 @@ class Attachments:
     async def _recount(self, channel_id: str, file: StoredFile, size: int) -> None:
         uploads = UPLOAD_ROWS.open(self._table, file.host or file.uploader)
         # Without an entry, the uploader is deleted, and the name may be somebody else's.
-        entry = await uploads.read(_SIZES[channel_id, file.blob.id])
+        entry = await uploads.read(_SIZES[channel_id, file.attachment.id])
         if entry.value is not None and entry.value != size:
             await uploads.mutate([*entry.replace(size), *add_to_used(size - entry.value)])
 
@@ -349,7 +372,7 @@ class Attachments:
 
     async def _count(self, channel_id: str, file: StoredFile, maximum: int) -> None:
         size = max(file.blob.size, MIN_COUNTED_BYTES)
-        operations = [_SIZES[channel_id, file.blob.id].put(size), *add_to_used(size, maximum)]
+        operations = [_SIZES[channel_id, file.attachment.id].put(size), *add_to_used(size, maximum)]
         await UPLOAD_ROWS.open(self._table, file.host or file.uploader).mutate(operations)
 
     async def _delete(self, channel_id: str, found: _Found) -> None:
@@ -360,7 +383,7 @@ class Attachments:
     def _deletion(self, found: _Found) -> list[SubOperation]:
         if (file := found.value) is None:
             return []
-        release = _RELEASES[file.blob.id].put(file.host or file.uploader)
+        release = _RELEASES[file.attachment.id].put(file.host or file.uploader)
         return [*found.replace(None), release, *self.blobs.delete_operations(file.blob)]
 
     def _row(self, channel_id: str) -> Row:

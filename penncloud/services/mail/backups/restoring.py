@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from attrs import evolve, frozen
+from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import is_lost
@@ -26,6 +27,12 @@ from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.references import mailbox_reference
 from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
+from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
+from penncloud.services.mail.settings.signatures import (
+    read_with_signatures,
+    set_main_signature,
+    set_signature,
+)
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 
 _Key = tuple[str, float, int]
@@ -57,6 +64,36 @@ class MailRestore:
                     wanted.add(folder.name, str(error))
                 else:
                     await self._restore_folder(folder, missing[folder.id], target)
+                    targets[folder.id] = target
+        if wanted.is_new_owner and not wanted.folder:
+            await self._restore_signatures(saved, mailbox)
+            await self._restore_filters(saved, mailbox, targets)
+
+    async def _restore_signatures(self, saved: Mailbox[Edit], mailbox: Mailbox[Edit]) -> None:
+        _, old = await read_with_signatures(saved)
+        _, present = await read_with_signatures(mailbox)
+        if old.main.html and not present.main.html:
+            await set_main_signature(mailbox, old.main)
+            self._restoration.add("signature")
+        if not present.by_address:
+            for address, signature in old.by_address.items():
+                await set_signature(mailbox, address, signature, old.by_address)
+                self._restoration.add(f"signature of {address}")
+
+    async def _restore_filters(
+        self, saved: Mailbox[Edit], mailbox: Mailbox[Edit], targets: dict[str, str]
+    ) -> None:
+        """Forwarding gives others the mail, so it does not return."""
+        old = await read_settings(saved)
+        filters = [
+            replace(each, folder=targets.get(each.folder, _NO_FOLDER))
+            for each in old.without_targets(old.forwarding_targets).filters
+        ]
+        if filters and not (await read_settings(mailbox)).filters:
+            keywords = frozenset(label for each in filters for label in each.labels)
+            await mailbox.label_list.include(labels_among(await saved.labels(), keywords))
+            await change_settings(mailbox, lambda x: replace(x, filters=x.filters or filters))
+            self._restoration.add("filters")
 
     async def _restore_folder(self, folder: Folder, uids: Sequence[int], target: str) -> None:
         wanted = self._restoration
@@ -96,6 +133,24 @@ class MailRestore:
             await self._delivery.mailbox(owner).label_list.include(labels)
         await self._delivery.mailbox(owner).additions.add_imported(target, [new_entry])
         await writer.settle()
+
+
+async def missing_settings(saved: Mailbox[Edit], mailbox: Mailbox[Edit]) -> list[str]:
+    """Name the settings that only the backup has."""
+    old, present = await _settings_by_name(saved), await _settings_by_name(mailbox)
+    return [
+        name for name, values in old.items() if any(x and x not in present[name] for x in values)
+    ]
+
+
+async def _settings_by_name(mailbox: Mailbox[Edit]) -> dict[str, Sequence[object]]:
+    settings, signatures = await read_with_signatures(mailbox)
+    return {
+        "mail filters": [each.conditions for each in settings.filters],
+        "forwarding of mail": list(settings.forwarding_targets),
+        "the vacation reply": [settings.vacation],
+        "signatures": [each.html for each in (signatures.main, *signatures.by_address.values())],
+    }
 
 
 async def _create(mailbox: Mailbox[Edit], saved: Folder) -> Folder:
