@@ -24,6 +24,7 @@ from penncloud.services.calendars.view import (
     ObjectChanged,
     is_private,
 )
+from penncloud.services.identity.rows import is_guest
 
 
 class Step(msgspec.Struct, frozen=True):
@@ -72,7 +73,8 @@ async def undo(
         found.append((step, view, present))
     for step, view, present in found:
         if not step.earlier:
-            await view.require(Edit).delete(step.name, step.etag, is_final=True)
+            # Guests cannot delete anything forever.
+            await view.require(Edit).delete(step.name, step.etag, is_final=not is_guest(user))
             continue
         content = CalendarObject(step.earlier)
         if present is None and content.main.get("ORGANIZER"):
@@ -81,15 +83,23 @@ async def undo(
                 content = after_cancellation(content)
         if present is None:
             await alarms.restore(view.require(Edit), step.name, content)
-            trash = calendars.collections.trash(view.owner)
-            trashed = await trash.last_named(view.collection.id, step.name)
-            if trashed and trashed.entry.uid == content.uid and not is_private(trashed, user):
-                await trash.remove([trashed])
+            await _remove_from_trash(calendars, view, step.name, content.uid)
         else:
             await view.require(Edit).put(step.name, content, step.etag)
         # The answer of a room has changed it since.
         etag = next((each.etag for each in await view.get_many([step.name])), "")
     return etag
+
+
+async def _remove_from_trash(
+    calendars: Calendars, view: CalendarView[BusyTimes], name: str, uid: str
+) -> None:
+    if is_guest(view.user):
+        return  # A job removes it if it has come back unchanged.
+    trash = calendars.collections.trash(view.owner)
+    trashed = await trash.last_named(view.collection.id, name)
+    if trashed and trashed.entry.uid == uid and not is_private(trashed, view.user):
+        await trash.remove([trashed])
 
 
 def after_cancellation(content: CalendarObject) -> CalendarObject:

@@ -17,6 +17,7 @@ from typing import Final
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.trash import CannotRestore, NotInTrash, Restored, TrashItem
 from penncloud.services.collections.collections import (
@@ -33,6 +34,7 @@ from penncloud.services.collections.trash import HOME, READS_AT_ONCE, Position, 
 _MOVE_S: Final = 600  # the longest time from the PUT of a move to its DELETE
 _RECENT_S: Final = 1800  # The job looks for moves among the deletions of this time.
 _MIN_PAGE: Final = 20
+_COMPARED_AT_ONCE: Final = 50
 _FOLD: Final = re.compile(rb"\r?\n[ \t]")
 _REWRITTEN: Final = re.compile(
     rb"(?:DTSTAMP|CREATED|LAST-MODIFIED|SEQUENCE|PRODID|REV|X-MOZ-GENERATION)[:;]"
@@ -85,7 +87,9 @@ class CollectionBin(ABC):
         items: list[TrashItem] = []
         while len(items) < limit:
             latest = await self._latest(list(places.values()), count, before)
-            moved = {each.key for each in await self._moved(latest)}
+            moved: set[str] = set()
+            for some in chunks(latest, _COMPARED_AT_ONCE):
+                moved.update(each.key for each in await self._moved(some))
             for each in latest:
                 item = self.describe(user, places[each.owner, each.place], each)
                 if item is not None and each.key not in moved:
@@ -164,7 +168,7 @@ class CollectionBin(ABC):
         return sorted(found, key=lambda each: each.position, reverse=True)[:limit]
 
     async def _moved(self, items: Sequence[Trashed]) -> list[Trashed]:
-        """Return the objects that have a successor with the same content."""
+        """Return those of a few items that have a successor with the same content."""
         objects = [each for each in items if not each.is_collection]
         moved = {}
         for owner in sorted({each.owner for each in objects}):

@@ -25,6 +25,7 @@ from penncloud.services.collections.cells import COLLECTION_CELLS
 from penncloud.services.collections.collections import (
     DEFAULT,
     BadCollection,
+    BadObject,
     Changes,
     Collection,
     CollectionExists,
@@ -323,7 +324,10 @@ def contact_path(key: str, name: str) -> str:
 
 
 def _label(stored: StoredObject) -> Label:
-    card = read_card(stored.data)
+    try:
+        card = read_card(stored.data)
+    except BadObject:  # Whatever an earlier release has accepted can be deleted.
+        return Label("contact", stored.name)
     kind = "contact-group" if is_group(card) else "contact"
     return Label(kind, fields_of(card).label[:MAX_LABEL_CHARS])
 

@@ -13,7 +13,7 @@ from penncloud.services.calendars.tasks import Task
 from penncloud.services.calendars.undo import steps_back, undo
 from penncloud.services.cloud import Cloud
 from penncloud.services.collections.cells import TRASH_SIZE
-from penncloud.services.collections.collections import NoSuchCollection, UnknownToken
+from penncloud.services.collections.collections import NoSuchCollection, Put, UnknownToken
 from penncloud.services.collections.trash import MAX_TRASH_BYTES, MIN_OBJECT_BYTES
 from penncloud.services.contacts.feature import ContactsFeature
 from penncloud.services.identity.quotas import QuotaExceeded
@@ -290,6 +290,11 @@ class ContactTests(TrashCase):
         await book.refresh()
         self.assertEqual(await book.stored().data_of("k.vcf"), KIM)
         self.assertEqual(book.categories(), {"club": ("Club", 1)})
+
+    async def test_unreadable_card_can_be_deleted(self):
+        book = await self.cloud.address_books.open("ada", "default")
+        await book.change([Put("k.vcf", "kim", b"no card")])
+        self.assertTrue(await book.delete("k.vcf"))
 
     async def test_card_that_release_0_6_has_kept_is_undone_or_removed(self):
         head = b'{"book":"default","name":"k.vcf","time":%d}\n' % self.environment.now()
