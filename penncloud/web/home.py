@@ -49,9 +49,9 @@ class _HomePage(Pages):
         }
         renderers["account", key, csrf] = partial(self._checklists_and_storage, user, csrf)
         *rendered, (checklists, storage) = await self._parts.get_many(renderers)
-        rows = defaultdict(list)
+        rows: dict[str, str] = defaultdict(str)
         for card, html in zip(cards, rendered, strict=True):
-            rows[card.row].append(html)
+            rows[card.row] += str(html)
         return self._context.page(
             request,
             "home.html",

@@ -11,8 +11,10 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.services import cloud as cloud_module
 from penncloud.services.base.edits import NO_BASE
 from penncloud.services.base.notifications import Notification
+from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.cloud import FEATURES, Cloud
+from penncloud.services.cooperation import BirthdayCalendar
 from penncloud.services.mail.lists.rows import DISTRIBUTION
 from tests.rights.attempts import world
 from tests.rights.rows import SECTIONS
@@ -241,6 +243,14 @@ class ClosedTests(PartsCase):
         self.switch_off()
         self.assertEqual(self.send(MANAGER, "NOTIFICATION lists").json, before)
 
+    def test_a_notification_of_another_feature_does_not_lead_to_the_part(self):
+        self.send(ADMIN, 'POST /api/v1/chat/channels/general/webhooks {"name": "Builds"}')
+        self.servers.clock.advance(310)
+        self.servers.run_jobs()
+        self.assertIn("Builds", self.page(ADMIN, "/").body)
+        self.switch_off("chat")
+        self.assertNotIn("Builds", self.page(ADMIN, "/").body)
+
     def test_a_reminder_that_was_due_meanwhile_is_never_sent(self):
         for title, start in (("Skipped", "20231115T010000Z"), ("Reminded", "20231115T050000Z")):
             lines = (
@@ -258,6 +268,28 @@ class ClosedTests(PartsCase):
         inbox = self.page(OWNER, "/mail").body
         self.assertIn("Reminder: Reminded", inbox)
         self.assertNotIn("Skipped", inbox)
+
+    def test_deleting_an_organizer_cancels_nothing_elsewhere(self):
+        lines = (
+            "BEGIN:VCALENDAR VERSION:2.0 BEGIN:VEVENT UID:moved SUMMARY:Moved DTSTART:20240101T100000Z "
+            "ORGANIZER:mailto:newcomer@penncloud ATTENDEE:mailto:kim@example.org END:VEVENT END:VCALENDAR "
+        )
+        event = lines.replace(" ", "\r\n")
+        for off, is_mailed in (([], True), (["calendars"], False)):
+            self.setUp()
+            self.send("newcomer", f"PUT /calendars/newcomer/default/moved.ics {event}")
+            self.switch_off(*off)
+            self.servers.take_changes()
+            self.servers.wait(self.cloud.feature(CalendarsFeature).delete("newcomer"))
+            self.assertEqual(any("queue" in row for row in self.servers.take_changes()), is_mailed)
+
+    def test_birthdays_are_hidden_with_contacts(self):
+        self.servers.wait(self.cloud.offered(BirthdayCalendar).show(OWNER, [("Kim", 1990, 11, 14)]))
+        self.assertIn("Birthday of Kim", self.page(OWNER, "/").body)
+        self.assertIn("Birthday of", self.page(OWNER, "/search?q=Kim").body)
+        self.switch_off("contacts")
+        for path in ("/", "/calendar", "/search?q=Kim"):
+            self.assertNotIn("Birthday", self.page(OWNER, path).body, path)
 
     def test_the_sender_of_a_post_is_told(self):
         self.switch_off("lists")

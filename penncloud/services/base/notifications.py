@@ -16,7 +16,7 @@ from functools import cached_property, partial
 from typing import ClassVar, Final, Literal
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Wording, translate, wording_of
@@ -328,7 +328,15 @@ class Notifications:
 
     async def news(self, user: str, only: Sequence[Source] = ()) -> News:
         """Return what is new in the `shown_sources`, or `only` in these."""
-        row, sources = self._row(user), only or self.shown_sources
+        news = await self._read_news(user, only or self.shown_sources)
+        return _without_links_to(news, self._parts.closed_paths()) if self._parts.off else news
+
+    async def all_news(self, user: str) -> News:
+        """Like `news`, with that of the parts that are off."""
+        return await self._read_news(user, self.sources)
+
+    async def _read_news(self, user: str, sources: Sequence[Source]) -> News:
+        row = self._row(user)
         loaded = await row.load([SETTINGS, _HAS_PUSH, _DISMISSED], [_NEW.first(_MAX_READ)])
         settings, stored = loaded[SETTINGS].value or Settings(), loaded.page(_NEW).values()
         wanted = defaultdict(list)
@@ -362,7 +370,7 @@ class Notifications:
         row = self._row(user)
         if not (stored := await row.page(_NEW, _MAX_READ)):
             return
-        news = await self.news(user, self.sources)
+        news = await self.all_news(user)
         if news.outdated:
             await self.clear(user, "", set(news.outdated).__contains__)
         present = {each.key: each for each in news.notifications}
@@ -407,6 +415,13 @@ class Notifications:
             operations += [_NEW[key].delete() for key in sorted(keys)]
             await row.mutate([*operations, _COUNT.add(-len(keys))])
         return keys
+
+
+def _without_links_to(news: News, paths: tuple[str, ...]) -> News:
+    shown = [each for each in news.notifications if not each.url.startswith(paths)]
+    hidden = Counter(each.source for each in news.notifications if each.url.startswith(paths))
+    counts = {name: max(0, count - hidden[name]) for name, count in news.counts.items()}
+    return evolve(news, notifications=shown, counts=counts)
 
 
 def shortened(notification: Notification) -> Notification:

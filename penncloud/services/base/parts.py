@@ -23,11 +23,13 @@ class Part:
     """An entry of `disabled_parts`. If it has the name of its feature, it is the whole feature.
 
     `effect` tells administrators what happens while it is off.
+    `paths` begin the addresses of its pages. Other features' notifications that lead there are hidden.
     """
 
     name: str
     label: str
     effect: str
+    paths: tuple[str, ...] = ()
 
 
 class Switches(Protocol):
@@ -80,6 +82,9 @@ class Parts:
     def is_on(self, *names: str) -> bool:
         """Return whether all these parts or features are on. What cannot be switched off is on."""
         return self.off.isdisjoint(names)
+
+    def closed_paths(self) -> tuple[str, ...]:
+        return tuple(path for each in self.all if each.name in self.off for path in each.paths)
 
     async def is_on_now(self, name: str) -> bool:
         """Like `is_on`, for mail servers and commands. Unlike frontends, they do not follow the console."""

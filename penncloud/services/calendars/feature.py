@@ -68,6 +68,7 @@ class CalendarsFeature(Feature):
             tr(
                 "Apps cannot sync them, and nobody is reminded. Invitations arrive as ordinary mail."
             ),
+            paths=("/calendar", "/tasks"),
         ),
     )
     needs = ("files", "mail")

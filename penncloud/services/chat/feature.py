@@ -74,6 +74,7 @@ class ChatFeature(Feature):
             name,
             tr("Chat"),
             tr("Channels, direct messages and statuses are hidden, and webhooks are refused."),
+            paths=("/chat",),
         ),
     )
     needs = ("files",)

@@ -59,7 +59,12 @@ class FormsFeature(Feature):
     name = "forms"
     usage_label = trc("what takes space", "forms")
     parts = (
-        Part(name, tr("Forms"), tr("Forms and polls take no answers, also through public links.")),
+        Part(
+            name,
+            tr("Forms"),
+            tr("Forms and polls take no answers, also through public links."),
+            paths=("/forms",),
+        ),
     )
     needs = ("mail",)
     left_in_backup = (

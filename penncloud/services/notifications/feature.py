@@ -46,8 +46,7 @@ class NotificationsFeature(Feature):
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if await NOTIFICATIONS.open(self._table, owner).has_any():
-            notifications = self._common.notifications
-            news = await notifications.news(owner, notifications.sources)
+            news = await self._common.notifications.all_news(owner)
             yield json_file("settings.json", await self.choices.get(owner))
             plain = [replace(x, title_wording=None, text_wording=None) for x in news.notifications]
             yield json_file("notifications.json", plain)

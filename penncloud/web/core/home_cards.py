@@ -48,4 +48,4 @@ class HomeCards:
         self._cards.sort(key=lambda each: each[0].position)
 
     def shown(self) -> list[HomeCard]:
-        return [card for card, gate in self._cards if gate.is_open]
+        return [card for card, gate in self._cards if not gate.names or gate.is_open]

@@ -29,6 +29,7 @@ export class Sidebar extends EventTarget {
       this.#showCounts();
     });
     subscribe("channels", {
+      onDenied: () => location.reload(), // Chat was switched off, and the page then says so.
       onEvent: (data) => this.#follow(data),
       // The stream has already sent the present state to another page.
       onPosition: () => {
