@@ -93,7 +93,9 @@ class StaleFormTests(FrontendTests):
         second = {"target": "s3://second/x", "access_key_id": "two", "secret_access_key": "second"}
         await self.browser.post("/admin/backups", second)
         await self.save(form.fill("keep_daily", "9"))
-        question = await self.question(form.fill("secret_access_key", SECRET))
+        form.fill("keep_daily", "5").fill("secret_access_key", SECRET)
+        about_days = (await self.question(form)).choose("The other")
+        question = await self.question(about_days.fill("secret_access_key", SECRET))
         await self.save(question.choose("The other").fill("secret_access_key", SECRET))
         stored, _ = await self.cloud.backup_plans.read()
         self.assertEqual((stored.plan.target, stored.plan.keep_daily), ("s3://second/x", 9))
