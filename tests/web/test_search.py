@@ -115,7 +115,7 @@ class PageTests(SearchCase):
         waiting = ["/search?q=comet", "/missing", *(x for x in waiting if "/events" not in x)]
         seen, counts = set(), {}
         for address in waiting:
-            pattern = re.sub(r"\d+|=[^&]*", "", address)
+            pattern = re.sub(r"\d+|=[^&]*|(?<=^/help/).*", "", address)
             if pattern in seen or re.match(r"/(api|static|dav|remote|ocs)\b|.*/export", address):
                 continue
             seen.add(pattern)
