@@ -22,6 +22,7 @@ from penncloud.services.base.rights import SYSTEM, Read
 from penncloud.services.chat.access import Access, find_access, unchecked_access
 from penncloud.services.chat.channels.channels import Channels
 from penncloud.services.chat.channels.lists import Lists
+from penncloud.services.chat.channels.membership import drop_from_trashed, present_managers
 from penncloud.services.chat.deletion import delete_row
 from penncloud.services.chat.history import History
 from penncloud.services.chat.model import (
@@ -116,12 +117,23 @@ class Authorship:
             elif channel.has_own_members:
                 await self._channels.drop_member(channel, user)
 
+    @retry_on_conflict
     async def _forget_in_trash(self, channel_id: str, user: str, successor: str) -> None:
         row = channel_row(self._table, channel_id)
-        if await row.read(TRASHED):
-            if successor:
-                await self._lists.note_author(successor, channel_id)
-            await _rename_everywhere(row, user, successor)
+        slot, member = await row.read_many((TRASHED, MEMBERS[user]))
+        if (trashed := slot.value) is None:
+            return
+        if successor:
+            await self._lists.note_author(successor, channel_id)
+        await _rename_everywhere(row, user, successor)
+        await forget_typists(self._table, channel_id)
+        await drop_from_trashed(self._table, channel_id, user)
+        if member:
+            trashed = replace(trashed, departed=(*trashed.departed, former_member(user)))
+        if user in trashed.channel.managers:
+            managers = await present_managers(self._table, trashed.channel)
+            trashed = replace(trashed, channel=replace(trashed.channel, managers=managers))
+        await row.mutate(slot.replace(trashed))
 
     async def forget_departed(self, channel_id: str, since: float) -> None:
         """Replace the names of the accounts that were deleted since a time without `forget` for a channel."""

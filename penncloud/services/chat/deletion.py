@@ -78,7 +78,7 @@ class ChannelDeletion:
         """Like `start`, unless the channel has been restored."""
         row = channel_row(self._table, trashed.channel.id)
         slot = await row.read(TRASHED)
-        if slot.value == trashed:
+        if slot.value and slot.value.deleted_ms == trashed.deleted_ms:
             await self._jobs.schedule(CHANNEL_DELETION, trashed.channel.id, MARGIN_S)
             await row.mutate([*slot.replace(None), _DELETED.put(trashed.channel)])
 

@@ -124,6 +124,7 @@ class TrashedChannel(msgspec.Struct, frozen=True):
     channel: Channel
     deleted_ms: int
     group: Identity
+    departed: tuple[str, ...] = ()  # the members who were deleted since, as `former_member`
 
     @property
     def deleted_at(self) -> float:

@@ -8,14 +8,14 @@ because the shares of documents with the old one have ended.
 from __future__ import annotations
 
 import hashlib
-from typing import Final
+from typing import Any, Final
 
 from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.jobs.queue import MARGIN_S
-from penncloud.services.base.records import Row
+from penncloud.services.base.records import Row, Span
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.trash import CannotRestore
 from penncloud.services.chat.authorship import Authorship
@@ -29,6 +29,7 @@ from penncloud.services.chat.model import (
     REPLIES,
     TRASHED,
     Channel,
+    Message,
     TrashedChannel,
     channel_row,
     posted_id,
@@ -110,8 +111,9 @@ class ChannelRestore:
 async def _copy_messages(source: Row, row: Row) -> None:
     """Raises CannotRestore."""
     last_id = ""
-    for pages in (source.pages(MESSAGES), source.pages(REPLIES)):
-        async for page in pages:
+    spans: tuple[Span[Any, Message], ...] = MESSAGES, REPLIES
+    for span in spans:
+        async for page in source.pages(span):
             for batch in chunks(list(page), _COPIED_AT_ONCE):
                 last_id = max(last_id, *(each.value.id.rpartition("-")[2] for each in batch))
                 await row.mutate([x.column.put(replace(x.value, poll="")) for x in batch])

@@ -159,7 +159,7 @@ class ChannelTrash(TrashBin):
         old = trashed.channel
         await self._check_group(trashed)
         await self._authorship.forget_departed(channel_id, trashed.deleted_at)
-        remarks = await self._end_rights(old)
+        remarks = await self._end_rights(old, trashed.departed)
         await row.delete_all(MARKS)
         managers = await present_managers(common.table, old)
         await common.jobs.schedule(SETTLING, channel_id, MARGIN_S)
@@ -263,7 +263,7 @@ class ChannelTrash(TrashBin):
             suffix = f"-{next(numbers)}"
             name = channel.name[: MAX_NAME_CHARACTERS - len(suffix)] + suffix
 
-    async def _end_rights(self, channel: Channel) -> list[str]:
+    async def _end_rights(self, channel: Channel, departed: Sequence[str]) -> list[str]:
         """Remove webhooks, guests and deleted members. Return sentences about them."""
         row = self._row(channel.id)
         remarks: list[str] = []
@@ -281,11 +281,10 @@ class ChannelTrash(TrashBin):
         for name in ended:
             await self._lists.remove_if_listed(name, channel.id)
             await drop_from_trashed(self._common.table, channel.id, name)
-        if ended:
+        if ended or departed:
             addresses = await self._common.guests.addresses(ended)
-            people = Listed.of(
-                (addresses.get(x) or name_message(former_member(x)) for x in ended), ", "
-            )
+            shown = [*departed, *(addresses.get(each) or former_member(each) for each in ended)]
+            people = Listed.of(map(name_message, shown), ", ")
             remarks.append(
                 tr(
                     "These people are no longer in #{channel}: {names}.",

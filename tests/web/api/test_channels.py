@@ -1,5 +1,6 @@
 """The endpoints for channels and their members, and the channel of a group."""
 
+from penncloud.services.base.trash import KEPT_S
 from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY
 from tests.harness.chat import say
 from tests.harness.jobs import run_due_jobs
@@ -165,8 +166,9 @@ class AdministrationTests(ChannelCase):
         self.assertEqual(await self.ada.refusal("GET", f"/chat/channels/{old}"), MISSING)
         new = (await self.create("lab"))["id"]
         await chat.messages.post(access, "In flight", "other-client-id")
-        self.now += 600
-        await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        for wait_s in (KEPT_S, 600):
+            self.now += wait_s
+            await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
         self.assertEqual(await self.cells(old), [])
         self.assertNotIn(old, await chat.lists.entries("ada"))
         self.assertEqual([each async for each in chat.attachments.export("ada")], [])
