@@ -31,6 +31,7 @@ _SECRETS = {
     "files/{owner} link/TOKEN": "file-links",
     "form/{id} deleted": "form-links",
     "form/{id} form": "form-links",
+    "form/{id} trashed": "form-links",
     "invitations HASH": "invitations",
     "link-index OWNER TOKEN": "file-links",
     "mail-srs key": "srs-key",

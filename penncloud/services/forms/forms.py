@@ -414,9 +414,10 @@ class Forms:
             return replace(form, link_secret="")
         if form.audience:
             raise BadForm(tr("This poll cannot have a public link."))
-        return replace(
-            form, link_secret=form.link_secret or self._common.environment.entropy(12).hex()
-        )
+        return replace(form, link_secret=form.link_secret or self.new_link_secret())
+
+    def new_link_secret(self) -> str:
+        return self._common.environment.entropy(12).hex()
 
     def _new_id(self) -> str:
         return self._common.environment.entropy(4).hex()

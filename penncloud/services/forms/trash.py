@@ -42,10 +42,12 @@ TRASH_EXPIRY: Final = JobKind("forms-trash", "Deletes a form whose time in the t
 _OWNERS_AT_ONCE: Final = 16
 
 
-def as_restored(old: Form, totals: Totals, *, is_closed: bool) -> tuple[Form, Totals]:
-    """Return a form without its public link, and with nothing that its job would still send."""
-    design = replace(old.design, is_public=False)
-    form = replace(old, design=design, link_secret="", is_closed=is_closed)
+def as_restored(
+    old: Form, totals: Totals, *, is_closed: bool, new_link: str = ""
+) -> tuple[Form, Totals]:
+    """Return a form without its old link, and with nothing that its job would still send."""
+    design = replace(old.design, is_public=bool(new_link))
+    form = replace(old, design=design, link_secret=new_link, is_closed=is_closed)
     if design != old.design:
         form = replace(form, revision=old.revision + 1)
     if old.event and old.event.step == "chosen":
@@ -108,7 +110,12 @@ class FormTrash(TrashBin):
         slot, trashed = await self._open(user, key)
         row, old = self._forms.row(key), trashed.form
         old_totals = await row.get(TOTALS, Totals())
-        form, totals = as_restored(old, old_totals, is_closed=closes or old.is_closed)
+        # A poll for a date has no editor in which its owner could switch a link on.
+        needs_link = old.kind == "date" and old.link_secret and not closes
+        new_link = self._forms.new_link_secret() if needs_link else ""
+        form, totals = as_restored(
+            old, old_totals, is_closed=closes or old.is_closed, new_link=new_link
+        )
         await self._common.quotas.check(form.owner, totals.size_bytes)
         await self._forms.enlist(form)
         operations = [*slot.replace(None), FORM.put(form), TOTALS.put(totals)]
@@ -116,7 +123,11 @@ class FormTrash(TrashBin):
         await self._forms.count(form)
         await self._list(form.owner).delete(trashed.entry)
         remarks, title = [], form.design.title
-        if old.link_secret:
+        if new_link:
+            remarks.append(
+                tr("“{title}” has a new public link. The old one no longer works.", title=title)
+            )
+        elif old.link_secret:
             remarks.append(tr("The public link to “{title}” no longer works.", title=title))
         if old_totals.untold or form.event != old.event:
             remarks.append(tr("Waiting messages about “{title}” were not sent.", title=title))

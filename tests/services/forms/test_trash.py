@@ -43,6 +43,12 @@ class TrashTests(FormsCase):
         file = self.do(self.answers.file(self.open(), self.uploaded.id, "photo"))
         self.assertEqual(self.joined(self.forms.blobs.read(file.blob)), b"x" * 4000)
 
+    def test_a_poll_for_a_date_gets_a_new_link(self):
+        self.create(is_public=True, options={"kind": "date"})
+        self.do(self.trash.restore("ada", self.delete()))
+        self.assertIsNone(self.open(None))
+        self.assertIsNotNone(self.do(self.forms.find(None, self.open().form.address)))
+
     def test_each_end_leaves_nothing(self):
         def purge():
             for key in self.do(self.feature.further_purge_keys()):
