@@ -31,6 +31,7 @@ from penncloud.web.core.application import (
     send_download,
 )
 from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
@@ -47,6 +48,11 @@ _POSTERS: Final[Mapping[Posters, str]] = {
     "members": tr("Members of the group"),
     "managers": tr("Managers (a newsletter)"),
     "anybody": tr("Anybody"),
+}
+_SETTINGS: Final = {
+    "posters": Shown(tr("Who may post without approval"), _POSTERS.__getitem__),
+    "public": Shown(tr("Anybody can subscribe")),
+    "subject_prefix": Shown(tr("Text before each subject")),
 }
 _DONE: Final = {
     "settings": tr("The settings are saved."),
@@ -167,11 +173,13 @@ class _ManagerPages(Pages):
 
     async def change(self, request: WebRequest, name: str) -> bytes:
         managed, form = await self._open(request, name), request.form()
-        await managed.change(
-            posters=next((each for each in _POSTERS if each == form.text("posters")), None),
-            public="public" in form.fields,
-            subject_prefix=form.text("subject_prefix", ""),
-        )
+        with ask_on_conflict(_SETTINGS, form):
+            await managed.change(
+                posters=next((each for each in _POSTERS if each == form.text("posters")), None),
+                public="public" in form.fields,
+                subject_prefix=form.text("subject_prefix", ""),
+                base=read_base(form),
+            )
         return _back(request, name, "settings")
 
     async def add(self, request: WebRequest, name: str) -> bytes:

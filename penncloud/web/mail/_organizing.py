@@ -5,9 +5,10 @@ Scripts send `answer=sidebar`, and get the new sidebar instead of a redirect.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, translate
 from penncloud.services.mail.bulk_changes import BulkChange
 from penncloud.services.mail.mailbox.folder_labels import folder_label, stored_name
 from penncloud.services.mail.mailbox.folders import (
@@ -20,6 +21,7 @@ from penncloud.services.mail.mailbox.folders import (
     unused_name,
 )
 from penncloud.services.mail.mailbox.labels import COLOURS, BadLabel, Label, find_label
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._settings import SettingsPages, to_settings
@@ -42,7 +44,9 @@ class OrganizingPages(SettingsPages):
                     return await self._page(request, "mail/delete_folder.html", status=status)
                 await mailbox.editor.delete_folder(folder_id)
             else:
-                await mailbox.folder_list.rename(folder_id, await self._stored_name(request))
+                name = await self._stored_name(request)
+                with ask_on_conflict({"name": tr("Name")}, form):
+                    await mailbox.folder_list.rename(folder_id, name, read_base(form))
         except (BadFolder, NoSuchFolder) as error:
             return await self._refuse(request, error)
         return await self._confirm(request, "folders")
@@ -73,10 +77,17 @@ class OrganizingPages(SettingsPages):
                     request, find_label(await mailbox.labels(), keyword)
                 )
             else:
-                await mailbox.label_list.change(keyword, name, colour)
+                with ask_on_conflict(
+                    {"name": tr("Name"), "colour": Shown(tr("Color"), self._colour_name)}, form
+                ):
+                    await mailbox.label_list.change(keyword, name, colour, read_base(form))
         except BadLabel as error:
             return await self._refuse(request, error)
         return await self._confirm(request, "labels", keyword)
+
+    def _colour_name(self, colour: int) -> str:
+        words: Any = self._context.templates.get_template("mail/labels.html").make_module()
+        return translate(words.colour_names[colour])
 
     async def _delete_label(self, request: WebRequest, label: Label) -> bytes:
         if not request.form().text("confirmed", ""):

@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import NO_BASE, Base, EditConflict
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import Manage
 from penncloud.services.formats.addresses import parse_address_list
@@ -26,9 +27,11 @@ from penncloud.services.mail.settings.mail_settings import (
 )
 from penncloud.services.mail.settings.rules import BadRule, FilterCondition, MailFilter
 from penncloud.services.mail.storage.bodies import NoSuchMessage
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
+from penncloud.web.mail._filter_edits import FilterGone, base_of_filter, filter_labels, merge_filter
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._settings import SettingsPages, to_settings
 
@@ -49,24 +52,34 @@ class RulePages(SettingsPages):
         mailbox = place_of(request).access.require(Manage)
         keep_copy = bool(form.text("keep_copy", ""))
         try:
-            await self._cloud.mail.rules.set_forwarding(
-                user, mailbox, [typed], keep_copy=keep_copy, requester=request.login
-            )
+            with ask_on_conflict(
+                {"addresses": tr("Forward to"), "keep_copy": tr("Keep a copy")}, form
+            ):
+                await self._cloud.mail.rules.set_forwarding(
+                    user,
+                    mailbox,
+                    [typed],
+                    keep_copy=keep_copy,
+                    requester=request.login,
+                    base=read_base(form),
+                )
         except _REFUSALS as error:
             return await self.show(request, sentence(error), entered=form)
         return to_settings(request, "forwarding")
 
     async def edit_filter(self, request: WebRequest) -> bytes:
-        """Show the form for the filter `number`, or for a new one `like` the message FOLDER/UID."""
+        """Edit the filter `seen` or else `number`, or a new one `like` the message FOLDER/UID."""
         if like := request.query.text("like", ""):
             return await self._editor(request, MailFilter([await self._like(request, like)]), "")
         filters = (await read_settings(self._mailbox(request))).filters
-        number = request.query.integer("number", 0, 0, len(filters))
+        seen = Base.parse(request.query.text("seen", ""))
+        numbers = (at for at, each in enumerate(filters, 1) if seen.has_seen("filter", each))
+        number = next(numbers, 0) or request.query.integer("number", 0, 0, len(filters))
         if not number:
             return await self._editor(request, MailFilter([_EMPTY]), "")
         old = filters[number - 1]
         shown = MailFilter.of(old, old.folder, await self._mailbox(request).labels())
-        return await self._editor(request, shown, _encode(old))
+        return await self._editor(request, shown, _encode(old), base=base_of_filter(old, filters))
 
     async def _like(self, request: WebRequest, text: str) -> FilterCondition:
         """Return the condition for the mailing list of a message, or else for the other person."""
@@ -94,9 +107,11 @@ class RulePages(SettingsPages):
         if applied := _decode(form.text("apply", "")):
             return await self._apply(request, applied)
         if deleted := _decode(form.text("delete", "")):
-            return await self._change(request, lambda now: [x for x in now if x != deleted])
+            await self._change_filters(request, lambda now: [x for x in now if x != deleted])
+            return to_settings(request, "filters")
         if moved := _decode(form.text("up", "")):
-            return await self._change(request, lambda now: _moved_up(now, moved))
+            await self._change_filters(request, lambda now: _moved_up(now, moved))
+            return to_settings(request, "filters")
         entered, old = _entered(form), _decode(form.text("old", ""))
         conditions, problem = entered.conditions, ""
         if form.text("add", ""):
@@ -109,23 +124,43 @@ class RulePages(SettingsPages):
                 new = await self._cloud.mail.rules.build_filter(
                     self._editable(request), replace(entered, conditions=filled), entered.move_to
                 )
-                applied = new if form.text("existing", "") else None
-                return await self._change(request, lambda now: _saved(now, old, new), applied)
+                return await self._save(request, old, new)
+            except FilterGone as error:
+                return await self._editor(request, entered, "", sentence(error))
             except _REFUSALS as error:
                 problem = sentence(error)
         shown = replace(entered, conditions=conditions or [_EMPTY])
-        return await self._editor(request, shown, form.text("old", ""), problem)
+        return await self._editor(request, shown, form.text("old", ""), problem, read_base(form))
 
-    async def _change(
-        self,
-        request: WebRequest,
-        change: Callable[[list[Filter]], list[Filter]],
-        applied: Filter | None = None,
-    ) -> bytes:
+    async def _save(self, request: WebRequest, old: Filter | None, new: Filter) -> bytes:
+        form, merged = request.form(), new
+
+        def change(filters: list[Filter]) -> list[Filter]:
+            nonlocal merged
+            if old is None:
+                return _saved(filters, None, new)
+            stored, merged = merge_filter(read_base(form), filters, old, new)
+            return _saved(filters, stored, merged)
+
+        try:
+            await self._change_filters(request, change)
+        except EditConflict:
+            # Only the question needs the names of folders and labels.
+            words = self._context.templates.get_template("mail/filter_words.html").make_module()
+            with ask_on_conflict(
+                filter_labels(await self._mailbox(request).overview(), words), form
+            ):
+                raise
+        if form.text("existing", ""):
+            return await self._apply(request, merged)
+        return to_settings(request, "filters")
+
+    async def _change_filters(
+        self, request: WebRequest, change: Callable[[list[Filter]], list[Filter]]
+    ) -> None:
         await self._cloud.mail.rules.change_filters(
             request.login.name, self._editable(request), change, request.login
         )
-        return await self._apply(request, applied) if applied else to_settings(request, "filters")
 
     async def _apply(self, request: WebRequest, applied: Filter) -> bytes:
         """Begin to apply a stored filter, or continue or undo the `run`, and show how far it is."""
@@ -144,7 +179,12 @@ class RulePages(SettingsPages):
         return await self.show(request, applied=applied, run=run, next_run=following)
 
     async def _editor(
-        self, request: WebRequest, shown: MailFilter, old: str, problem: str = ""
+        self,
+        request: WebRequest,
+        shown: MailFilter,
+        old: str,
+        problem: str = "",
+        base: Base = NO_BASE,
     ) -> bytes:
         """Show the form for a filter. Its `move_to` is the id of a folder."""
         return self._context.page(
@@ -155,6 +195,7 @@ class RulePages(SettingsPages):
             shown=shown,
             applies=request.method == b"POST" and bool(request.form().text("existing", "")),
             old=old,
+            base=base,
             problem=problem,
             problem_status=409,
             max_chars=MAX_FILTER_CHARS,

@@ -5,9 +5,10 @@ from __future__ import annotations
 from datetime import date, datetime, time, tzinfo
 from typing import Any, Final, NamedTuple
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from penncloud.platform.i18n import tr, trc
+from penncloud.services.base.edits import Base, EditConflict, FieldConflict, values_of
 from penncloud.services.base.migrations import VERSION_OF_0_6, UpgradePending
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.formats.times import day_ending_at, end_of_day
@@ -16,12 +17,18 @@ from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK
 from penncloud.services.mail.message.typed_addresses import read_typed
 from penncloud.services.mail.settings.mail_settings import (
     MAX_VACATION_ADDRESSES,
+    MailSettings,
     Vacation,
     change_settings,
 )
-from penncloud.services.mail.settings.signatures import read_with_signatures
-from penncloud.web.core.application import see_other
-from penncloud.web.core.errors import sentence
+from penncloud.services.mail.settings.signatures import (
+    BadSignature,
+    base_of_signature,
+    read_with_signatures,
+)
+from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
+from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section, current_section
@@ -100,13 +107,19 @@ class SettingsPages(MailPages):
             max_sender_name_chars=MAX_FULL_NAME_CHARS,
             sender_name=await self._cloud.mail.sender_names.get(mailbox.name),
             signatures=signatures,
+            base_of_signature=base_of_signature,
+            vacation_base=read_base(request.form()) if entered_vacation else _base_of(vacation),
+            forwarding_base=read_base(entered) if entered else Base.of(asdict(settings.forwarding)),
         )
 
     async def change_name(self, request: WebRequest) -> bytes:
         """Set the name that recipients see, or remove it."""
         try:
-            mailbox = self._editable(request)
-            await self._cloud.mail.sender_names.set(mailbox, request.form().text("name", ""))
+            mailbox, form = self._editable(request), request.form()
+            with ask_on_conflict({"full_name": tr("Name")}, form):
+                await self._cloud.mail.sender_names.set(
+                    mailbox, form.text("name", ""), read_base(form)
+                )
         except BadProfile as error:
             return await self.show(request, sentence(error))
         return to_settings(request)
@@ -127,8 +140,17 @@ class SettingsPages(MailPages):
         return see_other(request, "/mail/settings")
 
     async def change_signature(self, request: WebRequest) -> bytes:
-        if problem := await save_signature(self._context, request):
-            return await self.show(request, problem)
+        form = request.form()
+        try:
+            answer = await save_signature(self._context, request)
+        except BadSignature as error:
+            if form.text("html", "") and not request.wants_page:
+                raise WebError(
+                    409, sentence(error)
+                ) from error  # The editor keeps what was entered.
+            return await self.show(request, sentence(error))
+        if form.text("answer", "") == "signature":
+            return json_response(request, answer)
         return to_settings(request, "signature")
 
     async def change_vacation(self, request: WebRequest) -> bytes:
@@ -173,8 +195,50 @@ class SettingsPages(MailPages):
         if vacation and vacation != Vacation(vacation.text, vacation.until):
             what = trc("what older servers would ignore", "these settings")
             await self._cloud.migrations.require_upgrade(what, VERSION_OF_0_6)
-        await change_settings(self._editable(request), lambda old: replace(old, vacation=vacation))
+        form = request.form()
+
+        def change(old: MailSettings) -> MailSettings:
+            return replace(old, vacation=_merge(read_base(form), vacation, old.vacation))
+
+        with ask_on_conflict(_vacation_labels(time_zone(request)), form):
+            await change_settings(self._editable(request), change)
         return to_settings(request, "vacation")
+
+
+def _values(vacation: Vacation) -> dict[str, Any]:
+    days = vacation.since, vacation.until
+    return values_of(vacation, ("text", "sender", "addresses")) | {"days": days}
+
+
+def _base_of(vacation: Vacation | None) -> Base:
+    return Base.of(_values(vacation or Vacation("", 0)) | {"reply": vacation})
+
+
+def _merge(base: Base, typed: Vacation | None, stored: Vacation | None) -> Vacation | None:
+    """Switching the reply off deletes it, which conflicts with any other change."""
+    if typed is None or stored is None:
+        chosen: Vacation | None = base.merge({"reply": typed}, {"reply": stored})["reply"]
+        return chosen
+    values = base.merge(_values(typed), _values(stored))
+    if len(values["text"]) > _MAX_TEXT_CHARS:
+        raise EditConflict([FieldConflict("text", typed.text, stored.text)])  # Both do not fit.
+    since, until = values.pop("days")
+    return Vacation(**values, since=since, until=until)
+
+
+def _vacation_labels(zone: tzinfo) -> dict[str, Shown]:
+    def days_text(days: tuple[float | None, float]) -> str:
+        since, until = days
+        first = "" if since is None else day_ending_at(since + _DAY_S, zone)
+        return f"{first} \N{EN DASH} {day_ending_at(until, zone)}"
+
+    return {
+        "reply": Shown(tr("Reply automatically"), lambda each: each.text if each else tr("No")),
+        "text": Shown(tr("Text"), is_long=True),
+        "days": Shown(tr("First and last day"), days_text),
+        "sender": Shown(trc("mail header", "From")),
+        "addresses": Shown(tr("Mail addresses")),
+    }
 
 
 def _addresses(text: str) -> tuple[str, ...] | None:

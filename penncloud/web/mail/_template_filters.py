@@ -8,6 +8,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from penncloud.services.base.edits import Base
 from penncloud.services.identity.profiles import Person, Persons
 from penncloud.services.mail.addresses.local_addresses import claimed_local_sender
 from penncloud.services.mail.conversations.lists import Conversation
@@ -73,7 +74,10 @@ def add_filters(context: WebContext) -> None:
         return Markup("\n".join(found))
 
     templates.globals.update(
-        message_rows=rows, max_label_chars=MAX_LABEL_CHARS, max_folder_chars=MAX_NAME_CHARS
+        edit_base=lambda **values: Base.of(values),
+        message_rows=rows,
+        max_label_chars=MAX_LABEL_CHARS,
+        max_folder_chars=MAX_NAME_CHARS,
     )
 
 

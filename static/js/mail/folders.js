@@ -15,15 +15,15 @@ const folders = () => all("[data-node]:not([hidden])", sidebar).map(folderIn);
 const rowsWithin = (folder) => all("[data-node]", sidebar).filter((row) => isWithin(folderIn(row), folder));
 
 /** @param {{ parent: string, name?: string }} place @param {Folder} [folder] is missing for a new one */
-function edit(place, folder) {
+function edit(place, folder, base = "") {
   const form = ask("folder", folder ? tr("Rename or move") : tr("New folder"), (fields) =>
-    save("folders", { ...fields, name: fields.name.replace(/\s*\/\s*/g, "/"), id: folder?.id ?? "" }));
+    save("folders", { ...fields, base, name: fields.name.replace(/\s*\/\s*/g, "/"), id: folder?.id ?? "" }));
   get("select", form).append(...parentsFor(folders(), folder).map(({ id, name }) => new Option(name, id)));
   fill(form, place);
 }
 
 /** @param {Folder} folder */
-function moveToTrash(folder) {
+function moveToTrash(folder, base = "") {
   const old = { id: folder.id, ...placeOf(folder, folders()) };
   /** @param {boolean} isHidden */
   const hide = (isHidden) => rowsWithin(folder).forEach((row) => row.toggleAttribute("hidden", isHidden));
@@ -31,7 +31,7 @@ function moveToTrash(folder) {
   act({
     apply: () => hide(true),
     revert: () => hide(false),
-    send: () => save("folders", { ...old, parent: "trash" }),
+    send: () => save("folders", { ...old, base, parent: "trash" }),
     undo: () => save("folders", old),
     text: tr("Folder “{name}” moved to the trash.", { name: old.name }),
   });
@@ -57,8 +57,8 @@ menu.addEventListener("beforetoggle", () => {
 });
 onChoice(menu, {
   new: (row) => edit({ parent: folderIn(row).id }),
-  edit: (row) => edit(placeOf(folderIn(row), folders()), folderIn(row)),
-  trash: (row) => moveToTrash(folderIn(row)),
+  edit: (row) => edit(placeOf(folderIn(row), folders()), folderIn(row), row.dataset.base),
+  trash: (row) => moveToTrash(folderIn(row), row.dataset.base),
   delete: (row) => deleteForever(folderIn(row)),
 });
 on("click", "[data-new='folder']", () => edit({ parent: "" }));

@@ -10,10 +10,13 @@ import { addMenu, ask, fill, leaveRows, onChoice, save, sidebar } from "./sideba
 /** @typedef {import("./organizing.js").Label} Label */
 
 /** @param {Label} label has no keyword if it is new */
-function edit({ keyword, name, colour }) {
+function edit({ keyword, name, colour }, base = "") {
   const form = ask("label", keyword ? tr("Change name or color") : tr("New label"), async (fields) => {
-    await save("labels", { ...fields, id: keyword });
-    tagsOf(keyword).forEach((tag) => tag.replaceWith(createTag({ keyword, name: fields.name, colour: fields.colour })));
+    await save("labels", { ...fields, base, id: keyword });
+    const stored = labels().find((label) => label.keyword === keyword);
+    if (stored) {
+      tagsOf(keyword).forEach((tag) => tag.replaceWith(createTag(stored)));
+    }
   });
   fill(form, { name, colour });
 }
@@ -35,7 +38,7 @@ function remove({ keyword }) {
   });
 }
 
-onChoice(addMenu("label-actions"), { edit: (row) => edit(labelIn(get("a", row))), delete: (row) => remove(labelIn(get("a", row))) });
+onChoice(addMenu("label-actions"), { edit: (row) => edit(labelIn(get("a", row)), row.dataset.base), delete: (row) => remove(labelIn(get("a", row))) });
 on("click", "[data-new='label']", () => {
   const unused = [..."1642573"].find((colour) => labels().every((label) => label.colour !== colour));
   edit({ keyword: "", name: "", colour: unused ?? "0" });

@@ -13,6 +13,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.formats.csv_tables import NotATable
@@ -108,18 +109,24 @@ class ManagedList:
         )
 
     async def change(
-        self, *, posters: Posters | None, public: bool | None, subject_prefix: str | None
+        self,
+        *,
+        posters: Posters | None,
+        public: bool | None,
+        subject_prefix: str | None,
+        base: Base = NO_BASE,
     ) -> None:
-        """Change the settings that are not None."""
+        """Change the settings that are not None. Raises EditConflict."""
         prefix = subject_prefix and clean_text(subject_prefix)[:MAX_PREFIX_CHARS].strip()
 
         def change(stored: ListSettings | None) -> ListSettings:
             old = stored or ListSettings()
-            return ListSettings(
+            typed = ListSettings(
                 posters or old.posters,
                 old.public if public is None else public,
                 old.subject_prefix if prefix is None else prefix,
             )
+            return base.merge_fields(typed, old, ("posters", "public", "subject_prefix"))
 
         await self._list.row.update(SETTINGS, change)
         await self._record("change settings of list")

@@ -10,6 +10,7 @@ from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import INTEGER, MARK, Column, Slot
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.mailbox.cells import (
@@ -88,10 +89,14 @@ class FolderList:
         return new, [*stored.replace(add_folder(stored.value or [], new)), *last.replace(created)]
 
     @retry_on_conflict
-    async def rename(self, folder_id: str, name: str) -> None:
-        """Rename a folder and the folders in it. Raises NoSuchFolder, BadFolder."""
-        renaming = await self._replacement(lambda folders: rename_folder(folders, folder_id, name))
-        await self._row.write(renaming)
+    async def rename(self, folder_id: str, name: str, base: Base = NO_BASE) -> None:
+        """Rename a folder and the folders in it. Raises NoSuchFolder, BadFolder, EditConflict."""
+
+        def change(folders: Sequence[Folder]) -> list[Folder]:
+            merged = base.merge({"name": name}, {"name": find_folder(folders, folder_id).name})
+            return rename_folder(folders, folder_id, merged["name"])
+
+        await self._row.write(await self._replacement(change))
 
     @retry_on_conflict
     async def remove(self, folder_id: str) -> None:

@@ -17,6 +17,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, translate, trc
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
@@ -111,16 +112,22 @@ class LabelList:
 
         return next(each for each in await self._update(add) if each.is_named(name))
 
-    async def change(self, keyword: str, name: str, colour: int | None = None) -> None:
-        """Set the name and the colour of a label. Raises BadLabel."""
-        name = _checked_name(name)
+    async def change(
+        self, keyword: str, name: str, colour: int | None = None, base: Base = NO_BASE
+    ) -> None:
+        """Set the name and the colour of a label. Raises BadLabel, EditConflict."""
+        typed: dict[str, object] = {"name": _checked_name(name)}
+        if colour is not None:
+            typed["colour"] = colour
 
         def replace(old: list[Label]) -> list[Label]:
             label = find_label(old, keyword)
+            merged = base.merge(typed, {"name": label.title, "colour": label.colour})
+            name = merged["name"]
             is_renamed = name != label.title
             if is_renamed and any(each.is_named(name) for each in old if each != label):
                 raise BadLabel(tr("the label “{name}” already exists", name=name))
-            new_colour = label.colour if colour is None else colour
+            new_colour = merged.get("colour", label.colour)
             new = Label(keyword, name if is_renamed else label.name, new_colour)
             return [new if each == label else each for each in old]
 

@@ -10,11 +10,12 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import BYTES, Layout, json_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.common import Common
-from penncloud.services.identity.profiles import check_full_name
+from penncloud.services.identity.profiles import ProfileChange, check_full_name
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.folders import JUNK
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
@@ -200,11 +201,17 @@ class SenderNames:
         person = await self._common.people.get(owner)
         return person.full_name or (await read_settings(self._mailbox(owner))).sender_name
 
-    async def set(self, mailbox: Mailbox[Edit], name: str) -> None:
-        """Raises BadProfile."""
+    async def set(self, mailbox: Mailbox[Edit], name: str, base: Base = NO_BASE) -> None:
+        """`base` has the field `full_name`. Raises BadProfile, EditConflict."""
         kept = name = check_full_name(name)
         if await self._common.accounts.exists(mailbox.name):
-            await self._common.people.update(mailbox.name, full_name=name)
+            person = await self._common.people.change(mailbox.name, ProfileChange(name), base)
+            base = NO_BASE
             # Servers of version 0.3 know only the settings.
-            kept = "" if await self._common.migrations.is_done(SENDER_NAMES) else name
-        await change_settings(mailbox, lambda old: replace(old, sender_name=kept))
+            kept = "" if await self._common.migrations.is_done(SENDER_NAMES) else person.full_name
+
+        def change(old: MailSettings) -> MailSettings:
+            merged = base.merge({"full_name": kept}, {"full_name": old.sender_name})
+            return replace(old, sender_name=merged["full_name"])
+
+        await change_settings(mailbox, change)

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.migrations import VERSION_OF_0_5, VERSION_OF_0_6
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.common import Common
@@ -116,15 +117,21 @@ class Rules:
         *,
         keep_copy: bool,
         requester: Requester,
+        base: Base = NO_BASE,
     ) -> AutoForward:
-        """Forward all new mail to some addresses, or to none."""
+        """Forward all new mail to some addresses, or to none. Raises EditConflict."""
         addresses = await self._addresses(mailbox.name, typed)
-        forwarding = AutoForward(addresses, keep_copy or not addresses)
+        forwarding = wanted = AutoForward(addresses, keep_copy or not addresses)
         if addresses:
             await self._common.migrations.require_upgrade(tr("the forwarding"), VERSION_OF_0_5)
-        await self._change(
-            actor, mailbox, lambda old: replace(old, forwarding=forwarding), requester
-        )
+
+        def change(old: MailSettings) -> MailSettings:
+            nonlocal forwarding
+            merged = base.merge_fields(wanted, old.forwarding, ("addresses", "keep_copy"))
+            forwarding = merged if merged.addresses else AutoForward()
+            return replace(old, forwarding=forwarding)
+
+        await self._change(actor, mailbox, change, requester)
         return forwarding
 
     async def filters(self, mailbox: Mailbox[Read]) -> list[MailFilter]:

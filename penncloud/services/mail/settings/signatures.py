@@ -17,6 +17,8 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.formats.addresses import comparable
@@ -27,7 +29,6 @@ from penncloud.services.mail.settings.mail_settings import (
     LABELLING_FILTERS,
     SETTINGS,
     MailSettings,
-    change_settings,
     whole_settings,
 )
 
@@ -90,6 +91,9 @@ class Signatures:
     def has_own(self, address: str) -> bool:
         return comparable(address) in self.by_address
 
+    def own(self, address: str) -> Signature | None:
+        return self.by_address.get(comparable(address))
+
     def of(self, address: str) -> Signature:
         """Return the signature of an address, or of the same without its tag, or else the main one."""
         key = comparable(address)
@@ -101,39 +105,79 @@ async def read_with_signatures(mailbox: Mailbox[Read]) -> tuple[MailSettings, Si
     """Return the settings and the signatures, with one read."""
     slots = await mailbox.row.read_many((SETTINGS, LABELLING_FILTERS, _SIGNATURES))
     settings, stored = whole_settings(slots[0].value, slots[1].value), slots[2].value_or(_Stored())
-    is_current = stored.main.text == settings.signature
-    main = stored.main if is_current else Signature.from_text(settings.signature)
-    return settings, Signatures(main, stored.by_address)
+    return settings, Signatures(_main(stored, settings), stored.by_address)
 
 
-async def set_main_signature(mailbox: Mailbox[Edit], signature: Signature) -> None:
-    """Raises BadSignature."""
+def base_of_signature(signature: Signature | None) -> Base:
+    return Base.of(_values(signature))
+
+
+@retry_on_conflict
+async def set_main_signature(
+    mailbox: Mailbox[Edit], signature: Signature, base: Base = NO_BASE
+) -> Signature:
+    """Return what is stored. Raises BadSignature, EditConflict."""
     _check_length(signature)
-    await mailbox.row.update(_SIGNATURES, lambda old: replace(old or _Stored(), main=signature))
-    await change_settings(mailbox, lambda old: replace(old, signature=signature.text))
+    settings_slot, slot = await mailbox.row.read_many((SETTINGS, _SIGNATURES))
+    settings, stored = settings_slot.value_or(MailSettings()), slot.value_or(_Stored())
+    merged = _merge(base, signature, _main(stored, settings)) or Signature()
+    await mailbox.row.write(
+        [
+            *slot.replace(replace(stored, main=merged)),
+            *settings_slot.replace(replace(settings, signature=merged.text)),
+        ]
+    )
+    return merged
 
 
 async def set_signature(
-    mailbox: Mailbox[Edit], address: str, signature: Signature | None, own: Collection[str]
-) -> None:
+    mailbox: Mailbox[Edit],
+    address: str,
+    signature: Signature | None,
+    own: Collection[str],
+    base: Base = NO_BASE,
+) -> Signature | None:
     """Set the signature of one of the `own` addresses. With None, it has the main one again.
 
-    The signatures of former addresses are deleted. Raises BadSignature.
+    The signatures of former addresses are deleted. Returns what is stored. Raises BadSignature, EditConflict.
     """
     key, allowed = comparable(address), set(map(comparable, own))
     if key not in allowed:
         raise BadSignature(tr("Choose one of your addresses as the sender."))
     _check_length(signature or Signature())
+    merged = signature
 
     def change(old: _Stored | None) -> _Stored:
+        nonlocal merged
         old = old or _Stored()
-        changed = {**old.by_address, key: signature}
+        merged = _merge(base, signature, old.by_address.get(key))
+        changed = {**old.by_address, key: merged}
         kept = {x: each for x, each in changed.items() if x in allowed and each is not None}
         if len(msgspec.json.encode(kept)) > MAX_TOTAL_BYTES:
             raise BadSignature(tr("Together, the signatures are too long. Shorten or remove one."))
         return replace(old, by_address=kept)
 
     await mailbox.row.update(_SIGNATURES, change)
+    return merged
+
+
+def _main(stored: _Stored, settings: MailSettings) -> Signature:
+    is_current = stored.main.text == settings.signature
+    return stored.main if is_current else Signature.from_text(settings.signature)
+
+
+def _values(signature: Signature | None) -> dict[str, str | None]:
+    return {"signature": signature.html if signature else None}
+
+
+def _merge(base: Base, typed: Signature | None, stored: Signature | None) -> Signature | None:
+    merged = base.merge(_values(typed), _values(stored))
+    for each in (typed, stored):
+        if merged == _values(each):
+            return each
+    both = Signature.from_html(merged["signature"])
+    _check_length(both)
+    return both
 
 
 def _check_length(signature: Signature) -> None:

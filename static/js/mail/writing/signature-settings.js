@@ -8,15 +8,31 @@ import { Editor } from "./editor.js";
 import { copyOf, fieldsOf, find, findAll } from "./elements.js";
 import { connectToolbar } from "./toolbar.js";
 
-/** Return whether the server has stored it. @param {HTMLFormElement} form @param {string} html */
-async function save(form, html) {
+/** Send the signature, and return the stored one, which the user may have chosen instead. @param {HTMLFormElement} form @param {Editor} editor */
+async function send(form, editor) {
+  const { address, base } = fieldsOf(form);
+  const typed = editor.value();
+  const body = new URLSearchParams({ address: address.value, html: typed, base: base.value, answer: "signature" });
+  const response = await request(form.action, { method: "POST", body, isRepeatable: true });
+  const stored = response.redirected ? { html: typed, base: "" } : await response.json(); // A server of 0.6 redirects.
+  const isUntouched = editor.value() === typed;
+  if (isUntouched && stored.has_other_text) {
+    editor.reload(stored.html);
+  }
+  if (isUntouched || !stored.has_other_text) {
+    base.value = stored.base;
+  }
+  return stored.html;
+}
+
+/** Return whether the server has stored it. @param {HTMLFormElement} form @param {Editor} editor */
+async function save(form, editor) {
   const problem = find(".problem", form);
-  const body = new URLSearchParams({ address: fieldsOf(form).address.value, html });
   problem.hidden = true;
   try {
-    await afterActions(() => request(form.action, { method: "POST", body, isRepeatable: true }));
+    const html = await afterActions(() => send(form, editor));
     form.querySelector("[name=delete]")?.removeAttribute("hidden");
-    if (!body.get("address")) {
+    if (!fieldsOf(form).address.value) {
       // Forms that are opened later begin with the new main signature.
       findAll("form.signature textarea").forEach((area) => (area.dataset.html = html));
     }
@@ -43,7 +59,7 @@ function connect(form) {
   form.addEventListener("submit", (event) => {
     if (!event.submitter?.matches("[name=delete]")) {
       event.preventDefault();
-      holdPage(save(form, editor.value()));
+      holdPage(save(form, editor));
     }
   });
 }
