@@ -46,6 +46,7 @@ class TwoDevicesJourney(Journey):
         phone.reload()
         both = ["Hello. Bring boots. At six?", "Hello. Bring boots. At ten."]
         expect(phone.get_by_text("Draft saved")).to_be_visible()
+        expect(phone.locator("#to")).to_have_value("")
         expect(phone.locator("#editor > *")).to_have_text(both)
 
         computer.locator("#send").click()

@@ -56,7 +56,7 @@ function setSender(select, address) {
 }
 
 /** @param {HTMLInputElement} input @param {string} entries */
-function setRecipients(input, entries) {
+export function setRecipients(input, entries) {
   const isLastComplete = entries && !input.value && !input.readOnly;
   /** @type {HTMLElement & { clear(): void }} */ (input.closest("people-field")).clear();
   input.value = isLastComplete ? `${entries}, ` : entries;

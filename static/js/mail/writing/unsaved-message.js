@@ -4,6 +4,7 @@
 import { Drafts } from "../../core/drafts.js";
 import { userName } from "../../core/http.js";
 import { fieldsOf, find, findAll } from "./elements.js";
+import { setRecipients } from "./merging.js";
 
 /** @import { Attached } from "./attachments.js" */
 
@@ -46,8 +47,11 @@ export function restoreUnsaved(form) {
   if (!message) {
     return null;
   }
-  for (const name of ["token", "base", "continues", "to", "cc", "bcc", "subject", "text", "html"].filter((each) => each in message)) {
+  for (const name of ["token", "base", "continues", "subject", "text", "html"].filter((each) => each in message)) {
     fieldsOf(form)[name].value = message[name];
+  }
+  for (const name of ["to", "cc", "bcc"]) {
+    setRecipients(fieldsOf(form)[name], message[name]);
   }
   findAll("#sender option").forEach((option) => option.toggleAttribute("selected", option.textContent === message.sender));
   find("#convert").setAttribute("aria-pressed", String(form.classList.toggle("plain", !("html" in message))));
