@@ -58,7 +58,7 @@ class LinkTests(SynchronousTestCase):
             for line in path.read_text().splitlines()
             for target in re.findall(r"""(?:help_link\(["']|"/help/)([\w/#-]+)""", line)
         ]
-        self.assertTrue(links)
+        self.assertGreater(len(links), 20)
         dead = [
             (name, target)
             for name, target, is_for_admins in links

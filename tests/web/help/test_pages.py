@@ -68,6 +68,10 @@ class HelpTests(ApiCase):
         for path in ("using", "using/none", "..%2fREADME", "images/none.png", "images/..%2ffaq.md"):
             self.assertEqual((await browser.get(f"/help/{path}")).status, 404, path)
 
+    async def test_hard_settings_lead_to_their_sections(self):
+        links = await self.links(await self.browser_of("ada"), "/mail/settings")
+        self.assertIn("using/mail#forward-your-mail", links)
+
     async def test_the_frame_leads_to_the_help_of_the_part(self):
         browser = await self.browser_of("ada")
         for path in ("/mail/inbox", "/files/", "/tasks", "/calendar", "/forms"):
