@@ -59,7 +59,7 @@ def search(pages: Iterable[Page], reader: Reader, query: SearchQuery) -> tuple[l
         for section in page.sections_for(reader)
         if _matches(page, section, query)
     ]
-    found.sort(key=lambda each: _rank(*each, query))
+    found.sort(key=lambda each: _rank(each[0], each[1], query))
     return [_hit(*each, query) for each in found[:MAX_RESULTS]], len(found) > MAX_RESULTS
 
 
