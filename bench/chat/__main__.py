@@ -24,14 +24,16 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from bench.chat.pages import READ_PAUSE_S, Page, open_pages, prepare
 from bench.chat.prosody import Occupant, running_prosody
 from bench.chat.tally import Result, Tally
 from bench.directories import temporary_directory
 from bench.idle import server_pids, server_usage
-from penncloud.platform.config import Coordinator
 from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
+
+_CONNECTING_AT_ONCE: Final = 25
 
 
 def main() -> None:
@@ -62,11 +64,10 @@ def main() -> None:
 
 
 def _measure_cloud(arguments: argparse.Namespace, directory: Path) -> Result:
-    # The defaults, which `RunningCluster` would change.
-    tablets = f"coordinator.initial_tablets={Coordinator().initial_tablets}"
-    options = [f"--set={each}" for each in ("http.workers=auto", tablets, *arguments.set)]
+    options = [f"--set={each}" for each in arguments.set]
     options += WITHOUT_REPLICAS if arguments.one_copy else ()
     cluster = RunningCluster(str(directory / "data"), options)
+    cluster.test_settings = ()
     sizes = [int(size) for size in arguments.history.split(",") if size]
     try:
         cluster.start()
@@ -115,21 +116,25 @@ async def _measure(
 ) -> Result:
     async with asyncio.TaskGroup() as group:
         listening = []
-        for person in people:
-            listening.append(group.create_task(person.listen()))
-            await person.is_listening.wait()
+        for first in range(0, len(people), _CONNECTING_AT_ONCE):
+            some = people[first : first + _CONNECTING_AT_ONCE]
+            listening += [group.create_task(person.listen()) for person in some]
+            for person in some:
+                await person.is_listening.wait()
         # Servers load libraries and templates at their first message.
         await tally.talk(people, rate=10, seconds=3)
         tally.forget()
         others = [group.create_task(work()) for work in beside]
         before, own_s, began = server_usage(pids), time.process_time(), time.monotonic()
         await tally.talk(people, arguments.rate, arguments.seconds)
-        after, elapsed_s = server_usage(pids), time.monotonic() - began
-        cpu_s = {key: after[key].cpu_s - before[key].cpu_s for key in pids}
-        cpu_s["clients"] = time.process_time() - own_s
         for task in others:
             task.cancel()
         result = await tally.finish(people, patience_s=60)
+        # A server that has fallen behind does a part of its work after the last message was sent.
+        after, elapsed_s = server_usage(pids), time.monotonic() - began
+        cpu_s = {key: after[key].cpu_s - before[key].cpu_s for key in pids}
+        servers_s = sum(cpu_s.values())
+        cpu_s["clients"] = time.process_time() - own_s
         for task in listening:
             task.cancel()
     for person in people:
@@ -143,6 +148,7 @@ async def _measure(
     if not arguments.kill:
         shares = (f"{key} {x / elapsed_s:.0%}" for key, x in cpu_s.items() if x > elapsed_s / 50)
         print(f"  of a core: {', '.join(shares)}")
+        print(f"  all servers, for each message: {1000 * servers_s / result.messages:.2f} ms")
     return result
 
 

@@ -71,6 +71,12 @@ class RunningCluster:
     """A cluster in `directory`. `options` are additional options of `penncloud up`."""
 
     before_start = ""  # Python code that `penncloud up` executes first
+    test_settings: Sequence[str] = (
+        # The default depends on the number of processors.
+        "--set=http.workers=0",
+        # Enough for a primary on each storage server.
+        "--set=coordinator.initial_tablets=6",
+    )
 
     def __init__(self, directory: str, options: Sequence[str] = ()) -> None:
         self.layout = Layout.at(directory)
@@ -96,12 +102,7 @@ class RunningCluster:
 
     def _up(self, stdin: bytes) -> None:
         up = ["up", "--detach", f"--data={self.layout.root}", f"--timeout={PATIENCE_S}"]
-        settings = [
-            # The default depends on the number of processors.
-            "--set=http.workers=0",
-            # Enough for a primary on each storage server.
-            "--set=coordinator.initial_tablets=6",
-        ]
+        settings = list(self.test_settings)
         if not IS_MEASURED:
             settings += FEW_HEARTBEATS
             if set(WITHOUT_REPLICAS) <= set(self._options):
