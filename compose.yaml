@@ -23,9 +23,9 @@ services:
       - --set=lb.imaps_port=993
       - --submission-port=587
       - --set=lb.submissions_port=465
-    # With "host", the cloud sees the addresses of all clients, and Docker ignores `ports`.
-    network_mode: ${PENNCLOUD_NETWORK:-}
-    ports: ["25:25", "80:80", "143:143", "443:443", "465:465", "587:587", "993:993"]
+    extends:
+      file: container/networks.yaml
+      service: ${PENNCLOUD_NETWORK:-bridge}
     volumes:
       - files:/srv
       - data:/srv/penncloud-data
@@ -43,8 +43,6 @@ services:
     stop_grace_period: 60s
     init: true
     cap_drop: [ALL]
-    # For ports below 1024. The entry point takes this right, and then sets no-new-privileges itself.
-    cap_add: [NET_BIND_SERVICE]
 
   # Runs keepalived for a floating address. It may change the host's network, but cannot read the cloud's data.
   address:

@@ -117,7 +117,7 @@ def _build_base(daemon, place):
     done = run("mmdebstrap", "--variant=minbase", trust, "bookworm", debian, check=False)
     if done.returncode:
         raise SkipTest(f"cannot install Debian for the image: {done.stderr[-300:]}")
-    variables = "PIP_CERT=/trusted.crt"
+    variables = "PIP_CERT=/trusted.crt NODE_EXTRA_CA_CERTS=/trusted.crt"
     if index := os.environ.get("PIP_INDEX_URL"):
         variables += f" PIP_INDEX_URL={index}"
     daemon.docker("import", f"--change=ENV {variables}", debian, _BASE)
@@ -169,7 +169,8 @@ class DockerHost:
 
     def __init__(self, stack, lan, name):
         self.address = lan.add(name)
-        self.ipv6 = f"2001:db8::{self.address.rpartition('.')[2]}"
+        # For documentation (RFC 9637). Unlike 2001:db8::, it counts as public in the image, as SPF needs.
+        self.ipv6 = f"3fff::{self.address.rpartition('.')[2]}"
         self._stack = stack
         # `ip netns exec` would hide the control groups.
         self._prefix = ("nsenter", f"--net=/run/netns/{lan.command_prefix(name)[-1]}")
@@ -193,7 +194,7 @@ class DockerHost:
             *options.split(),
             *("--bind-interfaces", "--listen-address=127.0.0.1"),
             f"--host-record={NAME},{self.address}",
-            "--txt-record=example.net,v=spf1 ip6:2001:db8::/64 -all",
+            "--txt-record=example.net,v=spf1 ip6:3fff::/64 -all",
         )
         (self.clone / "resolv.conf").write_text("nameserver 127.0.0.1\n")
         return self.clone / "resolv.conf"
@@ -287,7 +288,7 @@ class DockerTestCase(SynchronousTestCase):
         self.stack.callback(self.lan.remove)
         build_images(*self.images)
         self.client_address = self.lan.add("client")
-        self.client_ipv6 = "2001:db8::1"
+        self.client_ipv6 = "3fff::1"
         self._client = self.lan.command_prefix("client")
         run(*self._client, "ip", "address", "add", f"{self.client_ipv6}/64", "dev", "eth0", "nodad")
 
