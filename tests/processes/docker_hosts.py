@@ -169,7 +169,7 @@ class DockerHost:
 
     def __init__(self, stack, lan, name):
         self.address = lan.add(name)
-        # For documentation (RFC 9637). Unlike 2001:db8::, it counts as public in the image, as SPF needs.
+        # For examples (RFC 9637). SPF needs a public address, and 2001:db8:: does not count as one.
         self.ipv6 = f"3fff::{self.address.rpartition('.')[2]}"
         self._stack = stack
         # `ip netns exec` would hide the control groups.
@@ -200,13 +200,20 @@ class DockerHost:
         return self.clone / "resolv.conf"
 
     def _link_images(self):
-        """Return a directory for the daemon. Hard links are much cheaper than `docker load`."""
+        """Return a directory for the daemon. Links to the layers are much cheaper than `docker load`."""
         root = self.clone / "docker"
         with ExitStack() as stack:
             _lock_images(stack)
             shutil.copytree(_images_root() / "image", root / "image")
             for driver in (root / "image").iterdir():
-                run("cp", "-al", _images_root() / driver.name, root)
+                layers = _images_root() / driver.name
+                if driver.name != "overlay2":
+                    run("cp", "-al", layers, root)
+                    continue
+                ignore = shutil.ignore_patterns("diff", "work")
+                shutil.copytree(layers, root / driver.name, symlinks=True, ignore=ignore)
+                for files in layers.glob("*/diff"):
+                    (root / files.relative_to(_images_root())).symlink_to(files)
         return root
 
     def start_program(self, *command):
