@@ -18,6 +18,7 @@ from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
+from penncloud.platform import container
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http, Smtp, parse_address
 from penncloud.platform.dns.lookups import DnsClient, configured_resolver
@@ -42,6 +43,7 @@ from penncloud.services.health import (
     scanner_findings,
     server_findings,
 )
+from penncloud.services.health.container_advice import for_container
 from penncloud.services.health.help_sections import with_help
 from penncloud.services.health.latest import CALL_TIMEOUT_S, Latest
 from penncloud.services.health.reports import ServerReport, machine_releases, read_reports
@@ -77,6 +79,9 @@ class Result:
 
     def knows(self, finding: Finding) -> bool:
         return finding.subject not in self.unknown and finding.id not in self.unknown
+
+    def for_container(self) -> Result:
+        return Result([for_container(each) for each in self.findings], self.unknown)
 
 
 @frozen
@@ -165,6 +170,8 @@ class Checks:
             elif outcome is not None:
                 results[check.name] = outcome
         results[FAILURES] = Result(with_help(FAILURES, self._explain(failed)))
+        if container.is_inside():
+            results = {name: result.for_container() for name, result in results.items()}
         return Checkup(results, running)
 
     async def view(self) -> ClusterView:
