@@ -38,6 +38,6 @@ export default [
   },
   js.configs.recommended,
   { languageOptions: { globals: globals.browser } },
-  { files: ["scripts/**", "tests/interop/**", "tests/static/**"], languageOptions: { globals: globals.node } },
+  { files: ["scripts/**", "static/*.cjs", "tests/interop/**", "tests/static/**"], languageOptions: { globals: globals.node } },
   { files: ["bench/failover/*.js", "tests/imap/thunderbird/*.js", "tests/interop/thunderbird_dav.js"], languageOptions: { sourceType: "script" } },
 ];

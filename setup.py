@@ -1,6 +1,6 @@
-"""Puts the browser libraries of package-lock.json into static/vendor/, and builds the package.
+"""Puts the browser libraries and our minified scripts into static/vendor/, and builds the package.
 
-All metadata is in pyproject.toml. npm is needed only when the libraries are missing or have changed.
+All metadata is in pyproject.toml. npm is needed only when these files are missing or have changed.
 """
 
 from __future__ import annotations
@@ -18,7 +18,9 @@ from setuptools import setup
 from setuptools.command.egg_info import egg_info
 
 ROOT = Path(__file__).resolve().parent
-VENDOR = ROOT / "static" / "vendor"
+STATIC = ROOT / "static"
+VENDOR = STATIC / "vendor"
+MINIFIED = VENDOR / "minified.json"
 STAMP = VENDOR / "stamp.txt"
 # A wheel puts these among the installation's data, where platform/resources.py finds them.
 DATA_PATTERNS = ("static/**/[!.]*", "docs/**/*.md", "docs/images/[!.]*")
@@ -205,17 +207,24 @@ def join_grid(packages: Path) -> None:
         path.write_bytes(join_modules(existing(f"lib/umd/locale/{path.stem}.js")))
 
 
+def install_packages(npm: str, directory: str) -> None:
+    options = ["--omit=dev", "--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund"]
+    # The libraries run in browsers, so the version of Node.js that they ask for does not matter.
+    options += ["--no-engine-strict", "--loglevel=error"]
+    if subprocess.run([npm, "ci", *options], cwd=directory, check=False).returncode:
+        raise SystemExit("npm could not install the browser libraries. Can it reach its registry?")
+
+
+def has_libraries() -> bool:
+    is_current = STAMP.exists() and STAMP.read_text() == stamp()
+    return is_current and all((VENDOR / x).exists() for x in ALL_FILES)
+
+
 def install_libraries(npm: str) -> None:
     with tempfile.TemporaryDirectory() as directory:
         for name in ("package.json", "package-lock.json"):
             shutil.copy(ROOT / name, directory)
-        options = ["--omit=dev", "--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund"]
-        # The libraries run in browsers, so the version of Node.js that they ask for does not matter.
-        options += ["--no-engine-strict", "--loglevel=error"]
-        if subprocess.run([npm, "ci", *options], cwd=directory, check=False).returncode:
-            raise SystemExit(
-                "npm could not install the browser libraries. Can it reach its registry?"
-            )
+        install_packages(npm, directory)
         shutil.rmtree(VENDOR, ignore_errors=True)
         for name, source in FILES.items():
             (VENDOR / name).parent.mkdir(parents=True, exist_ok=True)
@@ -223,6 +232,32 @@ def install_libraries(npm: str) -> None:
         join_editor(Path(directory))
         join_grid(Path(directory, "node_modules"))
     STAMP.write_text(stamp())
+
+
+def is_minified() -> bool:
+    """Return whether static/minify.cjs has run since the last change of a static file."""
+    hashes = {
+        path.relative_to(STATIC).as_posix(): hashlib.sha256(path.read_bytes()).hexdigest()
+        for path in STATIC.rglob("[!.]*")
+        if path.is_file() and path != MINIFIED
+    }
+    return MINIFIED.exists() and json.loads(MINIFIED.read_bytes())["sources"] == hashes
+
+
+def minify(npm: str) -> None:
+    """Minify our scripts and styles. Of all packages, this installs only esbuild."""
+    key = "node_modules/esbuild-wasm"
+    esbuild = json.loads((ROOT / "package-lock.json").read_bytes())["packages"][key]
+    package = {"dependencies": {"esbuild-wasm": esbuild["version"]}}
+    lock = {"lockfileVersion": 3, "packages": {"": package, key: esbuild}}
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "package.json").write_text(json.dumps(package))
+        Path(directory, "package-lock.json").write_text(json.dumps(lock))
+        install_packages(npm, directory)
+        script = shutil.copy(STATIC / "minify.cjs", directory)
+        done = subprocess.run(["node", script, STATIC], input=b"", capture_output=True, check=False)
+    if done.returncode:
+        raise SystemExit(f"The scripts and styles could not be minified: {done.stderr.decode()}")
 
 
 def data_files() -> list[tuple[str, list[str]]]:
@@ -247,14 +282,12 @@ class InstallableRequirements(egg_info):
         super().run()
 
 
-if (
-    STAMP.exists()
-    and STAMP.read_text() == stamp()
-    and all((VENDOR / x).exists() for x in ALL_FILES)
-):
+if has_libraries() and is_minified():
     setup(cmdclass={"egg_info": InstallableRequirements}, data_files=data_files())
 elif found := shutil.which("npm"):
-    install_libraries(found)
+    if not has_libraries():
+        install_libraries(found)
+    minify(found)
     setup(cmdclass={"egg_info": InstallableRequirements}, data_files=data_files())
 else:
     # pip installs Node.js from PyPI for the build, and runs this file again.

@@ -141,6 +141,7 @@ class SiteServer:
         dns: DnsClient | None = None,
         outside: Outside | None = None,
         renderer: Renderer | None = None,
+        statics: Statics | None = None,
     ) -> None:
         self._reactor = environment.reactor
         self._credentials = environment.credentials
@@ -148,7 +149,7 @@ class SiteServer:
         self._role = role
         _report_confinement(registry)
         _report_optional_parts(registry)
-        statics = Statics(static_dir())
+        statics = statics or Statics(static_dir())
         cloud = Cloud(
             backend.table,
             environment,
@@ -173,6 +174,8 @@ class SiteServer:
             events=Events(backend.table, environment, cloud.sessions, registry, gates),
             gates=gates,
             static_url=statics.url,
+            static_version=statics.version,
+            join_statics=statics.join,
             renderer=renderer or Renderer(environment.reactor),
             dns=dns,
         )

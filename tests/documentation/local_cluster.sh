@@ -73,7 +73,7 @@ eventually grep 'unknown command' ~/reply
 kill $!
 popd
 
-version=$(curl -fsS http://localhost:8080/login | grep -oPm1 '(?<=/static/)[^/]+')
+version=$(curl -fsS http://localhost:8080/login | grep -oPm1 '(?<="static-version" content=")\w+')
 slowhttptest -c 2000 -H -i 10 -r 400 -l 25 -t GET -u http://localhost:8080/login -x 24 -p 3 -c 5 -l 1 &
 scans=($!)
 slowhttptest -c 2000 -B -i 10 -r 400 -l 25 -s 8192 -t POST -u http://localhost:8080/login -x 24 -p 3 -c 5 -l 1 &

@@ -44,6 +44,14 @@ addEventListener("securitypolicyviolation", (event) =>
   console.error("CSP: " + event.violatedDirective + " " + event.blockedURI + " " + event.sample));
 """
 
+# Tests get the page's own instance of a module with `await pageModule("js/core/http.js")`.
+_PAGE_MODULE: Final = """
+window.pageModule = async (name) => {
+  const { src } = document.querySelector("script[src*='js/core/page.js']");
+  return src.includes("/joined/") ? (await import(src)).load(name) : import(new URL(`../../${name}`, src));
+};
+"""
+
 _SIDEWAYS: Final = """() => {
   const width = document.documentElement.clientWidth;
   if (document.documentElement.scrollWidth <= width) return [];
@@ -68,7 +76,7 @@ class Visitor:
         self.problems: list[str] = []
         self._ignored: list[str] = []
         context.set_default_timeout(PATIENCE_MS)
-        context.add_init_script(_REPORT_VIOLATIONS)
+        context.add_init_script(_REPORT_VIOLATIONS + _PAGE_MODULE)
         context.on("page", self._watch)
         self.page: Page = context.new_page()
 

@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 from tests.journeys.browser import wait_for
 from tests.journeys.journey import PASSWORD, Journey
 
-_OPENED = "(await import(document.querySelector('[src$=\"documents/main.js\"]').src)).opened"
+_OPENED = "(await pageModule('js/documents/main.js')).opened"
 
 
 def run_in_editor(page, expression):

@@ -16,9 +16,8 @@ from tests.journeys.journey import Journey
 from tests.journeys.scriptless import in_session_of
 
 _EXPOSE: Final = """async () => {
-  const main = document.querySelector("script[src*='documents/main.js']").src;
-  window.libraries = await import(new URL("../../vendor/editor/libraries.mjs", main));
-  Object.assign(window, await (await import(main)).opened);
+  window.libraries = await import(document.querySelector("link[href$='editor/libraries.mjs']").href);
+  Object.assign(window, await (await pageModule("js/documents/main.js")).opened);
 }"""
 _SET_TEXT: Final = """(parts) => {
   const changes = { from: 0, to: view.state.doc.length, insert: parts.join("") };

@@ -36,7 +36,7 @@ class BadConnectionJourney(MailCase):
     def without_scripts(self, page: Page, url: str) -> Iterator[None]:
         """Open a page whose scripts are loaded at the end of the block."""
         waiting: list[Route] = []
-        pattern = "**/static/*/js/core/http.js"  # all others need this one
+        pattern = "**/static/*/{js/core/http,joined/common}.js"  # all others need this one
         page.route(pattern, waiting.append)
         page.goto(url, wait_until="commit")
         # A request that arrives after the loop below would never be continued.

@@ -44,8 +44,7 @@ class LeavingJourney(MailCase):
         with page.expect_navigation():
             page.evaluate(
                 """async () => {
-                    const base = document.querySelector("script[src*='page.js']").src;
-                    const { loadPage } = await import(new URL("navigation.js", base));
+                    const { loadPage } = await pageModule("js/core/navigation.js");
                     loadPage("/mail", { mode: "same-origin", credentials: "omit" }).catch(() => {});
                 }"""
             )

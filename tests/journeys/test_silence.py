@@ -11,8 +11,7 @@ from tests.tiers import second_tier
 CHANGES = (b"POST /mail/send", b"/messages HTTP", b"PUT /file/content", b"POST /calendar/new")
 # Lets the stream count as lost, and notes when the page tells the worker that a server answers.
 REPORT = """async () => {
-  const main = document.querySelector("script[src*='documents/main.js']").src;
-  (await import(new URL("../core/http.js", main))).link.isConnected = false;
+  (await pageModule("js/core/http.js")).link.isConnected = false;
   MessagePort.prototype.postMessage = (message) => (window.isReported ||= message?.kind === "reachable");
 }"""
 

@@ -9,7 +9,7 @@ from tests.journeys.shared import SHARED
 from tests.services.sheets.workbooks import workbook
 from tests.tiers import second_tier
 
-_OPENED = "(await import(document.querySelector('[src$=\"sheets/main.js\"]').src)).opened"
+_OPENED = "(await pageModule('js/sheets/main.js')).opened"
 # The canvas has no elements for its cells.
 _SHOWN = """[0, 1, 2, 3].map((row) => [0, 1, 2].map(
   (column) => view.book.getActiveSheet().getCellRaw(row, column)?.v ?? null))"""

@@ -73,7 +73,9 @@ class OneHostTests(DockerTestCase):
 
     def check_pages_and_mail(self, host):
         address = host.address
-        statics = re.search(r"/static/[^/]+", self.curl(address, f"http://{NAME}/login", "-L"))[0]
+        login = self.curl(address, f"http://{NAME}/login", "-L")
+        self.assertIn("/joined/common.js", login)
+        statics = "/static/" + re.search(r'"static-version" content="(\w+)', login)[1]
         library = self.curl(address, f"https://{NAME}{statics}/vendor/dompurify/purify.min.js")
         self.assertIn("DOMPurify", library)
         self.put(address, "note.txt", "kept")

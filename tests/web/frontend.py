@@ -23,11 +23,13 @@ from werkzeug.routing import Map, Rule
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
+from penncloud.platform.resources import static_dir
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges
 from penncloud.web import server as web_server
 from penncloud.web.core import application, rendering
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.site import WebSite
+from penncloud.web.core.statics import Statics
 from penncloud.web.core.werkzeug_internals import omit_url_builders
 from penncloud.web.server import Backend, SiteServer
 from tests.harness.memory_directory import MemoryDirectory
@@ -186,6 +188,7 @@ def start_frontend(
     renderer: Any = None,
     dns: DnsClient | None = None,
     directory: MemoryDirectory | None = None,
+    statics: Statics | None = None,
 ) -> Frontend:
     table = MemoryTable() if table is None else table
     directory = directory or MemoryDirectory()
@@ -206,6 +209,7 @@ def start_frontend(
         outside=outside,
         renderer=renderer,
         dns=dns,
+        statics=statics or Statics(static_dir(), may_join=False),
     )
     listening = reactor.listenTCP(port, server.site, interface="127.0.0.1")
     return Frontend(

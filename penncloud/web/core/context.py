@@ -127,6 +127,8 @@ class WebContext:
     events: Events
     gates: Gates
     static_url: Callable[[str], str]
+    static_version: str
+    join_statics: Callable[[bytes], bytes]
     renderer: Renderer
     dns: DnsClient | None = None
     navigation: Navigation = field(init=False)
@@ -137,6 +139,7 @@ class WebContext:
 
     def __attrs_post_init__(self) -> None:
         self._templates = {ENGLISH: create_templates(self.static_url, self.cloud.parts)}
+        self._templates[ENGLISH].globals["static_version"] = self.static_version
         icons: Any = self.templates.get_template("icons.html").module
         self.navigation = Navigation(icons.shapes, self.gates)
         self.link_previews = LinkPreviews(self.gates)
@@ -196,7 +199,8 @@ class WebContext:
         if problem:
             request.setResponseCode(problem_status)
         common = self._begin_page(request, template, problem)
-        return self.templates.get_template(template).render(common | values).encode()
+        html = self.templates.get_template(template).render(common | values)
+        return self.join_statics(html.encode())
 
     def part(self, template: str, **values: Any) -> Markup:
         """Render a part of a page. It can use only `values`, so it can be kept for other requests."""
@@ -211,7 +215,8 @@ class WebContext:
         common = self._begin_page(request, template, "")
         pieces = self.templates.get_template(template).generate(common | values)
         parts = paced(self.environment, chunks(pieces, _PIECES_PER_STEP))
-        return "".join(["".join(part) async for part in parts]).encode()
+        html = "".join(["".join(part) async for part in parts])
+        return self.join_statics(html.encode())
 
     def _begin_page(self, request: WebRequest, template: str, problem: str) -> dict[str, Any]:
         """Set the content type, and return the values that all templates can use."""

@@ -1,7 +1,9 @@
 """Static files: read at the start, compressed at the first request, and cached by browsers without expiry.
 
-Their addresses begin with `/static/HASH/`, where HASH is computed from all files. So changed files have
+Sources' addresses begin with `/static/HASH/`, where HASH is computed from all files. So changed files have
 new addresses, and scripts can import each other by relative paths. Requests cannot open other files.
+
+Pages get `bundles` instead, unless a file has changed since they were minified.
 """
 
 from __future__ import annotations
@@ -12,12 +14,16 @@ from functools import cache, cached_property
 from pathlib import Path
 from typing import Final
 
+import msgspec
 from attrs import frozen
+from twisted.logger import Logger
 
+from penncloud.platform.cache import Cache
 from penncloud.platform.environment import RunInThread
 from penncloud.platform.i18n import tr
 from penncloud.platform.i18n.catalogues import PSEUDO, languages
 from penncloud.web.core.application import Application
+from penncloud.web.core.bundles import PREFIX, Bundles, Minified, version_of
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.languages import catalogue_script, catalogue_url
 from penncloud.web.core.request import WebRequest
@@ -34,6 +40,8 @@ _TYPES: Final = {
     ".wasm": "application/wasm",
     ".woff2": "font/woff2",
 }
+_MINIFIED: Final = "vendor/minified.json"
+_MAX_JOINED_BYTES: Final = 8 * 1024 * 1024
 _NO_EXPIRY: Final = b"public, max-age=31536000, immutable"
 # This worker decodes images in PDF files with WebAssembly.
 _PDF_WORKER: Final = "vendor/pdfjs/pdf.worker.min.mjs"
@@ -64,26 +72,81 @@ def _catalogue_file(language: str) -> _File:
     return _File(catalogue_script(language), ".js")
 
 
-class Statics:
-    """Files of a directory tree, in memory."""
+def _read_minified(directory: Path, hashes: dict[str, str]) -> Minified | None:
+    """Return the minified files, if they were made from exactly the files with these hashes."""
+    try:
+        minified = msgspec.json.decode((directory / _MINIFIED).read_bytes(), type=Minified)
+    except (FileNotFoundError, msgspec.DecodeError):
+        return None
+    sources = {name: x for name, x in minified.sources.items() if Path(name).suffix in _TYPES}
+    return minified if sources == hashes else None
 
-    def __init__(self, directory: Path) -> None:
-        self._files: dict[str, _File] = {}
-        digest = hashlib.sha256()
-        for path in sorted(directory.rglob("*")):
-            if not path.is_file() or path.suffix not in _TYPES:
-                continue
-            name = path.relative_to(directory).as_posix()
-            data = path.read_bytes()
-            digest.update(name.encode() + b"\0" + len(data).to_bytes(8, "big") + data)
-            self._files[name] = _File(data, path.suffix)
-        self.version = digest.hexdigest()[:16]
+
+class Statics:
+    """Files of a directory tree, in memory. Without `may_join`, pages always get the sources."""
+
+    _log = Logger()
+
+    def __init__(self, directory: Path, *, may_join: bool = True) -> None:
+        self._files = {
+            path.relative_to(directory).as_posix(): _File(path.read_bytes(), path.suffix)
+            for path in sorted(directory.rglob("[!.]*"))
+            if path.suffix in _TYPES and path.is_file()
+        }
+        self._hashes = {name: hashlib.sha256(x.data).hexdigest() for name, x in self._files.items()}
+        self.version = version_of(msgspec.json.encode(self._hashes))
+        minified = _read_minified(directory, self._hashes) if may_join else None
+        if may_join and minified is None:
+            self._log.info("pages load slowly: their files have changed since the installation")
+        self._libraries = minified.libraries if minified else {}
+        self._bundles = Bundles(minified) if minified else None
+        self._joined: Cache[str, _File] = Cache("bundles", _MAX_JOINED_BYTES)
+
+    @property
+    def has_bundles(self) -> bool:
+        return self._bundles is not None
 
     def url(self, name: str) -> str:
         """Return the address of a file, for example `js/core/page.js`. Raises KeyError."""
         if name not in self._files:
             raise KeyError(f"no static file {name}")
-        return f"/static/{self.version}/{name}"
+        if self._bundles is None:
+            return f"/static/{self.version}/{name}"
+        if name in self._bundles:
+            return self._bundles.url(name)
+        return f"/static/{self._own_version(name)}/{name}"
+
+    def join(self, page: bytes) -> bytes:
+        """Return a page with bundles in the place of its scripts and styles, if there are any."""
+        return self._bundles.join(page) if self._bundles else page
+
+    def _own_version(self, name: str) -> str:
+        """Return a hash that changes only with this file, or with its library."""
+        library = name.split("/")[1] if name.startswith("vendor/") else ""
+        return self._libraries.get(library) or self._hashes[name][:16]
+
+    def _find(self, version: str, name: str) -> _File | None:
+        if name.startswith(PREFIX):
+            return self._find_bundle(version, name.removeprefix(PREFIX))
+        if name in self._files and version in (self.version, self._own_version(name)):
+            return self._files[name]
+        return None
+
+    def _find_bundle(self, version: str, name: str) -> _File | None:
+        key = f"{version}/{name}"
+        found = self._joined.get(key)
+        if found is not None or self._bundles is None:
+            return found
+        try:
+            content = self._bundles.content(name)
+        except KeyError:
+            return None
+        if version_of(content) != version:
+            return None
+        found = _File(content, Path(name).suffix)
+        # The compressed copy takes less than half as much.
+        self._joined.put(key, found, size_bytes=len(key) + len(content) * 3 // 2)
+        return found
 
     def content(self, name: str) -> bytes:
         """Return a file for a route that sends it under an address of its own. Raises KeyError."""
@@ -92,7 +155,7 @@ class Statics:
     def mount(self, app: Application, run_in_thread: RunInThread) -> None:
         @app.route("/static/<version>/<path:name>", access="open")
         async def static(request: WebRequest, version: str, name: str) -> bytes:
-            found = self._files.get(name) if version == self.version else None
+            found = self._find(version, name)
             if found is None:
                 raise WebError(404, tr("File not found."))
             request.setHeader(b"cache-control", _NO_EXPIRY)

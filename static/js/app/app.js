@@ -5,12 +5,18 @@ import { language } from "../core/i18n.js";
 import { forgotten, SHARED_SEEN } from "./privacy.js";
 import { CHOSEN_CHANNEL, waitingItems } from "./shared-items.js";
 
+let resolveMover;
+const mover = new Promise((resolve) => (resolveMover = resolve));
+/** Chat passes its `moveIntoDraft`. An import would put its scripts into the bundle of all pages. */
+export const offerChatDrafts = resolveMover;
+
 async function moveIntoChat() {
   const channel = sessionStorage.getItem(CHOSEN_CHANNEL);
   const form = [...document.querySelectorAll("form.composer")].find((each) => each.dataset.channel === channel);
   sessionStorage.removeItem(CHOSEN_CHANNEL);
   if (form) {
-    await (await import("./into-chat.js")).moveIntoDraft(form, await waitingItems());
+    const moveIntoDraft = await mover;
+    await moveIntoDraft(form, await waitingItems());
   }
 }
 

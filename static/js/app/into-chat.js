@@ -1,10 +1,11 @@
 // Puts what other apps have shared into the draft of a channel. The user can add words before sending it.
 
+import { offerChatDrafts } from "./app.js";
 import { addShared } from "../chat/composer.js";
 import { fileOf, removeItems } from "./shared-items.js";
 
 /** Items that the composer refuses go on waiting. */
-export async function moveIntoDraft(form, items) {
+async function moveIntoDraft(form, items) {
   const itemOf = new Map();
   for (const item of items) {
     const file = await fileOf(item);
@@ -18,3 +19,5 @@ export async function moveIntoDraft(form, items) {
   const stored = await addShared(form, { files: [...itemOf.keys()] });
   await removeItems(stored.map((file) => itemOf.get(file)));
 }
+
+offerChatDrafts(moveIntoDraft);

@@ -19,7 +19,7 @@ const PAGES = /^\/chat(\/(list|channels|threads|saved|new|direct|with\/[^/]+|c\/
 
 const owns = (url) => url.origin === location.origin && PAGES.test(url.pathname);
 // It changes with the release and the session.
-const edition = (page) => `${page.querySelector('script[src*="chat/frame"]')?.getAttribute("src")} ${page.querySelector('meta[name="session"]')?.content}`;
+const edition = (page) => `${page.querySelector('meta[name="static-version"]')?.content} ${page.querySelector('meta[name="session"]')?.content}`;
 
 /** Return `{page, url}` after redirects. "Channel not found" is a page, too. Throws RequestFailed. */
 async function fetchPane(url, signal) {
