@@ -109,12 +109,9 @@ class Addresses:
         return any(address in map(self.main, each.users) for each in routes.values())
 
     async def locale_of(self, address: str, author: str) -> Locale:
-        """Return that of the one user whom an author reaches at an address, or else the cloud's."""
+        """Return that of the one user whom an author reaches at an address, or else the author's."""
         users, has_others, _ = await self.post.recipients(address, author)
-        locales = self._locales
-        return await (
-            locales.of(users[0]) if len(users) == 1 and not has_others else locales.default()
-        )
+        return await self._locales.of(users[0] if len(users) == 1 and not has_others else author)
 
     async def speaks_for(self, owner: str, address: str) -> bool:
         """Return whether a user or group may organize events under an address."""

@@ -231,10 +231,11 @@ class Dispatch:
         span = texts.time_span(start, end, zone) if zone else letter.time
         time, period = texts.notified_time(start, end, span)
         prefix = notification_prefix(message.uid)
+        event = await self._with_author_name(letter.news, message.components[0])
         notification = Notification(
             prefix + _digest(token),
             ANSWER.name if letter.news == "answered" else INVITATION.name,
-            await self._headline(letter.news, message.components[0]),
+            texts.headline(letter.news, event)[1],
             time,
             event_url(copy.view, copy.item.name),
             actor,
@@ -244,7 +245,7 @@ class Dispatch:
             await self._common.notifications.clear(user, prefix, notification.key.__ne__)
         await self._common.notifications.add(user, notification)
 
-    async def _headline(self, news: News, event: Component) -> str:
+    async def _with_author_name(self, news: News, event: Component) -> Component:
         """Name the author by the profile if the event has only an address."""
         line = texts.author_of(news, event)
         if line and not line.parameter("CN"):
@@ -252,17 +253,17 @@ class Dispatch:
             if "@" not in user:
                 event = event.copy()
                 event.set(line.with_parameters(cn=(await self._common.people.get(user)).full_name))
-        return texts.headline(news, event)[1]
+        return event
 
     async def _mail(
         self, actor: str, token: str, letter: Letter, message: CalendarObject
     ) -> dict[str, str]:
         """Return the reasons by the addresses whose mail was refused."""
-        event = message.components[0]
+        event = await self._with_author_name(letter.news, message.components[0])
         problems: dict[str, str] = {}
         author = texts.author_of(letter.news, event)
         lines, heading = attendees(event), texts.headline(letter.news, event)[0]
-        with speaking(await self._common.locales.default()):  # Users get notifications instead.
+        with speaking(await self._common.locales.of(actor)):  # Users get notifications instead.
             subject = f"{translate(heading)} \N{EN DASH} {translate(letter.time)}"
             text = texts.mail_text(letter.news, event, letter.time)
         # Otherwise deleting an account would cancel events that are now kept in another system.
