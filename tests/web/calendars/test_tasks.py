@@ -86,6 +86,8 @@ class ListTests(TaskCase):
         for first, rule, due in (
             ("20231101", "DAILY", "2023-11-14"),
             ("20231101", "DAILY;COUNT=14", "2023-11-14"),
+            ("20150101", "DAILY", "2023-11-14"),
+            ("20231101", "DAILY;UNTIL=20231110", "2023-11-10"),
             ("20231114", "DAILY", "2023-11-15"),
             ("20231101", "DAILY;INTERVAL=2", "2023-11-15"),
             ("20231101", "WEEKLY;BYDAY=MO,TU,WE,TH,FR", "2023-11-14"),

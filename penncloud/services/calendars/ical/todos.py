@@ -35,6 +35,7 @@ _OPEN: Final = ("NEEDS-ACTION", "IN-PROCESS")
 _CLOSED: Final = ("COMPLETED", "CANCELLED", "CANCELED")
 _ALL_PERCENT: Final = re.compile(r"\+?0*100(\.0*)?")
 _WORKING_DAYS: Final = 5
+_MAX_SKIPPED: Final = 1000
 
 
 def open_occurrences(content: CalendarObject) -> list[Occurrence]:
@@ -178,6 +179,9 @@ def _first_from_today(
         later_ones = content.occurrences(today_s - DAY_S, inf, zone)
         coming = (x for x in later_ones if instant(x.end, zone) >= today_s)
         found += islice(coming, len(series.overrides) + 1)
+        if not found:  # The routine has ended, so only its last day is left.
+            missed = islice(content.occurrences(-inf, inf), _MAX_SKIPPED)
+            found.append(max(missed, key=lambda x: x.position))
     still_open = [
         x for x in found if x.position > following.position and not is_closed(x.component)
     ]
