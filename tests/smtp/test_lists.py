@@ -363,11 +363,29 @@ class SubscriberTests(ListCase):
             ("", "Please unsubscribe me. Thanks!", True),
             ("Re: Trip", "UNSUBSCRIBE\n\nOn 3 May 2026, Al wrote:\n> Who comes?", True),
             ("Re: Trip", "Abmelden\n\nVon meinem iPhone gesendet", True),
+            ("Re: Trip", "Unsubscribe\n\nKim Lee", True),
+            ("Re: Trip", "Hi,\nplease unsubscribe me.\n\nBest regards,\nKim", True),
+            ("Re: Trip", "退订", True),
+            ("Re: Trip", '"unsubscribe"', True),
+            ("Re: Trip", "unsubscribe kl@far.org", True),
+            ("Re: Trip", "Please remove me from this list", True),
+            ("Re: Trip", "unsubscribe\n\n-----Original Message-----\nFrom: Al\n\nWho comes?", True),
+            ("Re: Trip", "unsubscribe\n\nAl Ash <al@x.org> schrieb am 3. Mai 2026:\n> Wer?", True),
+            ("Re: Trip", "unsubscribe\n\nAl wrote:\n> Who comes?", True),
+            ("Re: Trip", "On 3 May 2026 10:00, Al wrote:\n> Who comes?\n\nunsubscribe", True),
+            ("Re: [team] unsubscribe", "", True),
+            ("Unsubscribe", "I have moved away.\n-- \n" + "This is confidential. " * 9, True),
+            ("Re: Unsubscribe", "Thanks", False),
+            ("Re: Trip", "Please unsubscribe Al", False),
+            ("Re: Trip", "Unsubscribe?", False),
+            ("Re: Trip", "Unsubscribe is broken\n\nAl wrote:\n> Who comes?", False),
+            ("Re: Trip", "Abmelden am 3. Mai 2027 nicht vergessen!", False),
+            ("Abmelden", "Wer nicht zur Probe kommt, bitte bis Freitag.", False),
             ("Re: Trip", "Unsubscribe links are broken", False),
             ("Unsubscribe", "How does that work?", False),
             ("Re: Trip", "Yes\n> unsubscribe", False),
         ):
-            raw = f"Subject: {subject}\r\n\r\n{text}\r\n".encode()
+            raw = f"From: Kim Lee <kl@far.org>\r\nSubject: {subject}\r\n\r\n{text}\r\n".encode()
             self.assertEqual(asks_to_leave(summarize(raw, len(raw))), expected, text)
 
     async def test_stranger_who_wants_to_leave_learns_that_the_address_is_another(self):
