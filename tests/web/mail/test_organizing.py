@@ -74,7 +74,7 @@ class LabelTests(OrganizingCase):
         return re.findall(r'data-keyword="[^>]*>([^<]*)', await self.page(path))
 
     async def test_keywords_that_apps_keep_for_themselves_are_no_labels(self):
-        await self.add(1, "LOADREMOTEIMAGES", "has_cal", "HasAttachment", "Taxes")
+        await self.add(1, "LOADREMOTEIMAGES", "has_cal", "HasAttachment", "DTAG_image", "Taxes")
         self.assertEqual(await self.tags(), ["Taxes"])
         self.assertEqual([x.title for x in await self.box.labels()], ["Taxes"])
 

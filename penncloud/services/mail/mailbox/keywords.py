@@ -18,7 +18,9 @@ _FOR_PROGRAMS: Final = re.compile(
     r"|forwarded|redirected|old|receipt-handled|unknown-\d+|kmail(forwarded|todo|watched|ignored)"
 )
 # Geary, Open-Xchange, Yandex and others set these keywords. A user can still create such a label.
-_OF_APPS: Final = re.compile(r"loadremoteimages|has_?cal|has(no)?attachment|system_hamon|mdnsent")
+_OF_APPS: Final = re.compile(
+    r"loadremoteimages|has_?cal|has(no)?attachment|system_hamon|mdnsent|dtag_(document|image|audio|video)"
+)
 # An atom (RFC 9051, 9). System flags begin with a backslash.
 _KEYWORD: Final = re.compile(r"[!#$&'+-\[^-z|}~]{1,255}")
 _NOT_IN_KEYWORD: Final = re.compile(r'[ ()/{%*<>\\"\]]')
