@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -22,8 +22,9 @@ from penncloud.store.table import Table, Unavailable
 
 # Amazon SES and others send no enhanced status codes, so their words have to tell.
 _QUOTA: Final = re.compile(
-    r"(?i)throttl|rate.?limit|(?:sending|daily|hourly|message|submission|relay).{0,20}(?:quota|limit) ?exce"
-    r"|too many (?:messages|e?mails)|credits exceeded"
+    r"(?i)throttl|rate.?limit|too many (?:messages|e?mails)|too much mail|credits exceeded"
+    r"|(?:send|daily|hourly|message|submission|relay).{0,23}(?:quota|limit) ?exce"
+    r"|(?:reached|exceeded).{0,30}(?:sending (?:quota|limit)|(?:mails|messages) per (?:hour|day))"
 )
 _SENDER: Final = re.compile(
     r"(?i)not verified|send ?as ?denied|sender (?:address|identity)|not owned"
@@ -66,12 +67,18 @@ class OutgoingRelay(Relay):
         replies = await super().send(domain, transaction)
         if not self._config.smart_host:
             return replies
-        if not transaction.sender and all(what_is_refused(x) == "sender" for x in replies.values()):
+        if not transaction.sender and _is_sender_refused(replies):
             # Amazon SES takes no null sender. An address whose mail is dropped prevents loops as well.
             transaction = evolve(transaction, sender=return_address(self._domain))
             replies = await super().send(domain, transaction)
         with suppress(Unavailable):  # Without its replies, the message would be sent again.
             await self._note(transaction.sender, replies.values())
+        if ticket_in(transaction.sender.rpartition("@")[0]) and _is_sender_refused(replies):
+            # A host that ties senders to logins may take the null sender. The refusal stays noted,
+            # because a bounce of this notice reaches nobody.
+            second = await super().send(domain, evolve(transaction, sender=""))
+            if not _is_sender_refused(second):
+                replies = second
         return {recipient: _blaming_host(reply) for recipient, reply in replies.items()}
 
     async def _note(self, sender: str, replies: Collection[Reply]) -> None:
@@ -92,6 +99,10 @@ class OutgoingRelay(Relay):
         if is_rewritten(local):
             return f"{local[:5]}…@{domain}"
         return f"{local.partition('+')[0]}@{domain}" if sender else "<>"
+
+
+def _is_sender_refused(replies: Mapping[str, Reply]) -> bool:
+    return all(what_is_refused(each) == "sender" for each in replies.values())
 
 
 def _blaming_host(reply: Reply) -> Reply:

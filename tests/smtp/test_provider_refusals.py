@@ -24,9 +24,10 @@ NOT_VERIFIED = "554 Message rejected: Email address is not verified."
 class Provider:
     def __init__(self):
         self.senders, self.reply = [], "250 Ok"
+        self.refused_sender = "<>"
 
     async def handle_MAIL(self, server, session, envelope, address, options):
-        if address == "<>":
+        if address == self.refused_sender:
             return "501 Invalid MAIL FROM address provided"
         envelope.mail_from = address
         return "250 Ok"
@@ -74,6 +75,14 @@ class ProviderTests(TestCase):
         self.assertEqual(self.provider.senders, [return_address("penncloud")])
         self.assertEqual(await self.problems(), [])
 
+    async def test_notice_has_the_null_sender_if_the_host_takes_only_that(self):
+        self.provider.refused_sender = return_address("penncloud", f"1-{'a' * 32}")
+        self.assertTrue((await self.send(self.provider.refused_sender)).is_success)
+        self.assertEqual(await self.problems(), ["sender"])  # Its bounces reach nobody.
+        self.provider.refused_sender = "alice@penncloud"
+        self.assertFalse((await self.send()).is_success)
+        self.assertEqual(self.provider.senders, ["<>"])
+
     async def test_refused_sender_is_a_problem_until_that_sender_succeeds(self):
         self.provider.reply = NOT_VERIFIED
         reply = await self.send(return_address("penncloud", f"1-{'a' * 32}"))
@@ -88,6 +97,10 @@ class ProviderTests(TestCase):
         for self.provider.reply in (
             "454 Throttling failure: Daily message quota exceeded.",
             "550 5.4.5 Daily user sending limit exceeded.",
+            "550 Domain penncloud has exceeded the max emails per hour (100/100) allowed.",
+            "550 You have reached your daily email sending quota.",
+            "550 Mail send limit exceeded.",
+            "550 Error: too much mail from 192.0.2.1",
         ):
             self.assertFalse((await self.send()).is_permanent)
             self.assertEqual(await self.problems(), ["quota"])
@@ -101,6 +114,7 @@ class ProviderTests(TestCase):
             Reply(550, "5.1.1", "No such user"),
             Reply(550, "5.0.0", "No such user"),
             Reply(552, "5.2.2", "Message quota exceeded"),
+            Reply(550, "5.0.0", "The recipient has exceeded the storage quota"),
             Reply(451, "4.7.1", "Greylisted"),
         ):
             self.assertIsNone(what_is_refused(reply), reply)
