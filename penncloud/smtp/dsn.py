@@ -81,9 +81,9 @@ class StatusNotifier:
                 await self._local_delivery.lists.take_failure(item, recipients)
             return
         if item.ticket:
-            if action == "failed":
-                reason = plain_reason(recipients[0].status, recipients[0].reply)
-                await self._local_delivery.addresses.notice_causes.tell(item.ticket, reason)
+            causes = self._local_delivery.addresses.notice_causes
+            reason = plain_reason(recipients[0].status, recipients[0].reply)
+            await causes.tell(item.ticket, reason, is_delay=action == "delayed")
             return
         if item.forward and item.old_address and item.user:
             await self._report_old_server(item, item.forward, recipients[0], action)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from textwrap import shorten
 from typing import Final
 
 from penncloud.platform.i18n import Listed, tr, translate
@@ -39,7 +40,8 @@ def plain_reason(status: str, reply: str = "") -> str:
     if status in _MEANINGS and not (reply and status == "5.7.1"):
         return _MEANINGS[status]
     if reply:
-        return tr("It was refused with “{reply}”.", reply=without_links(reply)[:_MAX_QUOTED_CHARS])
+        quoted = shorten(without_links(reply), _MAX_QUOTED_CHARS, placeholder=" …")
+        return tr("It was refused with “{reply}”.", reply=quoted)
     return tr("The recipient's server has returned it.")
 
 

@@ -264,7 +264,9 @@ class IncomingMessage:
         elif self._headers.is_finished:
             self._begin_sender_check()
             self._check_body(data[self._headers.stored_bytes :])
-            if login_links.is_reply_to_link(self._headers.original_fields):
+            if login_links.is_reply_to_link(
+                self._headers.original_fields, self._envelope.recipients
+            ):
                 self._reply = bytearray()
         if self._reply is None:
             await self._store(data)

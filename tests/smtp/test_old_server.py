@@ -93,6 +93,10 @@ class RoutingTests(OldServerCase):
         self.assertNotRegex(found[DAVE], b"bob|Delivered-To")
         self.assertEqual(await self.counts("alice", "bob"), [1, 0])
 
+    async def test_reply_to_a_notice_loses_our_tag_which_the_old_server_may_not_know(self):
+        await self.receive("bob+via-cloud")
+        self.assertEqual(list(await self.passed_on()), ["bob@penncloud"])
+
     async def test_nothing_remains_here(self):
         await self.receive("bob", "dave")
         await self.passed_on()

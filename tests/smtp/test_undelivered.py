@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from email import message_from_bytes, policy
 from email.message import EmailMessage
+from itertools import product
 
 from penncloud.platform.i18n import Locale, speaking
 from penncloud.services.base.mail_causes import MailCause
@@ -50,6 +51,27 @@ class FailureTests(NoticeCase):
         text = "This address does not exist. The subject was “Budget”."
         self.assertEqual(await self.told(), [f"Mail to kim@far.org was not delivered: {text}"])
         self.assertEqual(await self.told("admin"), [])
+
+    async def test_delay_is_told_before_the_failure(self):
+        """A mistyped domain often exists, but takes no connections."""
+        self.relay.replies["kim@far.org"] = Reply(0, "4.4.1", "Timeout")
+        await self.world.mail.notices.send("kim@far.org", "Budget", LINK, cause=BY_ALICE)
+        self.pass_time(5 * 3600)
+        runner = self.runner()
+        self.pass_time(1)
+        self.end(runner)
+        [told] = await self.told()
+        self.assertIn("kim@far.org is delayed: The recipient's server cannot be reached.", told)
+        self.relay.replies["kim@far.org"] = UNKNOWN
+        self.pass_time(5 * 3600)
+        await self.sent()
+        self.assertEqual(len(await self.told()), 2)
+
+    async def test_long_reply_is_cut_between_words(self):
+        self.relay.replies["kim@far.org"] = Reply(550, "5.7.1", "unverified " * 20)
+        await self.invite()
+        [told] = await self.told()
+        self.assertIn("unverified …”", told)
 
     async def test_reply_of_a_filter_is_told_without_the_link(self):
         self.relay.replies["kim@far.org"] = Reply(550, "5.7.1", f"listed URL {LINK} {CODE}")
@@ -115,7 +137,7 @@ class LetterTests(NoticeCase):
     async def test_invitation_is_from_the_inviter_in_her_language(self):
         mail = await self.invite_guest()
         self.assertIn("Alice Ash", mail["From"])
-        self.assertEqual(mail["Reply-To"], "alice@penncloud")
+        self.assertEqual(mail["Reply-To"], "alice+via-cloud@penncloud")
         self.assertIn("geteilt", mail["Subject"])
         self.assertIn("See page 2", mail.get_content())
 
@@ -142,6 +164,28 @@ class LetterTests(NoticeCase):
             self.assertIn("Grüße", text)
             self.assertNotIn("jkmn", text + html)
             self.assertEqual([x.get_content() for x in mail.iter_attachments()], [b"\0\1"])
+
+    async def test_reply_is_cleaned_although_the_provider_has_replaced_the_message_id(self):
+        [(_, _, raw)] = await self.invite()
+        for field, user in (("Reply-To", "alice"), ("From", "admin")):
+            reply = f"From: ann@x.org\r\nIn-Reply-To: <1@provider.example>\r\n\r\n> {LINK}\r\n"
+            await self.receive(parsed(raw)[field].addresses[0].addr_spec, message=reply.encode())
+            [stored] = self.inbox(user)
+            self.assertIn(b"code=removed&", await self.world.bodies.read_all(stored.entry.id, 9999))
+
+    def test_link_is_cleaned_wherever_an_app_has_broken_it(self):
+        for link in (f"?code={CODE}", f"?token={'a1' * 24}", f"?receipt={'b2' * 12}.{'c3' * 12}"):
+            for gap, at in product(("\r\n> ", "<wbr>", "<br>\r\n&gt; "), range(len(link))):
+                reply = f"Subject: Re\r\n\r\n{link[:at]}{gap}{link[at:]} Bye".encode()
+                cleaned = without_secrets(reply, is_complete=True).decode().replace(gap, "")
+                self.assertTrue(cleaned.endswith("=removed Bye"), cleaned)
+
+    def test_escaped_links_are_cleaned_and_those_of_other_sites_stay(self):
+        other = "https://photos.example/?token=0123456789abcdef0123"
+        for sign in ("&#61;", "&#x3D;", "%3d", "-3D"):
+            reply = f"Subject: Re\r\n\r\n{other} ?code{sign}{CODE}".encode()
+            cleaned = without_secrets(reply, is_complete=True)
+            self.assertEqual(cleaned, reply.replace(CODE.encode(), b"removed"))
 
     def test_attached_original_is_cleaned(self):
         original, reply = EmailMessage(policy.SMTP), EmailMessage(policy.SMTP)

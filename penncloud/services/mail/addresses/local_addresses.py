@@ -39,6 +39,7 @@ from penncloud.services.mail.addresses.notice_causes import NoticeCauses
 from penncloud.services.mail.addresses.old_system import OldSystem
 from penncloud.services.mail.authentication.srs import ReturnAddresses, is_rewritten
 from penncloud.services.mail.mailbox.cells import Entry
+from penncloud.services.mail.message.login_links import REPLY_TAG
 
 # Addresses that every domain has (RFC 5321 4.5.1, RFC 2142). Their mail goes to the administrators, unless
 # there is an account, group or alias with this name.
@@ -124,14 +125,15 @@ class LocalAddresses:
         )
 
     def _old_address(self, owner: str, marked: str, written: Address) -> Address:
-        """A tag stays, because filters on the old system may need it."""
+        """A tag stays, because filters on the old system may need it. That of our notices does not."""
         is_own = without_tag(written.local.lower()) == owner
         old = Address(owner, written.domain if is_own else self.domain)
         with suppress(BadAddress):
             if "@" in marked and self.is_local(parsed := parse_address(marked)):
                 old = parsed
         is_same = without_tag(written.local.lower()) == old.local.lower()
-        return Address(written.local, old.domain) if is_same else old
+        keeps_tag = is_same and not written.local.lower().endswith(REPLY_TAG)
+        return Address(written.local, old.domain) if keeps_tag else old
 
     async def administrators(self) -> Destination:
         return Destination(list(map(_recipient, await self._accounts.administrators())))

@@ -95,18 +95,23 @@ class NoticeCauses:
         await row.mutate([*(each.delete() for each in page), _column(ticket).put(encrypted)])
         return ticket
 
-    async def tell(self, ticket: str, reason: str) -> None:
-        """Tell the cause that its mail has failed. A repeated call or an unknown ticket has no effect."""
+    async def tell(self, ticket: str, reason: str, *, is_delay: bool = False) -> None:
+        """Tell the cause of a failure or a delay. A repeated call or an unknown ticket has no effect."""
         encrypted = await CAUSES_ROW.open(self._common.table).get(_column(ticket))
         if encrypted is None:
             return
         stored = msgspec.json.decode(_cipher(ticket).decrypt(_NONCE, encrypted, None), type=_Stored)
-        title = tr("Mail to {address} was not delivered", address=stored.recipient)
+        if is_delay:
+            key = f"{stored.key}-delay"
+            title = tr("Mail to {address} is delayed", address=stored.recipient)
+        else:
+            key = stored.key
+            title = tr("Mail to {address} was not delivered", address=stored.recipient)
         text = tr("{reason} The subject was “{subject}”.", reason=reason, subject=stored.subject)
-        notification = undelivered(stored.key, title, text, stored.url)
+        notification = undelivered(key, title, text, stored.url)
         users = await self._still_enabled(stored.users)
         if stored.users and not users:  # The subject and the page are not for administrators.
-            notification = undelivered(stored.key, title, reason, "/admin")
+            notification = undelivered(key, title, reason, "/admin")
         for user in users or [each.name for each in await self._common.accounts.administrators()]:
             await self._common.notifications.add(user, notification)
 

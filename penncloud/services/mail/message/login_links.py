@@ -1,6 +1,7 @@
 """Keeps the private links in the cloud's own mail from those who get a reply to it. No I/O.
 
 A mail with such a link has a mark in its Message-ID. Mail programs repeat that in the header of a reply.
+Providers such as Amazon SES replace the Message-ID, so the address in Reply-To has a tag as well.
 """
 
 from __future__ import annotations
@@ -9,30 +10,61 @@ import quopri
 import re
 from base64 import encodebytes
 from collections.abc import Iterable
+from functools import cache
 from typing import Final
 
+from penncloud.services.formats.addresses import Address
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.transfer_encodings import method_of
 
 # The texts of a reply come before its attachments. Only this much of it is held in memory.
 MAX_CLEANED_BYTES: Final = 1024 * 1024
 
+REPLY_TAG: Final = "+via-cloud"
+
 _MARK: Final = ".private-link"
 _MARKED_FIELD: Final = re.compile(rb"(?is)(?:in-reply-to|references)[ \t]*:.*\.private-link@")
+# Mail programs break a long link anywhere, and quote each of its lines.
+_BREAK: Final = rb"(?:[\s>]|&gt;|<w?br ?/?>){0,12}+"
 # Link scanners of providers put the whole link into a parameter of their own.
-_SECRET: Final = re.compile(rb"(?i)(?:code|token|receipt)(?:=|%3D|-3D)([\w.-]{15,100}\w)")
+_EQUALS: Final = rb"(?:=|%3D|-3D|&#61;|&#x3D;)"
+_HEX: Final = rb"[0-9a-f]"
+_CODE_GROUP: Final = [rb"[a-z2-9]"] * 4
+# A pattern for each character of the secrets, by their parameters. Links to other sites must stay.
+_SHAPES: Final = {
+    b"code": [*_CODE_GROUP, b"-"] * 3 + _CODE_GROUP,
+    b"token": [_HEX] * 48,
+    b"receipt": [_HEX] * 24 + [rb"\."] + [_HEX] * 24,
+}
 _MAX_SECRETS: Final = 20
 _MAX_PARTS: Final = 50
 
 
+def _with_breaks(text: bytes) -> bytes:
+    """Return a pattern for a text that may be broken anywhere."""
+    return _BREAK.join(re.escape(bytes([each])) for each in text)
+
+
+@cache
+def _parameters() -> re.Pattern[bytes]:
+    """Return the pattern for the parameters of private links. The group that matches is the secret."""
+    patterns = (
+        _BREAK.join([_with_breaks(name), _EQUALS, b"(%b)" % _BREAK.join(shape)])
+        for name, shape in _SHAPES.items()
+    )
+    return re.compile(rb"(?i)(?:%b)(?!%b)" % (b"|".join(patterns), _HEX))
+
+
 def mark_for(text: str) -> str:
     """Return what the Message-ID of a mail with this text has before its @."""
-    return _MARK if _SECRET.search(text.encode(errors="replace")) else ""
+    return _MARK if _parameters().search(text.encode(errors="replace")) else ""
 
 
-def is_reply_to_link(fields: Iterable[bytes]) -> bool:
-    """Return whether the header fields are those of a reply to a mail with a private link."""
-    return any(map(_MARKED_FIELD.match, fields))
+def is_reply_to_link(fields: Iterable[bytes], recipients: Iterable[Address]) -> bool:
+    """Return whether a message with these header fields may answer a mail with a private link."""
+    names = (each.local.lower() for each in recipients)
+    is_to_sender = any(each == "postmaster" or each.endswith(REPLY_TAG) for each in names)
+    return is_to_sender or any(map(_MARKED_FIELD.match, fields))
 
 
 def without_secrets(message: bytes, *, is_complete: bool, is_attached: bool = False) -> bytes:
@@ -54,9 +86,11 @@ def without_secrets(message: bytes, *, is_complete: bool, is_attached: bool = Fa
 
 
 def _replace_secrets(text: bytes) -> bytes:
-    # A guest's mail also shows the code outside the link, so replace it everywhere.
-    for secret in list(dict.fromkeys(_SECRET.findall(text)))[:_MAX_SECRETS]:
+    quoted = dict.fromkeys(b"".join(groups) for groups in _parameters().findall(text))
+    for secret in list(quoted)[:_MAX_SECRETS]:
         text = text.replace(secret, b"removed")
+        # The mail to a guest also shows the code without its link.
+        text = text.replace(re.sub(_BREAK, b"", secret), b"removed")
     return text
 
 

@@ -23,7 +23,7 @@ from penncloud.services.identity.people import People
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.message.automatic import GENERATED_FIELDS
 from penncloud.services.mail.message.compose import Attachment, OutgoingMessage, compose
-from penncloud.services.mail.message.login_links import mark_for
+from penncloud.services.mail.message.login_links import REPLY_TAG, mark_for
 from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.store.table import Unavailable
 
@@ -80,9 +80,11 @@ class Notices(NoticeSender):
         if cause.writer:
             writer = await self._people.get(cause.writer)
             sender = tr("{name} via {cloud}", name=writer.label, cloud=appearance.name)
-            reply_to = reply_to or f"{cause.writer}@{domain}"
         with speaking(cause.locale or await self._addresses.locale_of(recipient, cause.writer)):
             sender, title, text = translate(sender), translate(subject), translate(text)
+        mark = mark_for(text)
+        if cause.writer and not reply_to:
+            reply_to = f"{cause.writer}{REPLY_TAG if mark else ''}@{domain}"
         with suppress(Unavailable):  # The notice may be about that very failure.
             logo = (await self._settings.logo()).get("logo.png")
         is_designed = logo or appearance.has_own_colour
@@ -92,7 +94,7 @@ class Notices(NoticeSender):
             subject=title,
             text=text,
             date=self._environment.now(),
-            message_id=f"<{self._environment.entropy(16).hex()}{mark_for(text)}@{domain}>",
+            message_id=f"<{self._environment.entropy(16).hex()}{mark}@{domain}>",
             extra=(*GENERATED_FIELDS, ("Reply-To", comparable(reply_to)))
             if reply_to
             else GENERATED_FIELDS,
