@@ -39,6 +39,10 @@ def check_queue(oldest: Sequence[Item], now: float, *, has_more: bool) -> Findin
         return trn("{count} message", "{count} messages", len(items))
 
     active = [each for each in oldest if not each.is_held]
+    if has_more and not active:
+        text = tr("the oldest messages are all on hold, so the later ones are not checked")
+        advice = tr("release or delete the messages on hold")
+        return Finding("warn", _QUEUE, text, advice, url=_QUEUE_PAGE)
     if late := [each for each in active if now - each.due > _OVERDUE_S and each.lease is None]:
         text = tr("no mail server has taken {messages}", messages=counted(late))
         advice = tr("check that a mail server is running, and its log")

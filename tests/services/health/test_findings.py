@@ -177,6 +177,11 @@ class MailTests(TestCase):
             finding = check_queue(items, now, has_more=False)
             self.assertEqual((finding.level, finding.text), (level, text))
 
+    def test_mail_on_hold_does_not_hide_the_rest_silently(self):
+        held = Item("1", "1", "ada", "ada@a", [], 0, 0, "x.example", is_held=True)
+        levels = [check_queue([held], 100_000, has_more=each).level for each in (False, True)]
+        self.assertEqual(levels, ["ok", "warn"])
+
     async def test_filter_that_is_down_is_reported(self):
         port = reactor.listenTCP(0, Factory.forProtocol(Protocol), interface="127.0.0.1")
         smtp = Smtp(rspamd=f"http://127.0.0.1:{port.getHost().port}/")
