@@ -97,9 +97,10 @@ class FileTests(GuestCase):
         return self.request("ann", f"POST /file/share {item}&do=share&user={quote(names)}&{more}")
 
     def test_the_mail_has_the_note_and_the_last_day(self):
+        self.successResultOf(self.cloud.people.update("ann", full_name="Ann Ash"))
         self.share(more="role=edit&note=See+page+2&expires=2099-05-04")
         [(_, _, text)] = self.mails
-        self.assertRegex(text, "(?s)ends after .*2099.*See page 2")
+        self.assertRegex(text, "(?s)ends after .*2099.*Note from Ann Ash.*See page 2")
 
     def test_an_address_gets_one_mail_however_it_is_written(self):
         self.share("Gina Lee <GINA@Outside.example>; bob")

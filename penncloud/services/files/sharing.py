@@ -343,7 +343,8 @@ class Sharing:
                 recipients = sorted(({name} if users is None else set(users)) - told)
                 await notify_of_share(self._common, user, recipients, stored)
                 if is_guest(name):
-                    url, details = Address(origin.owner, stored.id).url, _details(user, terms[name])
+                    url = Address(origin.owner, stored.id).url
+                    details = _details((await self._common.people.get(user)).label, terms[name])
                     await guests.tell(user, name, stored.name, url, details=details)
                 elif sends_mail:
                     await self._send_notices(user, recipients, stored, terms[name])
@@ -537,7 +538,7 @@ class Sharing:
                 name=entry.name,
             ),
             f"{self._common.http.lb_url.rstrip('/')}/files/",
-            *_details(user, terms),
+            *_details(person.label, terms),
         ]
         text = Listed.of([Listed.of(paragraphs, "\n\n"), "\n"], "")
         for recipient in recipients:
@@ -550,11 +551,11 @@ class Sharing:
             )
 
 
-def _details(user: str, terms: Terms) -> list[str]:
+def _details(author: str, terms: Terms) -> list[str]:
     """Return the paragraphs of a mail with the last day and the note of a share."""
     paragraphs: list[str] = []
     if last_day := last_day_of(terms.expires):
         paragraphs.append(tr("The share ends after {day}.", day=day_message(last_day)))
     if terms.note:
-        paragraphs += [tr("Note from {user}:", user=user), terms.note]
+        paragraphs += [tr("Note from {user}:", user=author), terms.note]
     return paragraphs
