@@ -103,6 +103,14 @@ class FormsTests(ApiCase):
         await self.send(nonce="3", other="1")
         self.assertEqual(await self.names(), ["Eve", "Eve"])
 
+    async def test_an_answer_for_somebody_else_does_not_hide_the_own(self):
+        await self.make()
+        await self.send()
+        await self.send("Fay", nonce="2", other="1")
+        self.assertIn(">Eve<", (await self.visitor.get(self.link)).text)
+        await self.send(nonce="3")
+        self.assertEqual(await self.names(), ["Eve", "Fay"])
+
     async def test_a_first_visit_has_the_zone_of_the_owner(self):
         await self.cloud.people.note_browser("ada", "en", "Asia/Tokyo")
         design = Design("Trip", (), is_public=True, closes_s=4_102_444_801)

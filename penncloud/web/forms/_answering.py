@@ -48,7 +48,7 @@ from penncloud.web.forms._labels import answer_labels
 from penncloud.web.forms._pages import form_page, open_form, path_of, zone_for
 
 MAX_BODY_BYTES: Final = (MAX_FILE_QUESTIONS + 1) * MAX_FILE_BYTES
-# The receipt of the last answer that a browser without a login has given to one form.
+# The receipt of the first answer that a browser without a login has given to one form.
 _RECEIPT_COOKIE: Final = "penncloud_answer"
 _RECEIPT_KEPT_S: Final = 365 * 86_400
 
@@ -119,11 +119,11 @@ class AnswerPages:
         self, request: WebRequest, access: Access[Read], fields: Fields, reader: _Reader
     ) -> bytes:
         sent = _submission(request, access, fields, reader.uploads)
-        if not (fields.text("receipt", "") or fields.text("other", "")):
-            # The page may have been open since before that answer, or come from the browser's history.
-            receipt, name = await self._earlier(request, access)
-            if receipt and name.casefold().split() == sent.name.casefold().split():
-                sent = evolve(sent, receipt=receipt)
+        receipt, name = await self._earlier(request, access)
+        is_new = not (fields.text("receipt", "") or fields.text("other", ""))
+        # The page may have been open since before that answer, or come from the browser's history.
+        if is_new and receipt and name.casefold().split() == sent.name.casefold().split():
+            sent = evolve(sent, receipt=receipt)
         problems, status = reader.problems, reader.problem_status
         problem: str = tr("Your answer is not saved yet. Check the marked questions.")
         if access.form.design.is_anonymous != ("anonymous" in fields.fields):
@@ -151,7 +151,7 @@ class AnswerPages:
                     429,
                 )
             else:
-                if access.user is None:
+                if access.user is None and not receipt:
                     request.set_cookie(
                         _cookie_of(access), sent.receipt, _RECEIPT_KEPT_S, path_of(access)
                     )
