@@ -47,3 +47,13 @@ test("an answer keeps both texts, and a withdrawn one has to be sent again", asy
   await tab.click("Save changes");
   await tab.shows("main dd", ["Cake"]);
 });
+
+test("a refusal with status 503, as without the virus scanner, is shown and not repeated", async (t) => {
+  const [user, path] = await create(t);
+  const tab = await user.open(`/${path}`);
+  await tab.fill(await tab.find("#form-answer[data-ready] textarea"), "Soup");
+  let count = 0;
+  tab.route(new RegExp(path), () => new Response(`<p id="problem" data-reply>Refusal ${++count}</p>`, { status: 503 }));
+  await tab.click("Send answer");
+  await tab.shows("#problem", ["Refusal 1"]);
+});

@@ -130,7 +130,7 @@ export async function discardResumable(file, metadata) {
  *
  * @template Result
  * @param {(renew: () => void) => Promise<Result>} attempt can call `renew` after progress, which starts that time again
- * @param {{ signal?: AbortSignal, onWait?: () => unknown, pausesS?: number[] }} options `onWait` comes before each pause, and can throw
+ * @param {{ signal?: AbortSignal, onWait?: (error: unknown) => unknown, pausesS?: number[] }} options `onWait` comes before each pause, and can throw
  */
 export async function persisting(attempt, { signal, onWait, pausesS = PAUSES_S } = {}) {
   let failures = 0;
@@ -141,8 +141,8 @@ export async function persisting(attempt, { signal, onWait, pausesS = PAUSES_S }
       if (!(/** @type {RequestFailed} */ (error).retryable) || failures === pausesS.length) {
         throw error;
       }
+      await onWait?.(error);
     }
-    await onWait?.();
     await new Promise((resolve) => {
       setTimeout(resolve, 1000 * pausesS[failures++]);
       signal?.addEventListener("abort", resolve);

@@ -114,7 +114,7 @@ export class Uploads extends EventTarget {
     upload.stopping = new AbortController();
     const { signal } = upload.stopping;
     try {
-      await persisting((renew) => this.attempt(upload, signal, renew), { signal, pausesS: PAUSES_S, onWait: () => this.showWaiting(upload) });
+      await persisting((renew) => this.attempt(upload, signal, renew), { signal, pausesS: PAUSES_S, onWait: (error) => this.showWaiting(upload, error) });
       upload.state = "done";
       upload.text = trc("an upload", "Done");
       this.dispatchEvent(new Event("stored"));
@@ -143,8 +143,8 @@ export class Uploads extends EventTarget {
   }
 
   /** Throws if the file has been changed or deleted since it was chosen. Browsers refuse to read it then. */
-  async showWaiting(upload) {
-    upload.text = tr("Retrying…");
+  async showWaiting(upload, error) {
+    upload.text = [tr("Retrying…"), error.answer?.error].filter(Boolean).join(" ");
     this.drawRow(upload);
     await upload.file.slice(0, 1).arrayBuffer().catch(() => {
       throw new Error(tr("Changed or deleted on this device"));

@@ -23,8 +23,11 @@ async function post(form, body) {
   for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
     try {
       const response = await fetch(form.action, { method: "POST", body });
-      if (![502, 503, 504].includes(response.status) && !response.headers.has("retry-after")) {
-        return { response, text: await response.text() };
+      const text = await response.text();
+      const isTemporary = [502, 503, 504].includes(response.status) || response.headers.has("retry-after");
+      // The form itself comes back with 503 if its files cannot be checked for viruses, and says so.
+      if (!isTemporary || text.includes("data-reply")) {
+        return { response, text };
       }
     } catch {
       // The next attempt can reach another server.

@@ -37,6 +37,16 @@ test("a repeated upload remembers that the user has chosen to replace the file",
   assert.equal(await user.request("/files/notes.txt"), "new text");
 });
 
+test("an upload that waits shows the server's reason", async (t) => {
+  const tab = await (await signUp(t)).open("/files/");
+  tab.window.XMLHttpRequest.prototype.send = function refuse() {
+    Object.defineProperties(this, { status: { value: 503 }, responseText: { value: '{"error": "The scanner is away."}' } });
+    this.dispatchEvent(new tab.window.ProgressEvent("load"));
+  };
+  upload(tab, "notes.txt", "text");
+  await tab.shows(".upload-state", ["Retrying… The scanner is away."]);
+});
+
 /** Return a user, and a tab of another user with the folder "Plans" of the first. */
 async function sharePlans(t) {
   const [owner, recipient] = [await signUp(t), await signUp(t)];
