@@ -33,6 +33,8 @@ class Part:
 
 
 class Switches(Protocol):
+    switch_listeners: list[Callable[[], None]]  # called in order after `switched_parts` changes
+
     @property
     def switched_parts(self) -> Mapping[str, bool]:
         """Whether a part is on, for those in which the console differs from the configuration."""
@@ -52,8 +54,7 @@ class Parts:
         self._configured_off = configured_off
         self._switches = switches
         self._declared = declared
-        self._off: frozenset[str] = frozenset()
-        self._switched: Mapping[str, bool] | None = None  # from which `_off` follows
+        switches.switch_listeners.append(self._forget_off)
 
     @cached_property
     def all(self) -> Sequence[Part]:
@@ -68,16 +69,16 @@ class Parts:
     def states(self) -> dict[str, bool]:
         return {each.name: self.is_on(each.name) for each in self.all}
 
-    @property
+    @cached_property
     def off(self) -> frozenset[str]:
         """The names of the parts that are off. A cached result that depends on them has this in its key."""
         switched = self._switches.switched_parts
-        if switched is not self._switched:
-            states = {name: switched.get(name, is_on) for name, is_on in self.configured.items()}
-            # The parts of a feature that is not built are off, too.
-            self._off = frozenset(name for name in PART_NAMES if not states.get(name))
-            self._switched = switched
-        return self._off
+        states = {name: switched.get(name, is_on) for name, is_on in self.configured.items()}
+        # The parts of a feature that is not built are off, too.
+        return frozenset(name for name in PART_NAMES if not states.get(name))
+
+    def _forget_off(self) -> None:
+        vars(self).pop("off", None)
 
     def is_on(self, *names: str) -> bool:
         """Return whether all these parts or features are on. What cannot be switched off is on."""
