@@ -82,6 +82,10 @@ def restore_owner(
                 progress.print("The backup also has this, which the command does not restore:")
                 for name in names:
                     progress.print(f"  {name}")
+        if switches := await _hiding_switches(cloud, owner, parts):
+            progress.print(
+                f"To let the members see it, run: penncloud group set {owner} {' '.join(switches)}"
+            )
         done = [each for name, each in parts.items() if arguments.only or name in _MAIN_PARTS]
         if folder and not any(each.restored or each.present or each.failed for each in done):
             progress.print(f"The backup has nothing in the folder “{'/'.join(folder)}” of {owner}.")
@@ -91,6 +95,21 @@ def restore_owner(
         return FAILED if any(each.failed for each in done) else DONE
 
     return with_cloud(arguments, run)
+
+
+async def _hiding_switches(cloud: Cloud, owner: str, parts: dict[str, Restoration]) -> list[str]:
+    """Return the options of `group set` that are off, although the group has got such data back."""
+    group = await find_group(cloud.table, owner)
+    if group is None:
+        return []
+    switches = (
+        ("files", "--folder", group.has_folder),
+        ("mail", "--mailbox", group.has_mailbox),
+        ("chat", "--channel", group.has_channel),
+        ("calendars", "--calendar", group.has_calendar),
+    )
+    restored = {name for name, each in parts.items() if each.restored}
+    return [option for name, option, is_on in switches if name in restored and not is_on]
 
 
 def _summary(feature: str, done: Restoration) -> str:

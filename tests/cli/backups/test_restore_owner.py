@@ -13,6 +13,8 @@ from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.records import TEXT, RowKind
 from penncloud.services.cloud import DECLARATIONS
+from penncloud.services.files.tree.entries import ROOT, team_folder_id
+from penncloud.services.files.writing.editing import Editor
 from penncloud.services.mail.settings.filters import Filter
 from penncloud.services.mail.settings.mail_settings import (
     MailSettings,
@@ -134,6 +136,26 @@ class WholeOwnerTests(ChatCase):
         self.do(self.messages.delete(berta, reply.id))
         self.assertEqual(self.do(attachments.used_bytes("berta")), 0)
         self.assertIn("deleted messages in #lab", restore())
+
+    def test_it_tells_how_members_get_to_see_what_is_back(self):
+        self.create_lab("anna")
+        self.say("Old", channel="lab")
+        restore = partial(self.back_up(), "--user=lab")
+        self.replace_lab("anna")
+        self.do(self.cloud.groups.update("lab", has_channel=False))
+        self.assertIn("penncloud group set lab --channel\n", restore())
+
+    def test_the_team_folder_can_be_switched_on_afterwards(self):
+        self.create_lab("anna")
+        self.do(self.cloud.groups.update("lab", has_folder=True))
+        files, top = self.cloud.files, team_folder_id("lab")
+        self.do(Editor(files.as_owner("lab")).create_folder(top, "Plans"))
+        restore = self.back_up()
+        self.replace_lab("anna")
+        restore("--user=lab")
+        self.assertIsNotNone(self.do(files.tree("lab").find(top, "Plans")))
+        self.do(self.cloud.groups.update("lab", has_folder=True))
+        self.assertEqual(self.do(files.tree("anna").find(ROOT, "lab")).owner, "lab")
 
     def test_a_channel_in_use_stays_and_fails_the_command_only_if_it_was_asked_for(self):
         self.create_lab("anna")

@@ -27,6 +27,7 @@ from penncloud.services.files.documents.unsaved import document_rows
 from penncloud.services.files.history.trash import TRASHED
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.partial_uploads import PARTS, UPLOADS
+from penncloud.services.files.home.team_folders import ensure_team_folder, top_folder_id
 from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.tree.cells import ENTRIES, VERSIONS
 from penncloud.services.files.tree.entries import (
@@ -40,6 +41,7 @@ from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.uploads import Uploads
+from penncloud.services.identity.groups import find_group
 
 
 @frozen
@@ -56,6 +58,7 @@ class FileRestore:
         folders = {ROOT: ROOT}  # the present id by the saved one
         if wanted.folder and not await self._has_wanted_folder():
             return
+        await self._prepare_team_folder()
         documents = await document_rows(self._saved)
         async for path, entry in self._saved.descendants(ROOT):
             if entry.folder not in folders or not (
@@ -73,6 +76,14 @@ class FileRestore:
                 if not isinstance(error, FilesError) and not is_lost(error):
                     raise
                 wanted.add("/".join(path), str(error))
+
+    async def _prepare_team_folder(self) -> None:
+        """A new group may have none yet. An ordinary folder with its name would block it forever."""
+        tree = self._tree
+        if await top_folder_id(self._saved) == ROOT or await tree.find(ROOT, tree.user):
+            return
+        if await find_group(tree.table, tree.user):
+            await ensure_team_folder(tree)
 
     async def _has_wanted_folder(self) -> bool:
         includes = self._restoration.includes
