@@ -176,6 +176,9 @@ class Polls(Protocol):
 
     async def delete_all(self, audience: str) -> None: ...
 
+    async def keep_all(self, audience: str, duration_s: float) -> None:
+        """Keep servers of 0.6 from deleting the polls of an audience that they cannot find."""
+
 
 class CannotPlan(PennCloudError):
     """The calendar does not take an event. The message gives the reason to the user."""

@@ -7,10 +7,11 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.jobs.queue import Jobs
 from penncloud.services.cooperation import BadPoll, Poll, Polls
 from penncloud.services.forms.forms import Forms
 from penncloud.services.forms.questions import BadForm, Design, Option, Question, tidy
-from penncloud.services.forms.rows import POLL_ROW, POLLS
+from penncloud.services.forms.rows import POLL_ROW, POLLS, UPKEEP
 from penncloud.store.table import Table
 
 VOTE: Final = "vote"
@@ -21,6 +22,7 @@ _MAX_OPTIONS: Final = 20
 @frozen
 class AudiencePolls(Polls):
     _table: Table
+    _jobs: Jobs
     _forms: Forms
 
     async def create(self, user: str, audience: str, poll: Poll, token: str) -> str:
@@ -47,6 +49,14 @@ class AudiencePolls(Polls):
     async def delete(self, poll_id: str) -> None:
         if access := await self._forms.as_system(poll_id):
             await self._forms.delete(access)
+
+    async def keep_all(self, audience: str, duration_s: float) -> None:
+        """Only its job deletes an abandoned poll, and not while a later run is requested."""
+        async for page in POLL_ROW.open(self._table).pages(POLLS.under(audience)):
+            ids = [each.key for each in page]
+            for poll_id, job in zip(ids, await self._jobs.find_all(UPKEEP, ids), strict=True):
+                if job is not None:
+                    await self._jobs.schedule(UPKEEP, poll_id, duration_s)
 
     async def delete_all(self, audience: str) -> None:
         row = POLL_ROW.open(self._table)
