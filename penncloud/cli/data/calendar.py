@@ -60,7 +60,7 @@ def _export(arguments: argparse.Namespace) -> int:
 def _delete(arguments: argparse.Namespace) -> int:
     if not arguments.yes:
         raise ConfigurationError(
-            "add --yes to delete the calendar with its events; this cannot be undone"
+            "add --yes to delete the calendar with its events; its owner can restore it from the trash"
         )
     return _with_owner(
         arguments, lambda admin, owner: admin.delete(actor(), owner, arguments.calendar)

@@ -14,6 +14,7 @@ returns a `TrashBin` from `Feature.trash`, and one page lists all bins. Each bin
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import date
 from typing import Final, Protocol
 
 from attrs import frozen
@@ -32,6 +33,10 @@ class NotInTrash(PennCloudError):
         super().__init__(tr("this is no longer in the trash"))
 
 
+class AlreadyBack(NotInTrash):
+    """The same item is in its place again, for example because an app had deleted it twice."""
+
+
 class CannotRestore(PennCloudError):
     """The item stays in the trash. The text tells the user what to do."""
 
@@ -42,6 +47,7 @@ class TrashItem:
 
     key: names it within its bin. kind: a word for programs, such as "event". label: that word for users.
     icon: the name of a symbol. place: where it was, such as the title of a calendar.
+    start: the day or time of an event. problem: a sentence that tells why it can never be restored.
     """
 
     key: str
@@ -51,6 +57,8 @@ class TrashItem:
     title: str
     deleted_at: float
     place: str = ""
+    start: date | None = None
+    problem: str = ""
 
     @property
     def position(self) -> tuple[float, str]:
@@ -65,6 +73,7 @@ class Restored:
     path: str
     remarks: tuple[str, ...] = ()
     included: tuple[str, ...] = ()  # the keys of items that went with it, such as its subtasks
+    title: str = ""  # if the remarks do not name it
 
 
 class TrashBin(Protocol):

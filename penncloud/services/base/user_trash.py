@@ -10,7 +10,7 @@ from attrs import define, field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
-from penncloud.services.base.trash import NotInTrash, Restored, TrashBin, TrashItem
+from penncloud.services.base.trash import AlreadyBack, NotInTrash, Restored, TrashBin, TrashItem
 
 # The items that one request restores of a period.
 MAX_AT_ONCE: Final = 1000
@@ -61,6 +61,9 @@ class UserTrash:
                 if key not in included:
                     outcome.restored.append(await trash_bin.restore(self._user, key))
                     included.update(outcome.restored[-1].included)
+            except AlreadyBack as error:
+                if not outcome.restored:
+                    outcome.refusals.append(error)
             except PennCloudError as error:
                 if error.retryable:
                     raise

@@ -11,15 +11,16 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, trn
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import TEXT
 from penncloud.services.base.rights import Manage
 from penncloud.services.base.trash import CannotRestore, NotInTrash, Restored, TrashItem
 from penncloud.services.calendars.calendars import LAST_CHANGE, SHARED, Calendars
 from penncloud.services.calendars.cells import PERSONAL_ROWS, VISITED
+from penncloud.services.calendars.deleted_occurrences import has_all, keys_of, with_occurrences
 from penncloud.services.calendars.ical.alarms import OWNER, REMIND, SERIES, SINGLE, index_key
-from penncloud.services.calendars.ical.times import DAY_S
+from penncloud.services.calendars.ical.times import DAY_S, parse_time
 from penncloud.services.calendars.leaving import remove_personal
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, names_with_notes
 from penncloud.services.calendars.reader_reminders import resume_reminders
@@ -34,6 +35,7 @@ from penncloud.services.calendars.view import (
     PARENT,
     REMINDED,
     SOURCE,
+    START,
     CalendarView,
     calendar_path,
     event_url,
@@ -45,6 +47,7 @@ from penncloud.services.collections.collections import (
     BadObject,
     Collection,
     NoSuchCollection,
+    StoredObject,
 )
 from penncloud.services.collections.trash import HOME, Trashed
 from penncloud.services.common import Common
@@ -93,8 +96,19 @@ class CalendarBin(CollectionBin):
             if not place.can_manage:
                 return None
             title = tr("Private")
-        kind = _KINDS[trashed.label.kind]
-        return TrashItem(trashed.key, *kind, title, trashed.deleted_at, place.title)
+        kind, label, icon = _KINDS[trashed.label.kind]
+        if keys := keys_of(trashed):
+            label = trn("{count} event of a series", "{count} events of a series", len(keys))
+        notes = trashed.label.notes
+        start = parse_time(notes[START]) if START in notes else None
+        return TrashItem(
+            trashed.key, kind, label, icon, title, trashed.deleted_at, place.title, start
+        )
+
+    def is_back(self, trashed: Trashed, stored: StoredObject, successor: StoredObject) -> bool:
+        if keys := keys_of(trashed):
+            return has_all(successor, keys)
+        return super().is_back(trashed, stored, successor)
 
     def is_mirror(self, collection: Collection) -> bool:
         return SOURCE in collection.properties
@@ -105,7 +119,8 @@ class CalendarBin(CollectionBin):
         subtasks = await self._subtasks(user, trashed) if is_task else []
         name, remarks = await self._put_back(view, user, trashed)
         remarks += await self._put_back_all(view, user, subtasks)
-        path = event_url(evolve(view, user=user), name, action="tasks" if is_task else "events")
+        key = next(iter(keys_of(trashed)), "")
+        path = event_url(evolve(view, user=user), name, key, "tasks" if is_task else "events")
         return Restored(path, tuple(dict.fromkeys(remarks)), tuple(x.key for x in subtasks))
 
     async def restore_collection(self, user: str, trashed: Trashed) -> Restored:
@@ -147,13 +162,17 @@ class CalendarBin(CollectionBin):
         self, view: CalendarView[Manage], user: str, trashed: Trashed
     ) -> tuple[str, list[str]]:
         """Return the name of the object, and remarks."""
-        put, remarks = await self._revival.prepare(
-            view,
-            user,
-            await self.restorable(view.collection, trashed),
-            existed_at=trashed.deleted_at + 0.001,  # It is rounded.
-            was_announced=ANNOUNCED in trashed.label.notes,
-        )
+        if keys_of(trashed):
+            old = await self.collections.trash(trashed.owner).object(trashed)
+            put, remarks = await with_occurrences(self._revival, view, user, trashed, old)
+        else:
+            put, remarks = await self._revival.prepare(
+                view,
+                user,
+                await self.restorable(view.collection, trashed),
+                existed_at=trashed.existed_at,
+                was_announced=ANNOUNCED in trashed.label.notes,
+            )
         await view.write([put], trashed.take_operations())
         return put.name, remarks
 

@@ -18,7 +18,7 @@ from math import inf
 from typing import Any, Final, Generic, Protocol, TypeAlias, TypeVar, cast
 from urllib.parse import quote
 
-from attrs import define, field, frozen
+from attrs import define, evolve, field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -39,9 +39,11 @@ from penncloud.services.calendars.ical.alarms import (
     to_store,
 )
 from penncloud.services.calendars.ical.components import Component
+from penncloud.services.calendars.ical.exclusions import deleted_keys
 from penncloud.services.calendars.ical.objects import KINDS, CalendarObject, UnsupportedComponent
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
+from penncloud.services.calendars.ical.times import time_text
 from penncloud.services.calendars.ical.todo_details import keep_clock_of_other, parent_of
 from penncloud.services.calendars.ical.todos import is_done
 from penncloud.services.calendars.notes_index import (
@@ -62,6 +64,7 @@ from penncloud.services.calendars.time_index import (
 from penncloud.services.calendars.word_index import word_entries
 from penncloud.services.collections.collections import (
     DEFAULT,
+    BadObject,
     Changes,
     Collection,
     Delete,
@@ -100,6 +103,8 @@ UNTOUCHED: Final = "untouched"  # the time at which mail has added it, until the
 # Keys of `Label.notes`, besides `AUTHOR`.
 PARENT: Final = "parent"  # the UID of the task whose subtask it is
 ANNOUNCED: Final = "announced"  # "1" if its deletion has sent messages
+START: Final = "start"  # that of an event, see `time_text`
+OCCURRENCES: Final = "occurrences"  # their keys, with spaces, if the series itself has stayed
 _TIMES_ONLY: Final = (
     "-t"  # ends ETags and tokens, so that apps read all again when the right changes
 )
@@ -643,6 +648,9 @@ class CalendarView(Generic[_Checked_co]):
             earlier = moved or stored
             replaced = await self._keeping_clocks(earlier.data, change.new) if earlier else b""
             change.stored = self.as_put(name, change.new, change.notes, replaced)
+            if stored and (keys := _deleted_occurrences(change)):
+                partial = _label(stored, keys, is_announced=bool(change.operations))
+                change.stored = evolve(change.stored, label=partial)
         label = None
         if stored and not new and not is_final:
             label = _label(stored, is_announced=bool(change.operations))
@@ -714,9 +722,22 @@ def is_private(trashed: Trashed, user: str) -> bool:
     return user not in (trashed.owner, trashed.label.notes.get(AUTHOR, user))
 
 
-def _label(stored: StoredObject, *, is_announced: bool) -> Label:
+def _deleted_occurrences(change: Change) -> list[str]:
+    old, new = change.old, change.new
+    if old and new and new.kind == "VEVENT" and new.main.get("EXDATE"):
+        return deleted_keys(old.content, new)
+    return []
+
+
+def _label(stored: StoredObject, keys: Sequence[str] = (), *, is_announced: bool) -> Label:
     content = CalendarObject(stored.data)
+    first = None
+    if content.kind == "VEVENT":
+        with suppress(BadObject):  # Whatever is stored can be deleted.
+            first = content.find(keys[0] if keys else "")
     notes = {
+        START: time_text(first.start) if first else "",
+        OCCURRENCES: " ".join(keys),
         AUTHOR: stored.notes.get(AUTHOR, ""),
         PARENT: parent_of(content)[:1000],
         ANNOUNCED: "1" if is_announced else "",

@@ -19,7 +19,13 @@ from attrs import evolve, frozen
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
-from penncloud.services.base.trash import CannotRestore, NotInTrash, Restored, TrashItem
+from penncloud.services.base.trash import (
+    AlreadyBack,
+    CannotRestore,
+    NotInTrash,
+    Restored,
+    TrashItem,
+)
 from penncloud.services.collections.collections import (
     BadCollection,
     BadObject,
@@ -35,6 +41,9 @@ _MOVE_S: Final = 600  # the longest time from the PUT of a move to its DELETE
 _RECENT_S: Final = 1800  # The job looks for moves among the deletions of this time.
 _MIN_PAGE: Final = 20
 _COMPARED_AT_ONCE: Final = 50
+_LOST: Final = tr(
+    "It was not kept, because a disk of the server was full. Only a backup can have it."
+)
 _FOLD: Final = re.compile(rb"\r?\n[ \t]")
 _REWRITTEN: Final = re.compile(
     rb"(?:DTSTAMP|CREATED|LAST-MODIFIED|SEQUENCE|PRODID|REV|X-MOZ-GENERATION)[:;]"
@@ -81,6 +90,10 @@ class CollectionBin(ABC):
         """Return whether a collection only shows objects from elsewhere."""
         return False
 
+    def is_back(self, trashed: Trashed, stored: StoredObject, successor: StoredObject) -> bool:
+        """Return whether a successor has all that was deleted."""
+        return _content_lines(stored.data) == _content_lines(successor.data)
+
     async def items(self, user: str, limit: int, before: Position | None) -> Sequence[TrashItem]:
         places = await self._all_places(user)
         count = max(limit, _MIN_PAGE)
@@ -93,7 +106,7 @@ class CollectionBin(ABC):
             for each in latest:
                 item = self.describe(user, places[each.owner, each.place], each)
                 if item is not None and each.key not in moved:
-                    items.append(item)
+                    items.append(evolve(item, problem=_LOST) if each.entry.is_lost else item)
             if len(latest) < count:
                 break
             before = latest[-1].position
@@ -101,7 +114,17 @@ class CollectionBin(ABC):
 
     @retry_on_conflict
     async def restore(self, user: str, key: str) -> Restored:
-        place, trashed = await self._open(user, key)
+        place, trashed, item = await self._open(user, key)
+        if trashed.entry.is_lost:
+            raise CannotRestore(_LOST)
+        try:
+            return evolve(await self._restore(user, place, trashed), title=item.title)
+        except CannotRestore:
+            if await self._moved([trashed]):
+                raise AlreadyBack from None
+            raise
+
+    async def _restore(self, user: str, place: Place, trashed: Trashed) -> Restored:
         try:
             if trashed.is_collection:
                 return await self.restore_collection(user, trashed)
@@ -113,7 +136,7 @@ class CollectionBin(ABC):
         raise CannotRestore(tr("restore “{title}” first, which is deleted too", title=place.title))
 
     async def remove(self, user: str, key: str) -> None:
-        _, trashed = await self._open(user, key)
+        _, trashed, _ = await self._open(user, key)
         await self.collections.jobs.expect_change(self.collections.cleanup, trashed.owner)
         await self.collections.trash(trashed.owner).remove([trashed])
 
@@ -150,15 +173,16 @@ class CollectionBin(ABC):
                 places += [Place(owner, x.collection_id, x.label.title, deleted=x) for x in page]
         return {(each.owner, each.id): each for each in places}
 
-    async def _open(self, user: str, key: str) -> tuple[Place, Trashed]:
+    async def _open(self, user: str, key: str) -> tuple[Place, Trashed, TrashItem]:
         owner, place_id, stamp = split_key(key)
         place = (await self._all_places(user)).get((owner, place_id))
         if place is None:
             raise NotInTrash
         trashed = await self.collections.trash(owner).get(place_id, stamp)
-        if self.describe(user, place, trashed) is None:
+        item = self.describe(user, place, trashed)
+        if item is None:
             raise NotInTrash
-        return place, trashed
+        return place, trashed, item
 
     async def _latest(
         self, places: Sequence[Place], limit: int, before: Position | None
@@ -176,7 +200,7 @@ class CollectionBin(ABC):
             for trashed, successor in await self._successors(owner, owned):
                 with suppress(NotInTrash):
                     stored = await self.collections.trash(owner).object(trashed)
-                    if _content_lines(stored.data) == _content_lines(successor.data):
+                    if self.is_back(trashed, stored, successor):
                         moved[trashed.key] = trashed
         return list(moved.values())
 

@@ -36,11 +36,12 @@ class Header(msgspec.Struct, frozen=True, array_like=True):
     notes: dict[str, str]
 
 
-class TrashEntry(msgspec.Struct, frozen=True):
+class TrashEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str
     uid: str  # of a collection, its id
     size: int  # what it adds to `TRASH_SIZE`
     label: Label
+    is_lost: bool = False  # The disk had no room for the object.
 
 
 _T = TypeVar("_T")

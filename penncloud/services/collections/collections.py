@@ -114,6 +114,7 @@ class Put:
     index: values by keys of at most 200 bytes without control characters, see `Contents.index`.
     notes: a few short texts that the feature keeps beside the client's bytes.
     modified: the Unix time of its last change, if that is not now.
+    label: it deletes a part of the object, so the version that it replaces goes to the trash.
     """
 
     name: str
@@ -122,6 +123,7 @@ class Put:
     index: Mapping[str, bytes] = field(factory=dict)
     notes: Mapping[str, str] = field(factory=dict)
     modified: float = 0
+    label: Label | None = None
 
 
 class Label(msgspec.Struct, frozen=True, omit_defaults=True):

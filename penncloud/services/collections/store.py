@@ -215,10 +215,12 @@ class Collections:
             counting = add_to_used(added, usage.maximum(self.feature))
         else:
             counting = add_to_used(added)
-        if len(puts) < len(changes):
+        if len(puts) < len(changes) or any(each.label for each in puts):
             await self.jobs.expect_change(self.cleanup, owner)
-            if kept := self._trash_operations(collection, changes, old_objects):
-                with suppress(StorageFull):  # Users have to be able to make room on a full disk.
+        # Users have to be able to make room on a full disk. The trash then tells what it has not kept.
+        for is_lost in (False, True):
+            if kept := self._trash_operations(collection, changes, old_objects, is_lost=is_lost):
+                with suppress(StorageFull):
                     return await self._store(changed, [*written, *kept, *counting, *operations])
         return await self._store(changed, [*written, *counting, *operations])
 
@@ -227,14 +229,16 @@ class Collections:
         collection: Collection,
         changes: Sequence[Put | Delete],
         old_objects: Sequence[tuple[Header, bytes] | None],
+        *,
+        is_lost: bool,
     ) -> list[SubOperation]:
         trash = self.trash(collection.owner)
         existing = [(x, old) for x, old in zip(changes, old_objects, strict=True) if old]
         operations = []
         for number, (change, old) in enumerate(existing, collection.sequence + 1):
-            if isinstance(change, Delete) and change.label:
+            if change.label:
                 operations += trash.object_operations(
-                    collection.id, number, change.name, old, change.label
+                    collection.id, number, change.name, old, change.label, is_lost=is_lost
                 )
         return operations
 

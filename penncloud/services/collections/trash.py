@@ -67,6 +67,11 @@ class Trashed:
         return int(self.stamp[:12], 16) / 1000
 
     @property
+    def existed_at(self) -> float:
+        """A time that is not before the deletion. `deleted_at` is rounded."""
+        return self.deleted_at + 0.001
+
+    @property
     def sequence(self) -> int:
         """The number of the change that has deleted it."""
         return int(self.stamp[12:24], 16)
@@ -111,11 +116,21 @@ class Trash:
     _now: float
 
     def object_operations(
-        self, place: str, sequence: int, name: str, stored: tuple[Header, bytes], label: Label
+        self,
+        place: str,
+        sequence: int,
+        name: str,
+        stored: tuple[Header, bytes],
+        label: Label,
+        *,
+        is_lost: bool,
     ) -> list[SubOperation]:
-        """Return the operations that keep an object."""
+        """Return the operations that keep an object, or with `is_lost` only its entry."""
         header, data = stored
         key = place, f"{_time_text(self._now)}{sequence:012x}"
+        if is_lost:
+            entry = TrashEntry(name, header.uid, MIN_OBJECT_BYTES, label, is_lost=True)
+            return [TRASH[key].put(entry), TRASH_SIZE.add(entry.size)]
         size = max(len(data), MIN_OBJECT_BYTES)
         return [
             TRASH[key].put(TrashEntry(name, header.uid, size, label)),

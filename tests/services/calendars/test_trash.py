@@ -21,7 +21,7 @@ from penncloud.store.table import StorageFull
 from tests.harness.jobs import run_due_jobs
 from tests.harness.memory_table import MemoryTable
 from tests.services.calendars.case import component
-from tests.services.calendars.invitations import ALARM, InvitationCase, vevent
+from tests.services.calendars.invitations import ALARM, WEEKLY, InvitationCase, vevent
 
 KIM = b"BEGIN:VCARD\r\nVERSION:3.0\r\nUID:kim\r\nFN:Kim\r\nCATEGORIES:Club\r\nEND:VCARD\r\n"
 LAB = "lab~default"
@@ -107,7 +107,18 @@ class ObjectTests(TrashCase):
 
         self.table.before(["mutate"], refuse)
         await self.discard("a")
-        self.assertEqual((await self.times("ada"), await self.titles()), ([], []))
+        self.assertEqual(await self.times("ada"), [])
+        [item] = await self.bin.items("ada", 10, None)
+        self.assertIn("was full", item.problem)
+        with self.assertRaisesRegex(CannotRestore, "was full"):
+            await self.restore("a")
+
+    async def test_event_that_was_deleted_twice_comes_back_without_a_complaint(self):
+        for _ in range(2):
+            await self.discard("a")
+        trash = UserTrash({"calendars": self.bin}, "ada")
+        outcome = await trash.restore(each.id for each in await trash.latest(2))
+        self.assertEqual(([x.title for x in outcome.restored], outcome.refusals), (["a"], []))
 
     async def test_full_account_deletes_but_cannot_restore(self):
         await self.add("a")
@@ -173,6 +184,79 @@ class ObjectTests(TrashCase):
         for key in ("", "\ud800", "0" * 24 + ".default.ada", "0" * 24 + ".home.a/b"):
             with self.assertRaises(NotInTrash):
                 await self.bin.restore("ada", key)
+
+
+class OccurrenceTests(TrashCase):
+    SECOND = "20270315T090000Z"
+
+    async def skip_second(self, user="ada", key="default"):
+        await self.edit(user, lambda event: event.set(Property("EXDATE", self.SECOND)), key)
+
+    async def test_it_returns_with_its_own_changes_and_the_series_keeps_later_ones(self):
+        moved = vevent(f"RECURRENCE-ID:{self.SECOND}", *ALARM, day=16)
+        await self.put("bob", vevent("SUMMARY:Old", WEEKLY), moved, key=LAB)
+        await self.put("cy", vevent("SUMMARY:New", WEEKLY, f"EXDATE:{self.SECOND}"), key=LAB)
+        both = "EXDATE;VALUE=DATE:20270315,20270322"
+        await self.put("cy", vevent("SUMMARY:New", WEEKLY, both), key=LAB)
+        await self.wait(400)
+        self.assertEqual([x.start.day for x in await self.bin.items("cy", 9, None)], [22, 16])
+        await self.restore("Old", "cy")
+        self.assertEqual(await self.times("cy", LAB), [(8, 9), (16, 9), (29, 9)])
+        await self.restore("New", "cy")
+        self.assertEqual(len(await self.times("cy", LAB)), 4)
+        of_bob, of_cy = [await self.copy(each, key=LAB) for each in ("bob", "cy")]
+        self.assertEqual([b"VALARM" in each.data for each in (of_bob, of_cy)], [True, False])
+        self.assertEqual([x.text("SUMMARY") for x in of_cy.content.components], ["New", ""])
+        self.assertEqual(of_cy.content.main.text("SEQUENCE"), "2")
+
+    async def test_moving_the_series_or_undoing_leaves_nothing(self):
+        await self.put("ada", vevent("RRULE:FREQ=DAILY", "EXDATE:20270314T090000Z", day=7))
+        await self.put("ada", vevent("RRULE:FREQ=DAILY", f"EXDATE:{self.SECOND}"))
+        self.assertEqual(await self.titles(), [])
+        await self.add("meeting", WEEKLY)
+        await self.skip_second()
+        await self.add("meeting", WEEKLY, "LOCATION:Hall")
+        await self.wait(400)
+        self.assertEqual(await self.traces(b"trashed"), [])
+
+    async def test_series_has_to_be_there_with_this_time_and_not_private(self):
+        await self.add("meeting", WEEKLY, key=LAB)
+        await self.skip_second(key=LAB)
+        [item] = await self.bin.items("bob", 9, None)
+        await self.add("meeting", key=LAB)
+        with self.assertRaisesRegex(CannotRestore, "no event"):
+            await self.bin.restore("bob", item.key)
+        await self.add("meeting", WEEKLY, f"EXDATE:{self.SECOND}", "CLASS:PRIVATE", key=LAB)
+        with self.assertRaisesRegex(CannotRestore, "private"):
+            await self.bin.restore("bob", item.key)
+        await self.delete("ada", key=LAB)
+        with self.assertRaisesRegex(CannotRestore, "deleted or moved"):
+            await self.bin.restore("bob", item.key)
+
+    async def test_meeting_returns_silently_without_answers_and_removed_attendees(self):
+        people = self.people("ada", "bob", "eve@far.example")
+        everybody = self.people("ada", "bob", "cy", "eve@far.example")
+        await self.put("ada", vevent(WEEKLY, *everybody))
+        await self.answer("bob", "ACCEPTED")
+        await self.answer("cy", "TENTATIVE", self.SECOND)
+        await self.put("ada", vevent(WEEKLY, *people, f"EXDATE:{self.SECOND}"))
+        await self.sent()
+        self.assertIn("No invitations", (await self.restore("Review")).remarks[0])
+        await self.wait(400)
+        self.assertEqual((await self.sent(), len(await self.times("bob"))), ([], 3))
+        answers = await self.answers("ada", self.SECOND)
+        self.assertEqual(answers, {"bob": "NEEDS-ACTION", "eve": "NEEDS-ACTION"})
+        await self.edit("ada", lambda event: event.set(Property("LOCATION", "Hall")))
+        self.assertEqual(len(await self.times("bob")), 4)
+
+    async def test_attendee_can_accept_it_again(self):
+        await self.put("ada", vevent(WEEKLY, *self.people("ada", "bob")))
+        await self.answer("bob", "ACCEPTED")
+        await self.skip_second("bob")
+        await self.restore("Review", "bob")
+        self.assertEqual(await self.answers("ada", self.SECOND), {"bob": "DECLINED"})
+        await self.answer("bob", "ACCEPTED", self.SECOND)
+        self.assertEqual(await self.answers("ada", self.SECOND), {"bob": "ACCEPTED"})
 
 
 class PeopleTests(TrashCase):

@@ -107,7 +107,7 @@ def before(content: CalendarObject, occurrence: Occurrence) -> list[Component]:
         ):
             parts |= {"COUNT": "", "UNTIL": time_text(_like(start, last))}
         master.properties.append(source._replace(value=rule_text(parts)))
-    _map_dates(content, master, lambda each: each if instant(each) < position else None)
+    map_dates(content, master, lambda each: each if instant(each) < position else None)
     return [master, *kept]
 
 
@@ -128,7 +128,7 @@ def following(content: CalendarObject, occurrence: Occurrence) -> list[Component
             parts = parts | {"COUNT": str(left)} if left else {}
         if parts:
             master.properties.append(source._replace(value=rule_text(parts)))
-    _map_dates(content, master, lambda each: each if instant(each) >= position else None)
+    map_dates(content, master, lambda each: each if instant(each) >= position else None)
     if series.range_at(position) and position not in series.overrides:
         kept.append(_as_range(occurrence))
     return [master, *kept]
@@ -176,7 +176,7 @@ def moved(
         )
         return pairs.get(instant(old)) or later(new_start, shift)
 
-    _map_dates(content, master, translate)
+    map_dates(content, master, translate)
     components, check = [master], rebuilt(content, [master]).series
     wanted = {check.position(translate(x.original)) for x in series.overrides.values()}
     given = wanted if rule is None else check.given_among(wanted)
@@ -212,12 +212,15 @@ def _like(start: Time, local: datetime) -> Time:
     return local.replace(tzinfo=start.tzinfo) if isinstance(start, datetime) else local.date()
 
 
-def _map_dates(
-    content: CalendarObject, master: Component, translate: Callable[[Time], Time | None]
+def map_dates(
+    content: CalendarObject,
+    master: Component,
+    translate: Callable[[Time], Time | None],
+    names: tuple[str, ...] = ("RDATE", "EXDATE"),
 ) -> None:
     """Replace or drop each RDATE and EXDATE."""
-    sources = master.all("RDATE") + master.all("EXDATE")
-    master.remove("RDATE", "EXDATE")
+    sources = [line for name in names for line in master.all(name)]
+    master.remove(*names)
     for source in sources:
         for text in filter(str.strip, source.value.split(",")):
             begin, is_period, finish = text.partition("/")

@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.services.calendars.ical.components import Component, Property
+from penncloud.services.calendars.ical.exclusions import exclusions_of
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import rule_parts
 from penncloud.services.calendars.ical.series import Occurrence, sequence_of
 from penncloud.services.calendars.ical.series_changes import as_override
-from penncloud.services.calendars.ical.times import Time, instant, read_stamp
+from penncloud.services.calendars.ical.times import Time, read_stamp
 from penncloud.services.calendars.scheduling.participants import (
     address_of,
     find_attendee,
@@ -112,19 +113,8 @@ def differs(before: Occurrence, after: Occurrence) -> bool:
 
 def changed_exclusions(old: CalendarObject | None, new: CalendarObject) -> list[Time]:
     """Return the values of EXDATE that only one of two versions has."""
-    before, after = _exclusions(old), _exclusions(new)
+    before, after = exclusions_of(old), exclusions_of(new)
     return [(before | after)[each] for each in sorted(before.keys() ^ after.keys())]
-
-
-def _exclusions(content: CalendarObject | None) -> dict[float, Time]:
-    if content is None or content.series.master is None:
-        return {}
-    times = [
-        content.series.aligned(content.zones.time(line, text))
-        for line in content.series.master.all("EXDATE")
-        for text in filter(str.strip, line.value.split(","))
-    ]
-    return {instant(each): each for each in times}
 
 
 def _rules(master: Occurrence, *ignored: str) -> tuple[object, ...]:

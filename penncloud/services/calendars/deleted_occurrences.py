@@ -1,0 +1,117 @@
+"""Puts deleted occurrences back into a series, which keeps all its later changes.
+
+The trash has the series as it was, and the keys of the occurrences. One that had changes of its own gets them
+back. One of a meeting becomes an override, because its answers have ended and those of the series have not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import evolve
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.rights import Manage
+from penncloud.services.base.trash import CannotRestore
+from penncloud.services.calendars.ical.alarms import OWNER, seen_by
+from penncloud.services.calendars.ical.components import Component, Property
+from penncloud.services.calendars.ical.exclusions import without_exclusions
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.series import Occurrence, sequence_of
+from penncloud.services.calendars.ical.series_changes import as_override, rebuilt
+from penncloud.services.calendars.notes_index import AUDIENCE_KEY, document_urls
+from penncloud.services.calendars.revival import Revival
+from penncloud.services.calendars.scheduling.participants import attendees
+from penncloud.services.calendars.scheduling.reception import TAG
+from penncloud.services.calendars.view import ANNOUNCED, AUTHOR, OCCURRENCES, CalendarView
+from penncloud.services.collections.collections import BadObject, Put, StoredObject
+from penncloud.services.collections.trash import Trashed
+
+
+def keys_of(trashed: Trashed) -> list[str]:
+    """Return the keys of the deleted occurrences; none if a whole object was deleted."""
+    return trashed.label.notes.get(OCCURRENCES, "").split()
+
+
+def has_all(stored: StoredObject, keys: Sequence[str]) -> bool:
+    try:
+        return all(map(CalendarObject(stored.data).find, keys))
+    except BadObject:
+        return False
+
+
+async def with_occurrences(
+    revival: Revival, view: CalendarView[Manage], user: str, trashed: Trashed, old: StoredObject
+) -> tuple[Put, list[str]]:
+    """Like `Revival.prepare`. Raises CannotRestore and BadObject."""
+    stored = await _present_series(view, user, old)
+    present = CalendarObject(stored.data)
+    keys = [each for each in keys_of(trashed) if present.find(each) is None]
+    content = without_exclusions(present, keys)
+    returned = [found for each in keys if (found := content.find(each))]
+    if len(returned) < len(keys):
+        raise CannotRestore(tr("the series has no event at this time"))
+    notes = dict(stored.notes)
+    notes.pop(TAG, None)
+    if not document_urls(present):
+        notes.pop(AUDIENCE_KEY, None)
+    remarks: list[str] = []
+    was_announced = ANNOUNCED in trashed.label.notes
+    earlier = CalendarObject(old.data)
+    if overrides := _overrides(earlier, content, returned, for_all=was_announced):
+        own_notes = {**old.notes, **notes}
+        own_notes.pop(AUDIENCE_KEY, None)
+        put, remarks = await revival.prepare(
+            view,
+            user,
+            evolve(old, data=rebuilt(content, overrides).data, notes=own_notes),
+            existed_at=trashed.existed_at,
+            was_announced=was_announced,
+        )
+        content = _with_overrides(content, CalendarObject(put.data))
+        if AUTHOR in put.notes:
+            notes[AUTHOR] = put.notes[AUTHOR]
+    content.check()
+    of_owner = CalendarObject(seen_by(content.data, OWNER))
+    return view.as_put(stored.name, of_owner, notes, content.data), remarks
+
+
+async def _present_series(view: CalendarView[Manage], user: str, old: StoredObject) -> StoredObject:
+    names = await view.stored().names_of([old.uid])
+    for stored in await view.stored().objects(list(names.values())):
+        authors = {each.notes.get(AUTHOR, user) for each in (old, stored)}
+        if user != view.owner and authors != {user}:
+            raise CannotRestore(tr("this event is private"))
+        return stored
+    raise CannotRestore(tr("its series has been deleted or moved; bring that back first"))
+
+
+def _overrides(
+    earlier: CalendarObject,
+    content: CalendarObject,
+    returned: Sequence[Occurrence],
+    *,
+    for_all: bool,
+) -> list[Component]:
+    """Return the overrides that occurrences had, for the people whom the series has now."""
+    removed = attendees(earlier.main).keys() - attendees(content.main).keys()
+    sequence = max(map(sequence_of, content.components))
+    overrides = []
+    for each in returned:
+        changed = earlier.series.overrides.get(each.position)
+        if changed is None and not for_all:
+            continue
+        event = as_override(changed or each)
+        event.set(Property("SEQUENCE", str(sequence)))
+        kept = [line for address, line in attendees(event).items() if address not in removed]
+        event.remove("ATTENDEE")
+        event.properties += kept
+        if organizer := content.main.get("ORGANIZER"):
+            event.set(organizer)
+        overrides.append(event)
+    return overrides
+
+
+def _with_overrides(content: CalendarObject, added: CalendarObject) -> CalendarObject:
+    overrides = content.series.overrides | added.series.overrides
+    return rebuilt(content, [content.main, *(each.component for each in overrides.values())])
