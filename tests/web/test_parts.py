@@ -180,6 +180,11 @@ class SwitchTests(PartsCase):
 
 
 class ClosedTests(PartsCase):
+    def test_the_trash_does_not_claim_to_be_empty(self):
+        self.switch_off("contacts")
+        self.assertEqual(self.page(OWNER, "/trash?part=contacts").status, 404)
+        self.assertNotIn("part=contacts", self.page(OWNER, "/trash").body)
+
     def test_each_way_in_gets_its_error_and_opens_again(self):
         for part, request, status in (
             ("chat", "GET /chat", 404),

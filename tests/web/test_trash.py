@@ -1,5 +1,7 @@
 """The page "Trash", with bins in memory. The features test their own bins."""
 
+from datetime import date
+
 from bs4 import BeautifulSoup
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
@@ -20,8 +22,8 @@ class MemoryBin(Feature):
         self.deleted = {}
         self.restored = []
 
-    def add(self, key, deleted_at=NOON):
-        self.deleted[key] = TrashItem(key, "memo", "Memo", "edit", key, deleted_at)
+    def add(self, key, deleted_at=NOON, **more):
+        self.deleted[key] = TrashItem(key, "memo", "Memo", "edit", key, deleted_at, **more)
 
     def trash(self):
         return self
@@ -35,7 +37,7 @@ class MemoryBin(Feature):
             raise CannotRestore("its name is taken")
         await self.remove(user, key)
         self.restored.append(key)
-        return Restored("/memos", ("Its link has ended.",))
+        return Restored("/memos", ("Its link has ended.",), title=key)
 
     async def remove(self, user, key):
         if self.deleted.pop(key, None) is None:
@@ -88,6 +90,14 @@ class TrashPageTests(TestCase):
         self.assertIn("1 item deleted forever", page.text)
         self.assertIn("no longer in the trash", (await self.page(id="memos:a:b")).text)
         self.assertEqual(self.memos.restored, [])
+
+    async def test_items_and_remarks_can_be_told_apart(self):
+        self.memos.add("a", start=date(2031, 3, 8))
+        self.memos.add("b", problem="It was not kept.")
+        page = await self.page()
+        self.assertRegex(page.text, "(?s)It was not kept.*2031")
+        page = await self.page(period=page.select_one("[name=period]")["value"])
+        self.assertIn("b, a: Its link has ended.", page.text)
 
     async def test_a_damaged_position_is_refused(self):
         for text in ("x", "nan", "inf", "-1"):

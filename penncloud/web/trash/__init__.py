@@ -5,17 +5,20 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from datetime import date, datetime, time, timedelta, tzinfo
+from functools import partial
 from itertools import groupby
 from typing import Final
 
 from attrs import frozen
 
 from penncloud.platform.i18n import tr, trn
-from penncloud.services.base.trash import KEPT_DAYS
+from penncloud.services.base.parts import Part
+from penncloud.services.base.trash import KEPT_DAYS, Restored
 from penncloud.services.base.user_trash import Listed, Outcome, Position, UserTrash
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.gates import SwitchedOff
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 
@@ -59,10 +62,18 @@ class TrashPages(Pages):
 
     def _trash(self, request: WebRequest) -> UserTrash:
         part = request.query.text("part", "")
+        if not self._cloud.parts.is_on(part):
+            raise SwitchedOff(404)
         features = [each for each in self._cloud.features if part in ("", each.name)]
         features = [each for each in features if self._cloud.parts.is_on(each.name)]
         bins = {each.name: found for each in features if (found := each.trash()) is not None}
         return UserTrash(bins, request.login.name)
+
+    def _parts(self) -> list[Part]:
+        """Return those that are on and have a bin."""
+        parts = self._cloud.parts
+        names = {each.name for each in self._cloud.features if each.trash() is not None}
+        return [each for each in parts.all if each.name in names and parts.is_on(each.name)]
 
     async def _page(
         self,
@@ -82,7 +93,9 @@ class TrashPages(Pages):
             problem,
             done=done,
             restored=outcome.restored,
-            remarks=dict.fromkeys(text for each in outcome.restored for text in each.remarks),
+            remarks=_by_remark(outcome.restored),
+            parts=self._parts(),
+            day_of=partial(_day_of, time_zone(request)),
             refusals=Counter(map(sentence, outcome.refusals)),
             rest=rest,
             days=_by_day(shown, time_zone(request)),
@@ -91,6 +104,20 @@ class TrashPages(Pages):
             older=_position_text(shown[-1].item.position) if len(listed) > len(shown) else "",
             kept_days=KEPT_DAYS,
         )
+
+
+def _by_remark(restored: Sequence[Restored]) -> dict[str, list[Restored]]:
+    found: dict[str, list[Restored]] = {}
+    for each in restored:
+        for text in each.remarks:
+            found.setdefault(text, []).append(each)
+    return found
+
+
+def _day_of(zone: tzinfo, start: date) -> date:
+    if not isinstance(start, datetime):
+        return start
+    return start.astimezone(zone).date() if start.tzinfo else start.date()
 
 
 def _by_day(listed: Sequence[Listed], zone: tzinfo) -> list[_Day]:
