@@ -110,6 +110,11 @@ class Base:
         """Return whether the author has seen this value in a field."""
         return self._digests.get(name) == _digest(value)
 
+    def has_seen_only(self, name: str, members: Iterable[str]) -> bool:
+        """Return whether the author has seen a set, and none but these members in it."""
+        seen = {each for each in self._digests if each.startswith(_member_field(name, ""))}
+        return name in self._digests and seen <= members_of(name, members).keys()
+
     def merge(self, typed: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
         """Return the values to store for the fields of `typed`. Raises EditConflict.
 

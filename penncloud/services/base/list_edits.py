@@ -1,7 +1,7 @@
 """Merges lists item by item, so that two authors can each add an attendee or a phone number.
 
-This extends `edits` for fields whose value is a `list`. An item is named by its content. If both authors have
-removed or changed the same item, the list is an ordinary field, about which the author is asked.
+The items of a `list` are a set for `Base.merge_members`, named by their content. If both authors have removed
+or changed the same item, the list is an ordinary field, about which the author is asked.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from penncloud.services.base.edits import Base
+from penncloud.services.base.edits import Base, members_of
 
 
 def base_with_items(values: Mapping[str, object]) -> Base:
@@ -20,9 +20,7 @@ def base_with_items(values: Mapping[str, object]) -> Base:
     named = dict(values)
     for name, value in values.items():
         if isinstance(value, list):
-            keys = _by_key(name, value)
-            named |= dict.fromkeys(keys, True)
-            named[f"{name}/count"] = len(keys)
+            named |= members_of(_set_name(name), _by_key(value))
     return Base.of(named)
 
 
@@ -45,14 +43,16 @@ def _combine(base: Base, name: str, typed: list[Any], stored: list[Any]) -> list
     """Return None unless both authors have changed the list, in different items."""
     if base.has_seen(name, typed) or base.has_seen(name, stored):
         return None
-    mine, theirs = _by_key(name, typed), _by_key(name, stored)
+    mine, theirs = _by_key(typed), _by_key(stored)
     items = mine | theirs
-    seen = {key for key in items if base.has_seen(key, True)}
-    if not base.has_seen(f"{name}/count", len(seen)):
+    if not base.has_seen_only(_set_name(name), items):
         return None
-    removed = seen - (mine.keys() & theirs.keys())
-    return [item for key, item in items.items() if key not in removed]
+    return [items[key] for key in base.merge_members(_set_name(name), mine, theirs)]
 
 
-def _by_key(name: str, items: list[Any]) -> dict[str, Any]:
-    return {f"{name}/{hashlib.sha256(msgspec.json.encode(x)).hexdigest()[:16]}": x for x in items}
+def _set_name(name: str) -> str:
+    return f"{name}-items"
+
+
+def _by_key(items: list[Any]) -> dict[str, Any]:
+    return {hashlib.sha256(msgspec.json.encode(x)).hexdigest()[:16]: x for x in items}

@@ -11,7 +11,7 @@ from typing import Final
 
 from attrs import evolve, frozen
 
-from penncloud.services.base.edits import Base, values_of
+from penncloud.services.base.edits import Base, members_of, values_of
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.mail.message import html, plain_text
 from penncloud.services.mail.message.text_versions import Appearance, join_html, join_texts
@@ -76,9 +76,9 @@ class Merger:
             "text": text,
             "words": text.words,
         }
-        values |= {f"keep-{key}": True for key in draft.keep}
+        values |= members_of("keep", draft.keep)
         for name in _RECIPIENTS:
-            values |= {f"{name}-{key}": True for key in self._recipients(getattr(draft, name))}
+            values |= members_of(name, self._recipients(getattr(draft, name)))
         return str(Base.of(values))
 
     def merge(
@@ -124,12 +124,8 @@ class Merger:
 
 def _merge_keys(base: Base, name: str, mine: Collection[str], theirs: Collection[str]) -> list[str]:
     """The author's entries come last, because the last one may be half typed."""
-
-    def is_new(key: str) -> bool:
-        return not base.has_seen(f"{name}-{key}", True)
-
-    added = [key for key in theirs if key not in mine and is_new(key)]
-    return added + [key for key in mine if key in theirs or is_new(key)]
+    keys = base.with_defaults(members_of(name, ())).merge_members(name, mine, theirs)
+    return sorted(keys, key=lambda key: key in mine)
 
 
 def _merge_subject(base: Base, mine: str, theirs: str) -> str:
