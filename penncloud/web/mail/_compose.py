@@ -47,7 +47,7 @@ from penncloud.web.mail._places import place_of
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
 from penncloud.web.mail._recipients import draft_recipients, read_recipients
 from penncloud.web.mail._replies import subscribed_addresses
-from penncloud.web.mail._saved_drafts import DraftGone, SavedDrafts, draft_id
+from penncloud.web.mail._saved_drafts import BeingSent, DraftGone, SavedDrafts, draft_id
 
 # Time in which sending a message can be undone.
 UNDO_S: Final = 10.0
@@ -244,6 +244,7 @@ class ComposePages(MessagePages):
             images=[each for each in attachments if each.content_id in images],
             problem=problem,
             notice=_NOTICES.get(request.query.text("merged", ""), ""),
+            unsaved_base=UNSAVED,
             problem_status=422,
             is_form=True,
             is_inline=is_inline,
@@ -296,11 +297,14 @@ class ComposePages(MessagePages):
                 stored = await self._stored_attachments(request, draft, version)
                 message = await self._composer.message(user, draft, form, stored)
                 sent = user, draft.send_token, self._sender(request, draft), recipients, message
-                if is_later:
-                    send_at = later_time(draft.later, draft.later_at, zone, now)
-                    await mail.scheduling.schedule(*sent, send_at=send_at, requester=request.login)
-                else:
-                    await mail.sending.send(*sent, delay_s=UNDO_S)
+                async with drafts.sending(draft, version):
+                    if is_later:
+                        send_at = later_time(draft.later, draft.later_at, zone, now)
+                        await mail.scheduling.schedule(
+                            *sent, send_at=send_at, requester=request.login
+                        )
+                    else:
+                        await mail.sending.send(*sent, delay_s=UNDO_S)
         except _PROBLEMS as error:
             return await self._error_response(request, draft, stored, error)
         try:
@@ -332,7 +336,10 @@ class ComposePages(MessagePages):
 
         Changes from elsewhere are merged. A form that `shows_merged` gets them first, and then saves again.
         """
-        form, draft = await self._read(request)
+        return await self._save(request, *await self._read(request))
+
+    async def _save(self, request: WebRequest, form: DraftForm, typed: Draft) -> bytes:
+        draft = typed
         drafts, url = self._drafts(request), place_of(request).url
         stored: list[StoredAttachment] = []
         try:
@@ -349,6 +356,10 @@ class ComposePages(MessagePages):
             uid = await self._store(request, draft, message, version)
         except OutdatedRevision as error:
             return json_response(request, {"newer_ms": error.stored.changed_ms})
+        except DraftGone as error:
+            if new := await drafts.as_new_draft(typed):
+                await self._save(request, form, new)
+            return await self._error_response(request, draft, stored, error)
         except _PROBLEMS as error:
             return await self._error_response(request, draft, stored, error)
         if request.wants_page:
@@ -362,7 +373,9 @@ class ComposePages(MessagePages):
             answer |= _keys_of(stored, message.html)
         if merged:
             answer["notice"] = _NOTICES[_notice_key(merged)]
-        elif draft.shows_merged:
+            # The stored draft follows from what the form has, which no UID names.
+            answer["base"] = await drafts.base_of(typed, 0)
+        elif draft.shows_merged or draft.is_leaving:
             seen = evolve(draft, keep=[each.key for each in stored])
             answer["base"] = await drafts.base_of(seen, uid) if uid else UNSAVED
         return json_response(request, answer)
@@ -454,7 +467,7 @@ class ComposePages(MessagePages):
     ) -> bytes:
         if not request.wants_page:
             # Scripts repeat a request after 503.
-            statuses: dict[type, int] = {DraftGone: 410, ReplacedMeanwhile: 503}
+            statuses: dict[type, int] = {DraftGone: 410, ReplacedMeanwhile: 503, BeingSent: 503}
             raise WebError(statuses.get(type(problem), 422), sentence(problem))
         if isinstance(problem, DraftGone):
             draft = evolve(draft, token="")  # The author can go on with it as a new message.

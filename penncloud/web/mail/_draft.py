@@ -72,6 +72,7 @@ class Draft:
     continues: dict[str, int] = field(factory=dict)  # `changed_ms` by `window`, before reloads
     opened_id: str = ""  # the Message-ID of the draft that was opened
     shows_merged: bool = False  # whether a script puts changes from elsewhere into the form
+    is_leaving: bool = False  # whether the page is being hidden or closed
 
     @property
     def opened_uids(self) -> list[int]:
@@ -210,8 +211,8 @@ def _put(draft: Draft, name: str, value: bytes) -> None:
         case "continues":
             entries = (each.partition(":") for each in text.split()[-_MAX_FIELDS:])
             draft.continues = {window: parse_number(ms) or 0 for window, _, ms in entries}
-        case "shows_merged":
-            draft.shows_merged = bool(text)
+        case "shows_merged" | "is_leaving":
+            setattr(draft, name, bool(text))
         case "text" | "html":
             setattr(draft, name, text.replace("\r\n", "\n").replace("\x00", ""))
         case (

@@ -1,7 +1,7 @@
 """Merges a form with the version of its draft that was saved elsewhere.
 
 Drafts are saved while their author types, so there is no question as for other edits: both texts stay.
-The base names each recipient and each file, so that additions and removals of both sides count.
+The base names each recipient, file and paragraph, so that the changes of both sides count.
 """
 
 from __future__ import annotations
@@ -14,7 +14,14 @@ from attrs import evolve, frozen
 from penncloud.services.base.edits import Base, members_of, values_of
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.mail.message import html, plain_text
-from penncloud.services.mail.message.text_versions import Appearance, join_html, join_texts
+from penncloud.services.mail.message.text_versions import (
+    Appearance,
+    Paragraph,
+    digests_of,
+    merge_paragraphs,
+    paragraphs_of_html,
+    paragraphs_of_text,
+)
 from penncloud.services.mail.message.typed_addresses import as_typed, read_typed
 from penncloud.web.mail._draft import Draft
 from penncloud.web.mail._prefill import StoredAttachment
@@ -22,11 +29,13 @@ from penncloud.web.mail._prefill import StoredAttachment
 # The base of a form whose draft is not stored.
 UNSAVED: Final = str(Base.of({"uid": None}))
 _RECIPIENTS: Final = ("to", "cc", "bcc")
+# Begins the name of a field of the base. The digests of the paragraphs follow.
+_PARAGRAPHS: Final = "paragraphs-"
 
 
 @frozen
 class Merged:
-    """`has_both`: the subject or the text has both versions. `attachments` are those of the stored draft."""
+    """`has_both`: the subject or a paragraph has both versions. `attachments` are the stored ones."""
 
     draft: Draft
     has_both: bool
@@ -75,6 +84,7 @@ class Merger:
             "subject": draft.subject.split(),
             "text": text,
             "words": text.words,
+            _PARAGRAPHS + "-".join(digests_of(_paragraphs(draft))): True,
         }
         values |= members_of("keep", draft.keep)
         for name in _RECIPIENTS:
@@ -96,7 +106,7 @@ class Merger:
             if keys != list(mine):
                 setattr(merged, name, ", ".join(mine.get(key) or theirs[key] for key in keys))
         merged.subject = _merge_subject(base, typed.subject, stored.subject)
-        merged.text, merged.html = _merge_text(base, typed, stored)
+        merged.text, merged.html, has_both_texts = _merge_text(base, typed, stored)
         merged.keep = _merge_keys(base, "keep", typed.keep, stored.keep)
         shown = html.embedded_images(merged.html)
         merged.keep += [
@@ -105,7 +115,6 @@ class Merger:
             if each.content_id in shown and each.key not in merged.keep
         ]
         has_both_subjects = merged.subject not in (typed.subject, stored.subject)
-        has_both_texts = _appearance(merged) not in (_appearance(typed), _appearance(stored))
         return Merged(merged, has_both_subjects or has_both_texts, attachments)
 
     def _sender(self, draft: Draft) -> str:
@@ -122,6 +131,13 @@ class Merger:
         }
 
 
+def has_unsaved_words(draft: Draft) -> bool:
+    """Return whether the text or the subject of a form differs from its base. Call it in a thread."""
+    base = Base.parse(draft.base)
+    has_same_subject = base.has_seen("subject", draft.subject.split())
+    return not (has_same_subject and base.has_seen("words", _appearance(draft).words))
+
+
 def _merge_keys(base: Base, name: str, mine: Collection[str], theirs: Collection[str]) -> list[str]:
     """The author's entries come last, because the last one may be half typed."""
     keys = base.with_defaults(members_of(name, ())).merge_members(name, mine, theirs)
@@ -136,20 +152,31 @@ def _merge_subject(base: Base, mine: str, theirs: str) -> str:
     return mine if mine.startswith(theirs) else f"{mine} / {theirs}"
 
 
-def _merge_text(base: Base, typed: Draft, stored: Draft) -> tuple[str, str]:
-    """Return the fields `text` and `html`."""
+def _merge_text(base: Base, typed: Draft, stored: Draft) -> tuple[str, str, bool]:
+    """Return the fields `text` and `html`, and whether they have two versions of a paragraph."""
     mine, theirs = _appearance(typed), _appearance(stored)
     if base.has_seen("text", theirs) or mine == theirs:
-        return typed.text, typed.html
+        return typed.text, typed.html, False
     # A browser without scripts sends a text without its formatting.
     if base.has_seen("text", mine) or (not typed.html and base.has_seen("words", mine.words)):
-        return stored.text, stored.html
-    if not (typed.html or stored.html):
-        return join_texts(typed.text, stored.text), ""
-    joined = join_html(_as_html(typed), _as_html(stored))
-    if joined == _as_html(typed):
-        return typed.text, typed.html
-    return plain_text.from_html(joined), joined
+        return stored.text, stored.html, False
+    is_html = bool(typed.html or stored.html)
+    own, other = (_paragraphs(each, is_html=is_html) for each in (typed, stored))
+    seen = next((x.split("-")[1:] for x in base.names if x.startswith(_PARAGRAPHS)), [])
+    is_from_program = bool(typed.opened_id) and typed.token not in typed.opened_id
+    merged, has_both = merge_paragraphs(seen, own, other, is_converted=is_from_program)
+    if merged == own:
+        return typed.text, typed.html, False
+    if not is_html:
+        return "\n".join(each.source for each in merged), "", has_both
+    source = "".join(each.source for each in merged)
+    return plain_text.from_html(source), source, has_both
+
+
+def _paragraphs(draft: Draft, *, is_html: bool = False) -> list[Paragraph]:
+    if is_html or draft.html:
+        return paragraphs_of_html(_as_html(draft))
+    return paragraphs_of_text(draft.text)
 
 
 def _as_html(draft: Draft) -> str:

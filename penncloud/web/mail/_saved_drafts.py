@@ -6,11 +6,14 @@ have been lost. Messages never change, so whoever deletes only these UIDs destro
 
 from __future__ import annotations
 
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from typing import Final
 
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.mailbox.cells import DELETED, Revision
@@ -18,13 +21,21 @@ from penncloud.services.mail.mailbox.editor import ReplacedMeanwhile, StoredVers
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.sending.sending import InvalidMessage
-from penncloud.store.table import Conflict
+from penncloud.store.table import Conflict, Unavailable
 from penncloud.web.core.context import WebContext
 from penncloud.web.mail import _prefill as prefill
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._draft import Draft
-from penncloud.web.mail._draft_merging import UNSAVED, Merged, Merger
+from penncloud.web.mail._draft_merging import UNSAVED, Merged, Merger, has_unsaved_words
 from penncloud.web.mail._messages import MessageNotFound, Messages
+
+# For so long after a form has begun to send a draft, no other one can. Its server may have died.
+SENDING_S: Final = 60
+
+
+class BeingSent(InvalidMessage):
+    def __init__(self) -> None:
+        super().__init__(tr("this draft is being sent from another window"))
 
 
 class DraftGone(InvalidMessage):
@@ -89,6 +100,50 @@ class SavedDrafts:
             draft.uid = str(uid)
         return await self._merge(base, draft, uid)
 
+    async def as_new_draft(self, draft: Draft) -> Draft | None:
+        """Return a draft for the last words of a page that cannot be told that its draft has ended.
+
+        Its token is the id of the window, so repeating this, or “Keep as a new draft”, adds no other one.
+        """
+        if not draft.is_leaving or draft.window in ("", draft.token):
+            return None
+        claim = await self._mailbox.additions.delivered.get(_sending_mark(draft))
+        if claim and claim.startswith(draft.window):
+            return None  # Sending has overtaken this save.
+        if not await self._context.environment.run_in_thread(has_unsaved_words, draft):
+            return None
+        return evolve(draft, token=draft.window, base=UNSAVED, uid="", keep=[])
+
+    @asynccontextmanager
+    async def sending(self, draft: Draft, version: StoredVersion) -> AsyncIterator[None]:
+        """Keep other forms from sending a draft until it is deleted. Raises BeingSent."""
+        if not (draft.base and (version.uids or draft.opened_uids)):
+            yield
+            return
+        await self._claim(draft)
+        try:
+            yield
+        except Unavailable:
+            raise  # The message may have been accepted.
+        except Exception:
+            await self._mailbox.additions.delivered.delete([_sending_mark(draft)])
+            raise
+
+    @retry_on_conflict
+    async def _claim(self, draft: Draft) -> None:
+        marks, now = self._mailbox.additions.delivered, self._context.environment.now()
+        claim = f"{draft.window} {now + SENDING_S}"
+        try:
+            await self._mailbox.row.change(marks.put(_sending_mark(draft), claim))
+        except Conflict:
+            earlier = await marks.find(_sending_mark(draft))
+            if earlier is not None:
+                window, _, until = earlier.value_or("").partition(" ")
+                if window != draft.window and now < float(until):
+                    raise BeingSent from None
+                await self._mailbox.row.change(earlier.replace(None))
+            raise
+
     async def record_end(self, draft: Draft) -> None:
         """Note that an opened draft was sent or discarded.
 
@@ -137,3 +192,7 @@ def draft_id(token: str, domain: str) -> str:
 
 def _end_mark(draft: Draft) -> str:
     return f"draft-{draft.token}"
+
+
+def _sending_mark(draft: Draft) -> str:
+    return f"sending-{draft.token}"

@@ -4,6 +4,10 @@ import json
 import re
 
 from penncloud.services.mail.mailbox.editor import ReplacedMeanwhile
+from penncloud.services.mail.sending.outbox import Outbox
+from penncloud.store.table import Unavailable
+from penncloud.web.mail import _saved_drafts
+from tests.edits.races import before_next_call
 from tests.web.mail.test_mail import MailCase, multipart
 
 
@@ -32,6 +36,11 @@ class Window:
         self.fields["base"] = answer["base"]
         self.keep = answer.get("attachments", self.keep)
         return ""
+
+    async def leave(self, **typed):
+        answer = await self.post(shows_merged="", is_leaving="1", **typed)
+        self.fields["base"] = json.loads(answer.text).get("base", self.fields["base"])
+        del self.fields["is_leaving"]
 
 
 class MergingTests(MailCase):
@@ -183,3 +192,66 @@ class MergingTests(MailCase):
                 self.mailbox, upload(), None, version
             )
         await self.assert_stored(text="At six?")
+
+    async def test_changes_to_different_paragraphs_double_nothing(self):
+        computer, phone = await self.begin(text="Dear Bo\n\nOne\nTwo\nThree\n\nOld\nBye")
+        await phone.save(text="Dear Bo\n\nOne\n2\nThree\n\nBye\nPS")
+        notice = await computer.save(text="Hi Bo\n\n1\nTwo\n3\n\nOld\nBye")
+        await self.assert_stored(text="Hi Bo\n\n1\n2\n3\n\nBye\nPS")
+        self.assertNotIn("Both", notice)
+
+    async def test_markup_that_the_editor_rewrites_doubles_nothing(self):
+        raw = b"Message-ID: <a@b>\r\nContent-Type: text/html\r\n\r\n<body><p>Hi</p><p><font size=2>ten"
+        await self.deliver_only(raw, "drafts")
+        computer, phone = await self.open(), await self.open()
+        html = '<div><p>{}</p><p><span style="font-size:13px">{}</span></p></div>'.format
+        await phone.save(html=html("<b>Hi</b>", "six"))
+        await computer.save(html=html("Hi", "ten"), subject="Hike")
+        await self.assert_stored(text="Hi\n\nsix")
+        self.assertIn("<b>Hi</b>", computer.fields["html"])
+
+    async def test_hidden_page_does_not_conflict_with_its_own_save(self):
+        computer, phone = await self.begin()
+        await phone.save(subject="Hike")
+        await computer.leave(text="teh")
+        await computer.save(text="tea")
+        await self.assert_stored(text="tea", subject="Hike")
+        await computer.leave(text="cake")
+        await (await self.open()).save(text="No cake")
+        await computer.save()
+        await self.assert_stored(text="No cake")
+        await computer.leave(to="", subject="", text="")
+        await computer.save(text="Again")
+        await self.assert_stored(text="Again")
+
+    async def test_closing_page_keeps_its_last_words_of_an_ended_draft(self):
+        computer, phone = await self.begin(file="map.txt")
+        await phone.post("send")
+        await phone.leave(text="Overtaken by sending")
+        await computer.leave()
+        self.assertEqual(await self.uids(), [])
+        for text in ("Last", "Very last"):
+            await computer.leave(text=text)
+            await self.assert_stored(text=text, subject="Trip")
+        self.assertEqual((await computer.post("send")).status, 410)
+
+    async def test_of_two_windows_that_send_at_once_one_does(self):
+        computer, phone = await self.begin()
+        self.assertEqual((await phone.post("send", to="nobody@penncloud")).status, 422)
+        before_next_call(self, Outbox, "send", lambda: phone.post("send", to="alice", text="Ho"))
+        self.assertEqual((await computer.post("send")).status, 200)
+        await self.process_queue()
+        self.assertEqual(len(await self.uids("sent")), 1)
+
+    async def test_window_whose_server_fails_blocks_others_only_for_a_while(self):
+        async def fail():
+            raise Unavailable("away")
+
+        computer, phone = await self.begin()
+        before_next_call(self, Outbox, "send", fail)
+        await computer.post("send")
+        self.assertIn("another window", (await phone.post("send")).text)
+        self.patch(_saved_drafts, "SENDING_S", 0)
+        before_next_call(self, Outbox, "send", fail)
+        await computer.post("send")
+        self.assertEqual((await phone.post("send")).status, 200)

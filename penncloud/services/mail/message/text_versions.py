@@ -1,9 +1,11 @@
-"""Compares and joins two versions of a text that a user writes. HTML has to come from `html.clean`."""
+"""Compares and merges two versions of a text that a user writes. HTML has to come from `html.clean`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from itertools import takewhile
+import hashlib
+from collections.abc import Sequence
+from difflib import SequenceMatcher
+from itertools import chain, pairwise, takewhile
 from typing import Final, NamedTuple
 
 from penncloud.services.mail.message import plain_text
@@ -14,6 +16,12 @@ _SYNONYMS: Final = {"strong": "b", "em": "i", "strike": "s"}
 _NEUTRAL: Final = frozenset({"br", "div", "p", "span", "tbody"})
 _WITHOUT_END: Final = frozenset({"area", "br", "col", "hr", "img", "wbr"})
 _VISIBLE_ATTRIBUTES: Final = ("style", "src", "href", "color")
+_BLOCKS: Final = frozenset(
+    {"div", "p", "ul", "ol", "blockquote", "pre", "table", "h1", "h2", "h3", "h4", "h5", "h6"}
+)
+# Later ones count as written by both. This bounds the size of a base, and the time to compare.
+_MAX_PARAGRAPHS: Final = 200
+_DIGEST_CHARS: Final = 8
 
 
 class Appearance(NamedTuple):
@@ -43,33 +51,114 @@ class Appearance(NamedTuple):
         return self.words.startswith(other.words) and set(self.formats) >= set(other.formats)
 
 
-def join_texts(first: str, second: str) -> str:
-    """Return both texts. The lines with which both begin or end, such as a quote, appear once."""
-    return _join(first.split("\n"), second.split("\n"), "\n", Appearance.of_text)
+class Paragraph(NamedTuple):
+    source: str
+    look: Appearance
+
+    @property
+    def digest(self) -> str:
+        """That of the words and images, followed by that of the formats."""
+        images = sum(tag.startswith("start img ") for _, tag in self.look.formats)
+        return _digest((self.look.words, images)) + _digest(self.look.formats)
 
 
-def join_html(first: str, second: str) -> str:
-    """Like `join_texts`."""
-    return _join(_blocks(first), _blocks(second), "", Appearance.of_html)
+def paragraphs_of_text(text: str) -> list[Paragraph]:
+    return [Paragraph(each, Appearance.of_text(each)) for each in text.split("\n")]
 
 
-def _join(
-    first: list[str], second: list[str], separator: str, look: Callable[[str], Appearance]
-) -> str:
-    def count_equal(ones: Sequence[str], others: Sequence[str]) -> int:
-        are_equal = (look(one) == look(other) for one, other in zip(ones, others, strict=False))
+def paragraphs_of_html(source: str) -> list[Paragraph]:
+    blocks = _blocks(source)
+    # The body of a mail program's message has become one element.
+    if len(blocks) == 1 and blocks[0].startswith("<div>"):
+        blocks = _blocks(blocks[0].removeprefix("<div>").removesuffix("</div>"))
+    return [Paragraph(each, Appearance.of_html(each)) for each in blocks]
+
+
+def digests_of(paragraphs: Sequence[Paragraph]) -> list[str]:
+    return [each.digest for each in paragraphs[:_MAX_PARAGRAPHS]]
+
+
+class _Changes:
+    """What a version has made of the seen paragraphs, by their positions."""
+
+    def __init__(self, seen: Sequence[str], version: list[Paragraph], compared: slice) -> None:
+        self.kept: dict[int, Paragraph] = {}
+        self.written: list[list[Paragraph]] = [[] for _ in range(len(seen) + 1)]
+        old = [each[compared] for each in seen]
+        new = [each.digest[compared] for each in version[: 2 * _MAX_PARAGRAPHS]]
+        matcher = SequenceMatcher(None, old, new, autojunk=False)
+        for kind, start, stop, first, end in matcher.get_opcodes():
+            for position, each in enumerate(version[first:end], start):
+                if kind == "equal":
+                    self.kept[position] = each
+                else:
+                    self.written[min(position, max(start, stop - 1))].append(each)
+        self.written[-1] += version[len(new) :]
+
+
+def merge_paragraphs(
+    seen: Sequence[str], mine: list[Paragraph], theirs: list[Paragraph], *, is_converted: bool
+) -> tuple[list[Paragraph], bool]:
+    """Apply the changes of two versions to the text whose paragraphs had the digests `seen`.
+
+    Also return whether a paragraph has stayed in both versions. If an editor has rewritten the markup of
+    the seen text, it `is_converted`, and new words in a paragraph replace new formats.
+    """
+    seen = seen[:_MAX_PARAGRAPHS]
+    compared = slice(_DIGEST_CHARS if is_converted else None)
+    one, other = _Changes(seen, mine, compared), _Changes(seen, theirs, compared)
+    merged: list[Paragraph] = []
+    has_both = False
+    for previous, kept in pairwise([-1, *sorted(one.kept.keys() & other.kept.keys()), len(seen)]):
+        between = slice(previous + 1, kept + 1)
+        for first, second in _rivals(one.written[between], other.written[between]):
+            joined = _join(first, second)
+            has_both |= joined not in (first, second)
+            merged += joined
+        if kept < len(seen):
+            merged.append(_reformatted(seen[kept], one.kept[kept], other.kept[kept]))
+    return merged, has_both
+
+
+def _rivals(
+    ones: list[list[Paragraph]], others: list[list[Paragraph]]
+) -> list[tuple[list[Paragraph], list[Paragraph]]]:
+    """Pair what both have written in one place. If both have rewritten a passage, it stays in one piece."""
+    pairs = list(zip(ones, others, strict=True))
+    if any(one and other for one, other in pairs):
+        return [(list(chain(*ones)), list(chain(*others)))]
+    return pairs
+
+
+def _reformatted(seen: str, *versions: Paragraph) -> Paragraph:
+    return max(versions, key=lambda each: (each.digest != seen, len(each.look.formats)))
+
+
+def _join(first: list[Paragraph], second: list[Paragraph]) -> list[Paragraph]:
+    """Return both passages. The paragraphs with which both begin or end appear once."""
+
+    def count_equal(ones: list[Paragraph], others: list[Paragraph]) -> int:
+        are_equal = (one.look == other.look for one, other in zip(ones, others, strict=False))
         return sum(takewhile(bool, are_equal))
 
     head = count_equal(first, second)
     tail = count_equal(first[head:][::-1], second[head:][::-1])
     end = len(first) - tail
     added = second[head : len(second) - tail]
-    one, other = look(separator.join(first[head:end])), look(separator.join(added))
-    if one.begins_with(other):
-        return separator.join(first)
-    if other.begins_with(one):
-        return separator.join(second)
-    return separator.join([*first[:end], *added, *first[end:]])
+    if _continues(first[head:end], added):
+        return first
+    if _continues(added, first[head:end]):
+        return second
+    return [*first[:end], *added, *first[end:]]
+
+
+def _continues(longer: list[Paragraph], shorter: list[Paragraph]) -> bool:
+    pairs = zip(longer, shorter, strict=False)
+    return len(longer) >= len(shorter) and all(x.look.begins_with(y.look) for x, y in pairs)
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(ascii(value).encode()).hexdigest()[:_DIGEST_CHARS]
 
 
 def _blocks(source: str) -> list[str]:
@@ -86,7 +175,7 @@ def _blocks(source: str) -> list[str]:
         elif kind == "end":
             pieces.append(f"</{name}>")
             depth -= 1
-            if depth == 0 and name in ("div", "p", "ul", "ol", "blockquote"):
+            if depth == 0 and name in _BLOCKS:
                 blocks.append("".join(pieces))
                 pieces = []
     if rest := "".join(pieces).strip():

@@ -165,8 +165,7 @@ export class ComposeForm {
     document.addEventListener("visibilitychange", () => {
       keep();
       if (document.visibilityState === "hidden" && this.#isUnsaved() && !this.#hasUploads()) {
-        const headers = { accept: "application/json" };
-        fetch(`${this.url}/save`, { method: "POST", body: this.#draft({ showsMerged: false }), headers, keepalive: !this.#isLong() }).catch(() => {});
+        this.#saveOnLeaving().catch(() => {});
       }
     });
     addEventListener("beforeunload", (event) => {
@@ -175,6 +174,16 @@ export class ComposeForm {
         event.preventDefault();
       }
     });
+  }
+
+  /** The page may only be hidden. If it returns, what it has saved here must not count as a change again. */
+  async #saveOnLeaving() {
+    const body = this.#draft({ isLeaving: true });
+    const response = await fetch(`${this.url}/save`, { method: "POST", body, headers: { accept: "application/json" }, keepalive: !this.#isLong() });
+    const { base } = await response.json();
+    if (base && this.fields.base.value === body.get("base")) {
+      this.fields.base.value = base;
+    }
   }
 
   #change() {
@@ -212,8 +221,11 @@ export class ComposeForm {
 
   #keepAsNew() {
     forgetUnsaved(this.form);
-    this.fields.token.value = newId();
-    this.fields.base.value = "";
+    // The server may have begun this draft when the page was hidden, see `as_new_draft`.
+    this.fields.token.value = this.fields.window.value;
+    this.fields.continues.value = `${this.fields.window.value}:${this.#autosave.changedMs}`;
+    this.fields.window.value = newId();
+    this.fields.base.value = this.form.dataset.unsavedBase;
     this.text.exchangeImages(new FormData(this.form).getAll("keep").map(String), []);
     const url = new URL(location.href);
     url.searchParams.delete("draft");
@@ -225,9 +237,9 @@ export class ComposeForm {
   }
 
   /** A page that is being closed cannot show changes from elsewhere, so the server stores the merged draft at once. */
-  #draft({ showsMerged = true } = {}) {
+  #draft({ isLeaving = false } = {}) {
     const data = new FormData(this.form);
-    data.set("shows_merged", showsMerged ? "1" : "");
+    data.set(isLeaving ? "is_leaving" : "shows_merged", "1");
     data.set("changed_ms", String(this.#autosave.changedMs));
     return data;
   }
