@@ -31,6 +31,33 @@ class CalendarEditTests(TaskCase):
         for text in ("Every day", "Monday, until 31 January", "noon", "1 hour before"):
             self.assertIn(text, answer.text)
 
+    async def test_a_series_asks_before_it_replaces_a_new_value_of_another_event(self):
+        async def edit(number, scope, place):
+            path = (await self.events())[number]["moveUrl"].replace("/move/", "/edit/")
+            form = await OpenForm.load(self.browser, path, "place")
+            return form.fill("scope", scope).fill("place", place)
+
+        async def places():
+            return [each["place"] for each in await self.events()]
+
+        await self.store(*MONDAY, "RRULE:FREQ=DAILY;COUNT=3", "LOCATION:Lab")
+        await (await edit(0, "this", "Roof")).submit()
+        form = await edit(2, "all", "Hall")
+        await (await edit(1, "this", "Cellar")).submit()
+        answer = await form.submit()
+        self.assertIn("Cellar", answer.text)
+        self.assertNotIn("Roof", answer.text)
+        question = OpenForm(self.browser, form.action, answer.text, "base")
+        self.assertEqual((await question.choose("The other").submit()).status, 303)
+        self.assertEqual(await places(), ["Roof", "Cellar", "Lab"])
+        await question.choose("Your").submit()
+        self.assertEqual(await places(), ["Hall"] * 3)
+
+        form = await edit(1, "following", "Yard")
+        await (await edit(0, "this", "Attic")).submit()
+        await form.submit()
+        self.assertCountEqual(await places(), ["Attic", "Yard", "Yard"])
+
     async def test_an_app_writes_an_event_during_the_save(self):
         await self.store(*MONDAY)
         form = await self.form()

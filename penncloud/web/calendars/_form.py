@@ -35,6 +35,7 @@ from penncloud.web.calendars._event import Opened, open_event, read_scope
 from penncloud.web.calendars._merging import conflict_text, merge_event
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done
+from penncloud.web.calendars._series_edits import confirmed_changes, series_base
 from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.calendars._successors import successors_of_new, successors_of_update
 from penncloud.web.calendars._typed import Typed, When, in_zone_of, one_line, read_day, read_json
@@ -153,6 +154,7 @@ class EventForm(Pages):
         try:
             mine = await self._changes(typed, opened)
             typed = await merge_event(self._context, request.form(), opened, mine, present)
+            typed = replace(present, **confirmed_changes(request.form(), event, typed, present))
             opened = present
             return await self._update(request, event, typed, present)
         except EditConflict as conflict:
@@ -269,6 +271,9 @@ class EventForm(Pages):
         views = await self._cloud.calendars.of(request.login.name)
         is_invitation = bool(event and event.answer)
         scope = request.form().text("scope", "") if problem else ""
+        series = ""
+        if event and event.key:
+            series = request.form().text("series", "") if problem else str(series_base(event))
         return self._context.page(
             request,
             "calendars/form.html",
@@ -279,6 +284,7 @@ class EventForm(Pages):
             back=day_path(read_day(opened.when.start_date)),
             typed=typed,
             opened=opened,
+            series=series,
             uid=event.item.uid if event else "",
             nonce=self._context.environment.entropy(16).hex(),
             calendars=[each for each in views if each.can_write and "VEVENT" in each.kinds],

@@ -72,7 +72,7 @@ _TASK_LABELS: Final = {
 }
 
 
-def _event_labels(event: Typed) -> dict[str, Shown]:
+def event_labels(event: Typed) -> dict[str, Shown]:
     start = read_day(event.when.start_date)
     return {
         "calendar": Shown(tr("Calendar")),
@@ -115,7 +115,7 @@ async def merge_event(
         with suppress(BadEvent):  # An app has stored a bad address. The texts are compared then.
             people = await _list_attendees(context, seen, mine, theirs)
     if has_base(form):
-        with ask_on_conflict(_event_labels(present), form):
+        with ask_on_conflict(event_labels(present), form):
             merged = merge_with_items(_base(form, seen), mine, theirs)
     else:
         merged = merge_with_items(base_with_items(seen), mine, theirs)
@@ -142,7 +142,7 @@ async def _list_attendees(
 
 def conflict_text(conflict: EditConflict, present: Typed) -> str:
     """Return the message above the form of an event that has no base."""
-    labels, described = _event_labels(present), []
+    labels, described = event_labels(present), []
     for each in conflict.fields:
         shown = labels[each.name]
         value = translate(shown.text_of(each.stored))[:500]

@@ -1,0 +1,96 @@
+"""Asks before an edit of a series replaces what was saved meanwhile in another of its events.
+
+The form shows one occurrence. Its field `series` is a base for the others: it names the values of the series,
+and those in which an occurrence differs from it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from datetime import UTC
+from functools import partial
+from typing import Any, Final
+
+from attrs import frozen
+
+from penncloud.platform.i18n import tr, translate
+from penncloud.services.base.edits import Base, values_of
+from penncloud.services.calendars.ical.series import Occurrence
+from penncloud.services.calendars.ical.times import wall_clock
+from penncloud.web.calendars._dates import date_text
+from penncloud.web.calendars._event import Opened
+from penncloud.web.calendars._merging import event_labels
+from penncloud.web.calendars._typed import Typed
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
+from penncloud.web.core.forms import Form
+
+# An edit of a series replaces these in each event. Attendees and files are added and removed one by one.
+_FIELDS: Final = ("title", "place", "description", "reminders", "is_free", "meeting")
+_PREFIX: Final = "series-"
+
+
+@frozen
+class _Unseen:
+    """The values of a field in other events, each with its day. That of the series has none."""
+
+    values: list[tuple[str, Any]]
+
+
+def series_base(event: Opened) -> Base:
+    return Base.of({f"{name}@{each.key}": value for each, name, value in _values(event)})
+
+
+def confirmed_changes(form: Form, event: Opened, typed: Typed, present: Typed) -> dict[str, Any]:
+    """Return the changes, without those that the author has given up. Raises ConflictQuestion."""
+    changes = typed.changes(present)
+    unseen = _find_unseen(form, event, changes, present)
+    mine = {_PREFIX + name: changes[name] for name in unseen}
+    theirs = {_PREFIX + name: each for name, each in unseen.items()}
+    labels = {_PREFIX + name: _label(event_labels(present)[name]) for name in unseen}
+    with ask_on_conflict(labels, form):
+        chosen = read_base(form).with_defaults(dict.fromkeys(mine)).merge(mine, theirs)
+    return {name: x for name, x in changes.items() if chosen.get(_PREFIX + name, x) == x}
+
+
+def _find_unseen(
+    form: Form, event: Opened, changes: Mapping[str, Any], present: Typed
+) -> dict[str, _Unseen]:
+    seen, scope = Base.parse(form.text("series", "")), form.text("scope", "all")
+    if not seen or scope == "this" or event.occurrence is None:
+        return {}
+    found = defaultdict(list)
+    for each, name, value in _values(event):
+        if scope == "following" and each.key and each.position < event.occurrence.position:
+            continue
+        # The author has seen the present value of the shown occurrence, or has been asked about it.
+        is_replaced = name in changes and value not in (changes[name], getattr(present, name))
+        if is_replaced and not seen.has_seen(f"{name}@{each.key}", value):
+            day = translate(date_text(wall_clock(each.start), "yMMMd")) if each.key else ""
+            found[name].append((day, value))
+    return {name: _Unseen(values) for name, values in found.items()}
+
+
+def _values(event: Opened) -> Iterator[tuple[Occurrence, str, Any]]:
+    content = event.item.content
+    first = content.series.first
+    usual: dict[str, Any] = {}
+    for each in filter(None, (first, *content.series.overrides.values())):
+        values = values_of(Typed.of("", content, each, UTC), _FIELDS)
+        yield from ((each, name, x) for name, x in values.items() if x != usual.get(name))
+        if each is first:
+            usual = values
+
+
+def _label(field: Shown) -> Shown:
+    label = tr("{field}, in other events of the series", field=field.label)
+    return Shown(label, partial(_text_of, field))
+
+
+def _text_of(field: Shown, value: Any) -> str:
+    if not isinstance(value, _Unseen):
+        return field.text_of(value)
+    lines = []
+    for day, each in value.values:
+        lines += [day, translate(field.text_of(each) or tr("(empty)"))]
+    return "\n".join(filter(None, lines))
