@@ -34,6 +34,12 @@ class ContactEditTests(ContactsCase):
             self.assertEqual((await form.submit()).status, 303)
         self.assertEqual(len((await self.contact()).fields.emails), 1)
 
+    async def test_a_line_break_that_a_field_cannot_show_is_no_change(self):
+        form = await self.form(r"TITLE:Chair\nCook")
+        await self.store("TITLE:Retired")
+        self.assertEqual((await form.fill("note", "Hi").submit()).status, 303)
+        self.assertIn("Retired", (await self.browser.get(form.action)).text)
+
     async def test_a_refused_form_keeps_its_base(self):
         form = await self.form()
         await self.store("NOTE:From the phone")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from typing import Any
 
@@ -17,8 +18,16 @@ from penncloud.services.contacts.index import photo_id
 from penncloud.store.table import Conflict
 
 
+def one_line(text: str) -> str:
+    """Return a text as an input shows it, which cannot have line breaks."""
+    return re.sub(r"\n+", ", ", text)
+
+
 def base_of(contact: Contact) -> Base:
-    return base_with_items(_stored_values(contact))
+    values = _stored_values(contact)
+    texts = {name: x for name, x in values.items() if isinstance(x, str) and name != "note"}
+    shown = {f"{name}-shown": one_line(x) for name, x in texts.items() if "\n" in x}
+    return base_with_items(values | shown)
 
 
 async def save_merged(
@@ -40,7 +49,9 @@ async def save_merged(
     @retry_on_conflict
     async def attempt() -> Contact:
         nonlocal old
-        merged = merge_with_items(base, typed, _stored_values(old))
+        stored = _stored_values(old)
+        untouched = {x: stored[x] for x in typed if base.has_seen(f"{x}-shown", typed[x])}
+        merged = merge_with_items(base, typed | untouched, stored)
         is_own_photo = merged.pop("photo", None) == typed.get("photo")
         try:
             return await contacts.edit(

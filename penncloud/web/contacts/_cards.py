@@ -23,7 +23,7 @@ from penncloud.services.contacts.contacts import Contact, NoSuchContact, StaleCo
 from penncloud.services.contacts.dates import split_date
 from penncloud.services.contacts.fields import LABELS, Fields, PostalAddress, photo_of, photo_type
 from penncloud.services.contacts.index import group_id, photo_id
-from penncloud.services.contacts.merging import base_of, save_merged
+from penncloud.services.contacts.merging import base_of, one_line, save_merged
 from penncloud.services.contacts.regional import date_order, is_family_name_first, ordered_name
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.links import is_harmless
@@ -36,7 +36,6 @@ from penncloud.web.contacts._form import (
     FIELD_LABELS,
     LEAP_YEAR,
     birthday_text,
-    one_line,
     read_birthday,
     read_fields,
     shown_label,

@@ -6,7 +6,6 @@ The standard labels of addresses and numbers are shown translated, and stored in
 from __future__ import annotations
 
 import calendar
-import re
 import unicodedata
 from collections.abc import Sequence
 from datetime import date
@@ -20,6 +19,7 @@ from penncloud.platform.i18n.formats import date_text
 from penncloud.services.collections.collections import BadObject
 from penncloud.services.contacts.dates import make_date, split_date
 from penncloud.services.contacts.fields import Fields, Labelled, PostalAddress
+from penncloud.services.contacts.merging import one_line
 from penncloud.web.core.edits import Shown
 from penncloud.web.core.forms import Form, parse_number
 
@@ -54,11 +54,6 @@ def stored_label(typed: str) -> str:
     return next(
         (each for each in _STANDARD_LABELS if shown_label(each).casefold() == wanted), typed
     )
-
-
-def one_line(text: str) -> str:
-    """Return a text as an input shows it, which cannot have line breaks."""
-    return re.sub(r"\n+", ", ", text)
 
 
 def read_fields(form: Form, old: Fields) -> Fields:
