@@ -4,6 +4,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.document_case import DocumentJourney
 from tests.journeys.files_case import FilesCase, row
+from tests.journeys.journey import Journey
 from tests.journeys.scriptless import in_session_of
 from tests.journeys.test_calendar_planning import CalendarCase
 from tests.journeys.test_document_comments import TEXT, field, panel, press, select, send
@@ -129,3 +130,35 @@ class CommentConflictJourney(DocumentJourney):
             field(page).press("Control+Enter")
             answer(visitor, "Save")
         expect(panel(other).locator(".comment p")).to_have_text("Milk Cake")
+
+
+@second_tier
+class BackJourney(Journey):
+    def test_what_the_browser_restores_overwrites_nothing(self):
+        visitor = self.new_user("bea.edits")
+        page, other = visitor.page, visitor.context.new_page()
+        origin, name = self.origin(visitor), page.locator("input[name=full_name]")
+
+        def type_name(tab, text):
+            tab.goto(origin + "/account/profile")
+            tab.locator("input[name=full_name]").fill(text)
+
+        def save_name(tab, text):
+            type_name(tab, text)
+            with tab.expect_navigation():
+                tab.keyboard.press("Enter")
+
+        save_name(page, "Old")
+        save_name(other, "Newer")
+        page.go_back()
+        expect(name).to_have_value("Newer")
+
+        type_name(page, "Mine")
+        page.goto(origin + "/healthz")
+        save_name(other, "Theirs")
+        for _ in ("from another page", "from the question"):
+            page.go_back()
+            expect(name).to_have_value("Mine")
+            with visitor.ignoring("409"), page.expect_navigation():
+                name.press("Enter")
+            expect(page.get_by_role("heading", name="Not saved yet")).to_be_visible()

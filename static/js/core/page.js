@@ -15,6 +15,7 @@ import { adoptNotice } from "./notice.js";
 import "../notifications/notifications.js";
 import "./people-field.js";
 import { followPlaces } from "./places.js";
+import "./restored-forms.js";
 import { localizeTimes, reportTimeZone } from "./times.js";
 
 localizeTimes();
