@@ -1,14 +1,14 @@
 """Edits of the console and the account that the table cannot show: sets, secrets and deleted items."""
 
-from twisted.internet.defer import succeed
-
+from penncloud.rpc.errors import CallFailed
 from penncloud.services.base.edits import Base
+from penncloud.services.calendars.view import CalendarView
 from penncloud.services.cluster import agent_calls
-from penncloud.services.cluster.dns_report import DnsReport, MachineEntry
+from penncloud.services.moving.plans.moves import Moves
 from penncloud.services.moving.plans.rows import CREDENTIALS_ROW, PASSWORDS
-from penncloud.web.admin import _dns
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.edits.open_form import OpenForm
+from tests.edits.races import before_next_call
 from tests.harness.guests import ADDRESS, allow_guests
 from tests.web.core.test_application import FrontendTests
 
@@ -87,6 +87,24 @@ class StaleFormTests(FrontendTests):
         creation = await self.refused(form.fill("title", "Laser"), "title")
         self.assertEqual((creation.value("title"), await rooms.all()), ("Laser", []))
 
+    async def test_room_that_is_changed_during_the_save(self):
+        rooms = self.cloud.scheduling.rooms
+        await rooms.put("admin", "lab")
+        form = await self.open("/admin/rooms", "base")
+        before_next_call(self, CalendarView, "configure", lambda: rooms.put("ada", "lab", "Oven"))
+        await self.question(form.fill("title", "Laser"))
+        self.assertEqual((await rooms.all())[0].title, "Oven")
+
+    async def test_move_that_is_corrected_during_the_save(self):
+        fields = {"place": "a.test", "login": "ada", "old_password": "first"}
+        url = (await self.browser.post("/account/moves/new", fields)).header("location")
+        for step, field in (("correct", "place"), ("_correction", "login")):
+            form, other = [await self.open(f"{url}/change", field) for _ in range(2)]
+            other.fill(field, "b.test").fill("old_password", "second")
+            before_next_call(self, Moves, step, other.submit)
+            await self.question(form.fill(field, "c.test").fill("old_password", SECRET))
+            self.assertIn("b.test", (await self.open(form.action, field)).value(field))
+
     async def test_credentials_of_backups_stay_with_their_bucket(self):
         await self.browser.post("/admin/backups", BUCKET)
         form = await self.open("/admin/backups", "target")
@@ -124,18 +142,18 @@ class StaleFormTests(FrontendTests):
             self.assertEqual((stored.place, stored.password), expected)
 
     async def test_addresses_of_a_machine(self):
-        report = DnsReport("route53", 60, machines={"m1": MachineEntry(["192.0.2.2"], True)})
         sent = []
 
-        async def call_agent(_environment, _directory, call):
+        async def call_agent(_environment, _agent, call, *_):
+            if not Base.parse(call.base).has_seen("m1", "192.0.2.2"):
+                raise CallFailed(agent_calls.OTHER_ADDRESSES, "192.0.2.2")
             sent.append(call.addresses)
-            return agent_calls.DnsAnswer(report)
+            return agent_calls.DnsAnswer()
 
-        self.patch(_dns, "read_dns_report", lambda _: succeed(report))
-        self.patch(agent_calls, "call_dns", call_agent)
+        self.patch(agent_calls, "live_agents", lambda _: ["m1"])
+        self.patch(agent_calls, "call_agent", call_agent)
         path = "/admin/dns/addresses"
         fields = {"base": str(Base.of({"m1": "192.0.2.1"})), "machine": "m1", "password": SECRET}
-        await self.browser.post(path, fields | {"addresses": "192.0.2.1"})
         answer = await self.browser.post(path, fields | {"addresses": "192.0.2.3"})
         self.assertEqual((answer.status, sent), (409, []))
         self.assertNotIn(SECRET, answer.text)

@@ -27,6 +27,8 @@ from penncloud.deploy.dns.zones import ProviderFailed
 from penncloud.platform.addresses import is_loopback, normal_host
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.cluster.dns_report import (
     MAX_TTL_S,
     PROVIDERS,
@@ -37,7 +39,7 @@ from penncloud.services.cluster.dns_report import (
 )
 from penncloud.services.cluster.floating_address import Floating, read_floating
 from penncloud.store.coordinator.cluster_records import update_record
-from penncloud.store.table import Unavailable
+from penncloud.store.table import Conflict, Unavailable
 
 APPLY_TIMEOUT_S: Final = 120.0
 MAX_KEY_CHARS: Final = 16 * 1024
@@ -96,20 +98,34 @@ class DnsAdmin:
         consent = _consent(await self._survey(state), state, ids)
         await self._change(actor, "replace DNS records", ", ".join(ids), consent)
 
-    async def set_addresses(self, actor: str, machine: str, addresses: Sequence[str]) -> None:
-        """Set the public addresses of a machine. An empty list restores the default."""
-        known = agent_hosts(await self._cloud.view())
-        if machine not in known and machine not in (await read_state(self._cloud)).addresses:
+    @retry_on_conflict
+    async def set_addresses(
+        self, actor: str, machine: str, addresses: Sequence[str], base: Base = NO_BASE
+    ) -> None:
+        """Set the public addresses of a machine. An empty list restores the default. Raises EditConflict."""
+        known, compared = agent_hosts(await self._cloud.view()), await read_state(self._cloud)
+        if machine not in known and machine not in compared.addresses:
             raise PennCloudError(f"there is no {machine}; the cloud has {', '.join(known)}")
         _check_reachable(addresses, known.get(machine, ""))
         target = f"{machine}: {', '.join(addresses) or 'its own'}"
         floating = await read_floating(self._cloud)
-        await self._change(
-            actor,
-            "set public address",
-            target,
-            lambda x: _with_addresses(x, machine, addresses, floating),
-        )
+        if base:
+            present = await self._shown_addresses(machine, compared)
+            if not base.takes_typed(machine, ", ".join(addresses), present, has_secret=False):
+                return
+
+        def change(state: DnsState) -> DnsState:
+            new = _with_addresses(state, machine, addresses, floating)
+            if base and state.addresses not in (compared.addresses, new.addresses):
+                raise Conflict(0, None)
+            return new
+
+        await self._change(actor, "set public address", target, change)
+
+    async def _shown_addresses(self, machine: str, state: DnsState) -> str:
+        """Return what the console shows as soon as a state has been reported."""
+        own = await self._machine.addresses(await self._cloud.view(), state.addresses)
+        return ", ".join(await self._machine.floating_addresses(state) or own.get(machine, []))
 
     async def disconnect(self, actor: str) -> None:
         """Forget the key. The records stay as they are."""

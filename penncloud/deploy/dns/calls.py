@@ -17,6 +17,7 @@ from penncloud.deploy.dns.state import Connection
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed, RpcBusy
+from penncloud.services.base.edits import Base, EditConflict
 from penncloud.services.cluster import agent_calls as calls
 from penncloud.services.cluster.agent_calls import DnsAnswer
 from penncloud.services.cluster.dns_report import DnsReport
@@ -75,7 +76,7 @@ class DnsCalls:
             case calls.ReplaceDns():
                 await dns.replace(call.actor, call.ids)
             case calls.SetDnsAddresses():
-                await dns.set_addresses(call.actor, call.machine, call.addresses)
+                await _set_addresses(dns, call)
             case calls.DisconnectDns():
                 await dns.disconnect(call.actor)
         with suppress(NotConnected, Unavailable):
@@ -101,6 +102,13 @@ class DnsCalls:
             if _foreign(present, call.replace) - _foreign(seen.report, call.replace):
                 raise PennCloudError("the records to replace have changed; look at them again")
         await dns.connect(call.actor, seen.connection, replace=call.replace)
+
+
+async def _set_addresses(dns: DnsAdmin, call: calls.SetDnsAddresses) -> None:
+    try:
+        await dns.set_addresses(call.actor, call.machine, call.addresses, Base.parse(call.base))
+    except EditConflict as error:
+        raise CallFailed(calls.OTHER_ADDRESSES, error.fields[0].stored) from error
 
 
 def _foreign(report: DnsReport, ids: list[str]) -> set[tuple[str, str]]:

@@ -14,6 +14,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import CallFailed, Disconnected, RpcError
+from penncloud.services.base.edits import EditConflict, FieldConflict
 from penncloud.services.base.findings import Finding
 from penncloud.services.cluster.dns_report import DnsReport, Provider
 from penncloud.store.client.directory import ClusterView, NodeInfo, ServerDirectory
@@ -25,6 +26,8 @@ _T = TypeVar("_T")
 # Less than a load balancer waits for a page.
 CALL_TIMEOUT_S: Final = 100.0
 NO_TICKET: Final = "NO_TICKET"
+# The addresses of a machine were changed elsewhere. The text has the present ones.
+OTHER_ADDRESSES: Final = "OTHER_ADDRESSES"
 
 
 class CheckNetwork(msgspec.Struct, tag="agent-check-network", frozen=True):
@@ -89,6 +92,7 @@ class ReplaceDns(GuardedCall, tag="agent-dns-replace", frozen=True):
 class SetDnsAddresses(GuardedCall, tag="agent-dns-addresses", frozen=True):
     machine: str
     addresses: list[str]
+    base: str = ""  # with a field for each machine, see `base.edits`; agents of 0.6 ignore it
 
 
 class DisconnectDns(GuardedCall, tag="agent-dns-disconnect", frozen=True):
@@ -126,7 +130,7 @@ class DnsCallFailed(PennCloudError):
 async def call_dns(
     environment: Environment, directory: ServerDirectory, call: DnsCall
 ) -> DnsAnswer:
-    """Ask the first agent that knows the call. Raises DnsCallFailed, Unavailable."""
+    """Ask the first agent that knows the call. Raises DnsCallFailed, EditConflict, Unavailable."""
     reason: str = tr(
         "this needs an upgraded machine that `penncloud setup`, `up` or `join` has made"
     )
@@ -134,6 +138,9 @@ async def call_dns(
         try:
             return await call_agent(environment, agent, call, DnsAnswer, CALL_TIMEOUT_S)
         except CallFailed as error:
+            if error.code == OTHER_ADDRESSES and isinstance(call, SetDnsAddresses):
+                conflict = FieldConflict(call.machine, ", ".join(call.addresses), error.text)
+                raise EditConflict([conflict]) from error
             if error.code == NO_TICKET:
                 reason = error.text
             elif error.code != "BAD_MESSAGE":

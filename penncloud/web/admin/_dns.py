@@ -24,7 +24,6 @@ from penncloud.web.admin._layout import AdminPages, without_backticks
 from penncloud.web.core.application import see_other
 from penncloud.web.core.edits import ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
@@ -52,6 +51,9 @@ class DnsPages(AdminPages):
         form = request.form() if action else None
         machines = sorted({machine_of(each) for each in view.nodes if each.role == "agent"})
         addresses = {each: _addresses_of(each, report) for each in machines}
+        reported = {
+            each: addresses[each] for each in machines if report and each in report.machines
+        }
         return self._page(
             request,
             "dns",
@@ -60,7 +62,7 @@ class DnsPages(AdminPages):
             report=report,
             machines=machines,
             addresses=addresses,
-            base=base_to_show(addresses, request.form(), "addresses"),
+            base=base_to_show(reported, request.form(), "addresses"),
             has_password=await self._has_password(),
             providers=PROVIDERS,
             default_ttl_s=DEFAULT_TTL_S,
@@ -75,10 +77,11 @@ class DnsPages(AdminPages):
         context, call = self._context, _read_call(request, action)
         if isinstance(call, calls.ReplaceDns) and not call.ids:
             return await self.show(request, tr("Choose the records to replace."), action)
-        if isinstance(call, calls.SetDnsAddresses) and not await self._takes(call, request.form()):
-            return see_other(request, "/admin/dns?section=provider")
+        labels = {request.form().text("machine", ""): tr("Addresses")}
+        secrets = {"password": tr("Password for adding machines")}
         try:
-            answer = await calls.call_dns(context.environment, context.directory, call)
+            with ask_on_conflict(labels, request.form(), secrets=secrets):
+                answer = await calls.call_dns(context.environment, context.directory, call)
         except calls.DnsCallFailed as error:
             return await self.show(request, without_backticks(error), action)
         report = answer.report
@@ -88,14 +91,6 @@ class DnsPages(AdminPages):
             )
         is_done = action == "disconnect" or (report is not None and not report.has_failed)
         return see_other(request, f"/admin/dns?done={action if is_done else 'stored'}")
-
-    async def _takes(self, call: calls.SetDnsAddresses, form: Form) -> bool:
-        """Return whether the typed addresses replace those that the page would show now."""
-        machine, typed = call.machine, ", ".join(call.addresses)
-        present = _addresses_of(machine, await read_dns_report(self._context.directory))
-        secrets = {"password": tr("Password for adding machines")}
-        with ask_on_conflict({machine: tr("Addresses")}, form, secrets=secrets):
-            return read_base(form).takes_typed(machine, typed, present, has_secret=False)
 
     async def _has_password(self) -> bool:
         invitations = MachineInvitations(self._context.environment, self._context.directory)
@@ -131,7 +126,9 @@ def _read_call(request: WebRequest, action: str) -> calls.DnsCall:
         case "replace":
             return calls.ReplaceDns(actor, password, form.all("replace"))
         case "addresses":
-            return calls.SetDnsAddresses(actor, password, form.text("machine"), words("addresses"))
+            return calls.SetDnsAddresses(
+                actor, password, form.text("machine"), words("addresses"), str(read_base(form))
+            )
         case "disconnect":
             return calls.DisconnectDns(actor, password)
     raise WebError(404, tr("There is no page at this address."))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from attrs import define, field
 
 from penncloud.platform.errors import PennCloudError
@@ -44,12 +46,10 @@ class _Shown:
     user: str = ""
     consent: PendingConsent | None = None
     unused_columns: list[str] = field(factory=list)
-    old_login: str = ""
     base: Base = NO_BASE
 
-    @property
-    def old_connection(self) -> str:
-        return _fields.connection_text(self.old if self.has_system else None, self.old_login)
+    def connection(self, system: OldSystem | None, login: str) -> str:
+        return _fields.connection_text(system if self.has_system else None, login)
 
 
 class FormPages(MovePages):
@@ -74,8 +74,8 @@ class FormPages(MovePages):
                     return self._form(request, shown)
                 system = _fields.read_system(shown.choice, form, login, shown.old)
             if move_id or system is None:
-                if _is_taken(shown, form, system, people):
-                    await moves.correct(move_id, system, people, shown.unused_columns)
+                decide = None if shown.has_list else _decision(shown, form, system, people)
+                await moves.correct(move_id, system, people, shown.unused_columns, decide=decide)
             else:
                 move_id = await moves.create(system, people, unused_columns=shown.unused_columns)
         except (BadField, BadMove, SourceError, TryLater, TooManyAttempts, UpgradePending) as error:
@@ -108,9 +108,10 @@ class FormPages(MovePages):
             logins = {each.user: each.login for each in move.people}
             if shown.user not in logins:
                 raise BadMove(tr("this move does not include {names}", names=shown.user[:100]))
-            shown.values["login"] = shown.old_login = logins[shown.user]
+            shown.values["login"] = logins[shown.user]
         if not shown.has_list:
-            shown.base = Base.of({"connection": shown.old_connection})
+            connection = shown.connection(old, shown.values.get("login", ""))
+            shown.base = Base.of({"connection": connection})
         return shown
 
     async def _read_people(self, shown: _Shown, form: Form, file: bytes) -> list[MovePerson]:
@@ -156,16 +157,17 @@ class FormPages(MovePages):
         return await self._moves(request).consent(*application, form.text("code", ""))
 
 
-def _is_taken(
+def _decision(
     shown: _Shown, form: Form, system: OldSystem | None, people: list[MovePerson]
-) -> bool:
-    """Return whether a correction is stored. Its fields count as one: a password is for one server."""
-    if shown.has_list:
-        return True
+) -> Callable[[OldSystem | None, str], bool]:
+    """Return `decide` for `Moves.correct`. The fields count as one: a password is for one server."""
     login = people[0].login if people else ""
-    typed = _fields.connection_text(system and normalized(system), login or shown.old_login)
     has_secret = any(form.text(each, "") for each in (*_fields.SECRET_FIELDS, "code"))
-    with ask_on_conflict({"connection": tr("Connection")}, form, secrets=_fields.SECRET_FIELDS):
-        return shown.base.takes_typed(
-            "connection", typed, shown.old_connection, has_secret=has_secret
-        )
+
+    def is_taken(old: OldSystem | None, old_login: str) -> bool:
+        typed = shown.connection(system and normalized(system), login or old_login)
+        stored = shown.connection(old, old_login)
+        with ask_on_conflict({"connection": tr("Connection")}, form, secrets=_fields.SECRET_FIELDS):
+            return shown.base.takes_typed("connection", typed, stored, has_secret=has_secret)
+
+    return is_taken

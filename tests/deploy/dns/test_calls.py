@@ -2,12 +2,15 @@
 
 from contextlib import nullcontext
 
+from penncloud.deploy.dns import admin
 from penncloud.deploy.dns.calls import TICKET_S, DnsCalls
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import CallFailed
+from penncloud.services.base.edits import Base
 from penncloud.services.cluster import agent_calls as calls
 from penncloud.services.cluster.dns_challenges import NAMES_PER_CALL, DnsChallenges, challenge_calls
 from tests.deploy.dns.cloud import CONNECTION, DOMAIN, HOST, CloudCase
+from tests.edits.races import before_next_call
 
 MX, OTHER = f"MX:{DOMAIN}", "5 mx.elsewhere.test."
 
@@ -40,6 +43,22 @@ class CallTests(CloudCase):
         ):
             self.assertRaises(CallFailed, self.call, call)
         self.assertEqual(self.finish(self.admin.applied()).revision, before.revision)
+
+    def test_addresses_that_are_set_during_a_call_stay(self):
+        name = "machine-1"
+        shown = self.connect().machines[name].addresses
+        base = str(Base.of({name: ", ".join(shown)}))
+        before_next_call(
+            self,
+            admin,
+            "update_state",
+            lambda: self.admin.set_addresses("bob", name, ["192.0.2.77"]),
+        )
+        changed = calls.SetDnsAddresses("ada", "right", name, ["192.0.2.88"], base)
+        error = self.assertRaises(CallFailed, self.call, changed)
+        self.assertEqual((error.code, error.text), (calls.OTHER_ADDRESSES, "192.0.2.77"))
+        answer = self.call(calls.SetDnsAddresses("ada", "right", name, shown, base))
+        self.assertEqual(answer.report.machines[name].addresses, ["192.0.2.77"])
 
     def test_ticket_works_once_for_its_administrator_until_it_expires(self):
         expired = self.preview()

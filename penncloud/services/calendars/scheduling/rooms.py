@@ -21,7 +21,7 @@ from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import Base, values_of
 from penncloud.services.base.rights import Manage
-from penncloud.services.calendars.calendars import ROOMS, SHOWN_ROOMS, Calendars
+from penncloud.services.calendars.calendars import ROOMS, SHOWN_ROOMS, Calendars, SettingsChange
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
@@ -130,9 +130,14 @@ class Rooms:
 
     async def edit(self, actor: str, name: str, typed: Mapping[str, str], base: Base) -> None:
         """Store those fields that an author has changed. Raises NoSuchCollection and EditConflict too."""
-        stored = values_of(self._room((await self.calendar(name)).collection), typed)
-        merged = base.merge(typed, stored)
-        await self.put(actor, name, **{key: x for key, x in merged.items() if x != stored[key]})
+
+        def merge(view: CalendarView[BusyTimes]) -> SettingsChange:
+            merged = base.merge(typed, values_of(self._room(view.collection), typed))
+            properties = {_KIND: merged["kind"]} if merged.get("kind") else {}
+            return SettingsChange(merged.get("title"), merged.get("description"), properties)
+
+        await self._calendars.edit(await self.calendar(name), merge)
+        await self._common.audit.record(actor, "set room", name)
 
     async def delete(self, actor: str, name: str) -> None:
         """Delete a room with its bookings. Raises NoSuchCollection."""

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr, translate
-from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.jobs.queue import MARGIN_S
 from penncloud.services.base.migrations import VERSION_OF_0_6, VERSION_OF_0_7
 from penncloud.services.base.records import Identity, Row, name_of
@@ -77,6 +77,9 @@ MAX_OWN_MOVES: Final = 3
 ATTEMPTS: Final = Limit("move-attempts", 20, 3600.0)
 _AT_ONCE: Final = 20
 _CSV_ROWS: Final = 250
+
+# Gets the stored system, and the login of the person. Returns whether a correction replaces them.
+_Decide = Callable[[OldSystem | None, str], bool]
 
 
 class NoSuchMove(PennCloudError):
@@ -258,10 +261,13 @@ class Moves:
         system: OldSystem | None = None,
         people: Sequence[MovePerson] = (),
         unused_columns: Sequence[str] = (),
+        *,
+        decide: _Decide | None = None,
     ) -> None:
         """Replace the old system, add or correct people, and try again. With neither, only try again.
 
         A login or password that is empty stays. Another server gets none of the stored passwords.
+        With `decide`, there is at most one person.
         """
         move = await self._running(move_id)
         found = await self._resolve(people)
@@ -277,7 +283,11 @@ class Moves:
             move = replace(move, place=system.place)
         await self._count_attempt()
         await wake(self._common, move, MARGIN_S)
-        await self._store(move, system, found)
+        if decide is not None:
+            if not await self._store_decided(move, system, found, decide):
+                return
+        else:
+            await self._store(move, system, found)
         if found:
             await self._change(move, lambda old: replace(old, unused_columns=tuple(unused_columns)))
         if system is not None or not found:
@@ -473,6 +483,29 @@ class Moves:
             raise BadMove(tr("this move does not include {names}", names=some_names(others)))
         return sorted(names)
 
+    @retry_on_conflict
+    async def _store_decided(
+        self,
+        move: Move,
+        system: OldSystem | None,
+        people: Mapping[Identity, MovePerson],
+        decide: _Decide,
+    ) -> bool:
+        """Like `_store`. The system and the login are each written only if they are as `decide` saw them."""
+        row = self._row(move)
+        access = await self._credentials.read(ACCESS[move.id])
+        movers = [await row.read(MOVERS[name_of(each)]) for each in people]
+        login = next((each.value.login for each in movers if each.value), "")
+        if not decide(access.value.system if access.value else None, login):
+            return False
+        if system is not None:
+            await self._credentials.mutate(access.replace(Access(system, self._now())))
+        for mover, (identity, person) in zip(movers, people.items(), strict=True):
+            corrected = await self._correction(move, identity, person)
+            await row.mutate(mover.replace(corrected(mover.value)))
+        await self._store(move, None, people)
+        return True
+
     async def _store(
         self, move: Move, system: OldSystem | None, people: Mapping[Identity, MovePerson]
     ) -> None:
@@ -484,8 +517,10 @@ class Moves:
             await self._lifetimes.release(move.id)
             raise _ended()
 
-    async def _store_person(self, move: Move, identity: Identity, person: MovePerson) -> None:
-        name, login, row = name_of(identity), person.login.strip(), self._row(move)
+    async def _correction(
+        self, move: Move, identity: Identity, person: MovePerson
+    ) -> Callable[[Mover | None], Mover]:
+        name, login = name_of(identity), person.login.strip()
         edition = self._common.environment.entropy(4).hex()
         is_group = bool(await self._common.groups.find_all([name]))
 
@@ -496,6 +531,11 @@ class Moves:
             address = login or bare_address(person.user)
             return Mover(identity, address, edition, is_group, lane=lane, checks=move.checks)
 
+        return corrected
+
+    async def _store_person(self, move: Move, identity: Identity, person: MovePerson) -> None:
+        name, row = name_of(identity), self._row(move)
+        corrected = await self._correction(move, identity, person)
         if person.password:
             password = OldPassword(move.place, person.password)
             await self._credentials.put(PASSWORDS[move.id, name], password)
