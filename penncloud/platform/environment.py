@@ -39,6 +39,9 @@ class LocalServers:
         server = self._servers.get(address)
         return server if isinstance(server, kind) else None
 
+    def all(self, kind: type[_T]) -> list[_T]:
+        return [server for server in self._servers.values() if isinstance(server, kind)]
+
 
 class RunInThread(Protocol):
     """Runs a blocking function in a thread. Fails immediately (retryable) if too many calls are waiting."""

@@ -13,11 +13,13 @@ from twisted.internet.defer import Deferred
 
 from penncloud.store.wire.messages import (
     Changed,
+    Get,
     Mutation,
     Read,
     Reply,
     RequestId,
     Unwatch,
+    Value,
     Watch,
 )
 
@@ -38,6 +40,10 @@ class StorageNeighbour(ABC):
 
     @abstractmethod
     def read(self, request: Read) -> Reply | Deferred[Reply]: ...
+
+    @abstractmethod
+    def read_copy(self, request: Get) -> Value | None:
+        """Return a committed cell of a healthy secondary, or None. It may be outdated."""
 
     @abstractmethod
     def mutate(self, mutation: Mutation, request_id: RequestId) -> Reply | Deferred[Reply]: ...

@@ -7,6 +7,10 @@ once.
 A server replies in the order of the requests. So reads, mutations and the chunks of blobs have separate
 connections: a read does not wait for the disk, and a web page does not wait for an upload. A server
 in this process is called directly.
+
+If that server has a chunk as a secondary, the primary is asked only for its version. So the read is as
+linearizable as any other, but the chunk does not cross the network. With `tls.transport`, that saves two
+fifths of the processor time of a download in `bench.files --setup machines`.
 """
 
 from __future__ import annotations
@@ -50,6 +54,7 @@ from penncloud.store.table import (
 from penncloud.store.wire.limits import MAX_HEADER_BYTES, MAX_STAMP_ROWS
 from penncloud.store.wire.messages import (
     Busy,
+    CellLine,
     Cells,
     Error,
     Get,
@@ -145,12 +150,34 @@ class ClusterTable(ReadMethods, MutationMethods):
 
     async def get(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> Cell | None:
         check_cell_name(row, col)
-        reply = await self._request(row, Get(row, col), deadline_s)
+        read = self._get_chunk if row.startswith(BLOB_ROWS) else self._request
+        reply = await read(row, Get(row, col), deadline_s)
         if isinstance(reply, Missing):
             return None
         if isinstance(reply, Value):
             return Cell(col, reply.version, reply.value, len(reply.value))
         raise unexpected(reply)
+
+    async def _get_chunk(self, row: bytes, request: Get, deadline_s: float | None) -> Reply:
+        """Return the copy in this process if the primary confirms it, and otherwise the primary's reply."""
+        copy = self._local_copy(request)
+        if copy is None:
+            return await self._request(row, request, deadline_s)
+        deadline = self._reactor.seconds() + _timeout_s(deadline_s)
+        latest = await self._request(row, GetMany(row, (request.col,), max_value=0), deadline_s)
+        expected = CellLine(row, request.col, copy.version, len(copy.value), b"")
+        if isinstance(latest, Cells) and expected in latest.cells:
+            return copy
+        return await self._request(row, request, max(deadline - self._reactor.seconds(), 0))
+
+    def _local_copy(self, request: Get) -> Value | None:
+        neighbours = self._environment.local_servers
+        if neighbours is None:
+            return None
+        for server in neighbours.all(StorageNeighbour):  # type: ignore[type-abstract]
+            if (copy := server.read_copy(request)) is not None:
+                return copy
+        return None
 
     async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
         reply = await self._request(request.row, request, deadline_s)

@@ -16,6 +16,7 @@ from typing import Any, Final, cast
 from msgspec.structs import astuple
 from twisted.internet.defer import Deferred
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.platform.monitoring import tracing
 from penncloud.store.neighbour import StorageNeighbour
 from penncloud.store.server.errors import error_reply
@@ -26,6 +27,7 @@ from penncloud.store.wire.messages import (
     Busy,
     Changed,
     Error,
+    Get,
     Malformed,
     Mutate,
     Mutation,
@@ -34,6 +36,7 @@ from penncloud.store.wire.messages import (
     RequestId,
     Unknown,
     Unwatch,
+    Value,
     Watch,
 )
 from penncloud.store.wire.requests import RequestDecoder, encode_request
@@ -80,6 +83,12 @@ class LocalStorage(StorageNeighbour):
         reply, respond = self._expect(request, started_at)
         respond(result)
         return reply
+
+    def read_copy(self, request: Get) -> Value | None:
+        try:
+            return self.router.get_copy(request)
+        except PennCloudError:
+            return None  # The engine has reported the damage, and the client asks the primary.
 
     def mutate(self, mutation: Mutation, request_id: RequestId) -> ReadResult:
         if len(self._unanswered) >= MAX_UNANSWERED:

@@ -33,6 +33,7 @@ from penncloud.store.wire.messages import (
     ScanTablet,
     Stamps,
     Unwatch,
+    Value,
     Watch,
 )
 
@@ -125,6 +126,12 @@ class RequestRouter:
         if driver is not None and driver.tablet.is_serving and not self.is_stopping:
             return driver.tablet.get(request)
         return self._refuse(driver)
+
+    def get_copy(self, request: Get) -> Value | None:
+        driver = self._find(request.row)
+        if driver is None or self.is_stopping:
+            return None
+        return driver.tablet.get_copy(request)
 
     def get_many(self, request: GetMany) -> ReadResult:
         self.counts["get"] += 1

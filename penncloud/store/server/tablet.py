@@ -467,6 +467,14 @@ class Tablet:
         stored = self._engine.get(self.id, request.row, request.col)
         return Missing() if stored is None else Value(stored.version, stored.value)
 
+    def get_copy(self, request: Get) -> Value | None:
+        """Return a committed cell if this is a healthy secondary. It may be outdated."""
+        is_following = self.replica.role_name == "secondary" and self.replica.is_steady
+        if not is_following or self.damage or self.is_replaced:
+            return None
+        reply = self._get(request)
+        return reply if isinstance(reply, Value) else None
+
     def get_many(self, request: GetMany) -> ReadResult:
         return self._read(self._get_many, request)
 
