@@ -12,6 +12,8 @@ from zope.interface import implementer
 LARGE_BUFFER_BYTES: Final = 512 * 1024
 # Connections of clients get large buffers only after so many bytes of one request, to save memory.
 LARGE_TRANSFER_BYTES: Final = 16 * 1024 * 1024
+# The same for the body of a request. An upload of this size holds a chunk in memory anyway.
+LARGE_BODY_BYTES: Final = 1024 * 1024
 
 
 def use_large_buffers(transport: Any) -> None:

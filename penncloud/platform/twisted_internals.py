@@ -197,6 +197,25 @@ class LookupHook:
 # -- TLS --------------------------------------------------------------------------------------------
 
 
+class TlsHooks:
+    """Mixin for `TLSMemoryBIOProtocol`, which then calls `decrypt()` after a read, and `encrypt(data)`."""
+
+    _flushReceiveBIO = _alias("decrypt")
+    _write = _alias("encrypt")
+    tls = _alias("_tlsConnection")
+    is_handshake_done = _alias("_handshakeDone")
+    is_tls_lost = _alias("_lostTLSConnection")
+    is_aborted = _alias("_aborted")
+    send_encrypted = _alias("_flushSendBIO")
+    postpone_write = _alias("_bufferedWrite")
+    shut_down_tls = _alias("_shutdownTLS")
+    tls_ended = _alias("_tlsShutdownFinished")
+
+    def encrypt(self, data: bytes) -> None:
+        """Send data, one record at a time."""
+        super()._write(data)  # type: ignore[misc]
+
+
 def client_tls(options: Any, host: str) -> Any:
     """Like `optionsForClientTLS`, with `CertificateOptions` that several hosts can share."""
     from twisted.internet._sslverify import ClientTLSOptions

@@ -19,7 +19,11 @@ from twisted.web.server import Request, Site
 
 from penncloud.platform.connections.connection_table import ConnectionTable
 from penncloud.platform.connections.timeouts import BatchedTimeoutMixin, Timeout
-from penncloud.platform.flow_control import LARGE_TRANSFER_BYTES, use_large_buffers
+from penncloud.platform.flow_control import (
+    LARGE_BODY_BYTES,
+    LARGE_TRANSFER_BYTES,
+    use_large_buffers,
+)
 from penncloud.platform.http.http_head import Fields, Head, HeadParser, InvalidHead
 from penncloud.platform.twisted_internals import (
     UpgradeHook,
@@ -237,7 +241,7 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
             request.body_awaited()
 
     def _body_received(self, data: bytes) -> None:
-        self._count_transfer(len(data))
+        self._count_transfer(len(data), LARGE_BODY_BYTES)
         if self.requests:
             self.requests[0].handleContentChunk(data)
 
@@ -413,13 +417,13 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
             self._headers_timeout.close()
             self._headers_timeout = None
 
-    def _count_transfer(self, size_bytes: int) -> None:
+    def _count_transfer(self, size_bytes: int, large_bytes: int) -> None:
         self._transferred_bytes += size_bytes
-        if 0 <= self._transferred_bytes - LARGE_TRANSFER_BYTES < size_bytes:
+        if 0 <= self._transferred_bytes - large_bytes < size_bytes:
             use_large_buffers(self.transport)
 
     def _allow_time_to_send(self, size_bytes: int) -> None:
-        self._count_transfer(size_bytes)
+        self._count_transfer(size_bytes, LARGE_TRANSFER_BYTES)
         if not self._is_send_buffer_full:
             # Of earlier writes the transport has at most 512 KiB left, for which _SEND_S is enough.
             self._unsent_bytes = 0

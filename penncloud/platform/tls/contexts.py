@@ -19,10 +19,10 @@ from twisted.internet.interfaces import (
     IOpenSSLServerConnectionCreator,
 )
 from twisted.logger import Logger
-from twisted.protocols.tls import TLSMemoryBIOFactory
 from zope.interface import implementer
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.tls.transport import BatchingTlsFactory, allow_batches
 
 # (mtime, inode, size) of each file.
 _Stamp = tuple[tuple[int, int, int], ...]
@@ -158,6 +158,7 @@ def _public_context() -> SSL.Context:
     context.set_options(SSL.OP_CIPHER_SERVER_PREFERENCE | SSL.OP_NO_RENEGOTIATION)
     # Session tickets work without shared state between the workers of a server.
     context.set_session_cache_mode(SSL.SESS_CACHE_OFF)
+    allow_batches(context)
     return context
 
 
@@ -191,7 +192,7 @@ def over_tls(
     """Return a factory that adds TLS to `factory`, if there is a certificate."""
     if certificate is None:
         return factory
-    return TLSMemoryBIOFactory(certificate, False, factory, clock=reactor)
+    return BatchingTlsFactory(certificate, False, factory, clock=reactor)
 
 
 @implementer(IOpenSSLClientConnectionCreator)

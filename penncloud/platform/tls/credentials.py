@@ -37,6 +37,7 @@ from zope.interface import implementer
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.tls.contexts import ReloadingContext, ssl_reason
 from penncloud.platform.tls.removed_machines import RemovedMachines
+from penncloud.platform.tls.transport import allow_batches
 
 # Version of the protocols between servers, and of the data that frontends and mail servers share. Servers
 # with different versions do not exchange anything.
@@ -169,6 +170,7 @@ class Credentials(ReloadingContext):
         context.set_min_proto_version(SSL.TLS1_3_VERSION)
         context.set_session_cache_mode(SSL.SESS_CACHE_OFF)
         context.set_options(SSL.OP_NO_TICKET)
+        allow_batches(context)
         context.set_verify(_VERIFY, _verify)
         context.set_alpn_select_callback(self._choose_protocol)
         path = self.ca

@@ -24,7 +24,7 @@ from twisted.internet.interfaces import (
 )
 from twisted.internet.protocol import Factory, Protocol, connectionDone
 from twisted.logger import Logger
-from twisted.protocols.tls import BufferingTLSTransport, TLSMemoryBIOFactory
+from twisted.protocols.tls import TLSMemoryBIOFactory
 from twisted.python.failure import Failure
 from zope.interface import directlyProvides, implementer, providedBy
 
@@ -41,6 +41,7 @@ from penncloud.platform.tls.credentials import (
     Verification,
 )
 from penncloud.platform.tls.removed_machines import RemovedMachines, machine_number
+from penncloud.platform.tls.transport import BatchingTlsTransport
 from penncloud.platform.twisted_internals import abort_tls, send_end_of_tls
 
 HANDSHAKE_TIMEOUT_S: Final = 10.0
@@ -100,7 +101,7 @@ def peer_of(transport: Any) -> PeerName | None:
     return transport.verification.name if isinstance(transport, _TlsTransport) else None
 
 
-class _TlsTransport(BufferingTLSTransport):
+class _TlsTransport(BatchingTlsTransport):
     log = Logger()
     verification: Verification
     # Whether the connection may continue without encryption. `ConnectionCreator` offers it to the peer.
