@@ -9,6 +9,7 @@ deletes used ones. The kind of such a row includes `BLOB_CELLS`.
 
     create    write pending/ID before the first chunk; renew it while chunks are written
     publish   delete pending/ID, if unchanged, in the mutation that stores the reference
+    reserve   write pending/ID of a later blob in that mutation too, so that `create` only has to read it
     abort     replace pending/ID by garbage/ID, if unchanged; delete the chunks, then garbage/ID
     delete    write garbage/ID in the mutation that removes the reference
     collect   replace expired pending/ID by garbage/ID; delete the chunks of garbage/ID, then garbage/ID
@@ -31,7 +32,6 @@ import contextlib
 import math
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
-from io import BytesIO
 from itertools import islice
 from typing import Final
 
@@ -45,6 +45,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling import long_work
+from penncloud.services.base.blob_reservations import Reservations
 from penncloud.services.base.concurrency import TaskPool, gather, gather_limited
 from penncloud.services.base.records import BYTES, Layout, Record, Row, RowKind, json_of
 from penncloud.store.table import (
@@ -56,6 +57,7 @@ from penncloud.store.table import (
     SubOperation,
     Table,
 )
+from penncloud.store.wire.limits import MAX_MUTATIONS
 
 CHUNK_BYTES: Final = 1024 * 1024
 # Maximum size of an inline blob. Larger ones are not, because a row is never divided between servers.
@@ -64,6 +66,8 @@ INLINE_BYTES: Final = 4 * 1024
 # are no faster, and storage servers refuse them.
 _CHUNKS_PER_WRITER: Final = 4
 _CONCURRENT_WRITES: Final = 8
+# Smaller pieces of a chunk are joined at once, because each piece needs additional memory.
+_MIN_PIECE_BYTES: Final = 4096
 # Chunks that a reader holds in memory besides the one that it has yielded.
 _MAX_READ_AHEAD: Final = 3
 _CONCURRENT_DELETIONS: Final = 8
@@ -72,6 +76,8 @@ _BLOBS_PER_BATCH: Final = 32
 _CHUNKS_PER_RENEWAL: Final = 64
 RENEW_S: Final = 600.0
 EXPIRE_S: Final = 24 * 3600.0
+# Chunks that a reserved blob can get before its first renewal. If it stays unused, each costs a deletion.
+_RESERVED_CHUNKS: Final = 4
 # Deleted blobs are kept for a while, for downloads in progress.
 GRACE_S: Final = 600.0
 # The collector records its progress after so many deleted chunks.
@@ -163,6 +169,26 @@ class InlineBlob:
         """Do nothing: the content is not stored before it is published, so it cannot expire."""
 
 
+class _Pieces:
+    """The beginning of a chunk. A growing buffer would copy it several times."""
+
+    def __init__(self) -> None:
+        self.size = 0
+        self._pieces: list[memoryview | bytearray] = []
+
+    def add(self, piece: memoryview) -> None:
+        self.size += len(piece)
+        if len(piece) >= _MIN_PIECE_BYTES and isinstance(piece.obj, bytes):
+            self._pieces.append(piece)
+        elif self._pieces and isinstance(self._pieces[-1], bytearray):
+            self._pieces[-1].extend(piece)
+        else:
+            self._pieces.append(bytearray(piece))
+
+    def join(self) -> bytes:
+        return b"".join(self._pieces)
+
+
 class BlobWriter:
     """Writes a new blob. Returned by `Blobs.create`; `write` must not be called concurrently."""
 
@@ -183,7 +209,7 @@ class BlobWriter:
         self._slots = slots
         self._owner = owner
         self._now = now
-        self._buffer = BytesIO()
+        self._buffer = _Pieces()
         self._chunks = 0
         self._writes = TaskPool(_CHUNKS_PER_WRITER)
         self._pending = _Pending(now(), 0)
@@ -198,10 +224,11 @@ class BlobWriter:
         self._writes.check()
         view = memoryview(data)
         while view:
-            written = self._buffer.write(view[: CHUNK_BYTES - self._buffer.tell()])
-            self.size += written
-            view = view[written:]
-            if self._buffer.tell() == CHUNK_BYTES:
+            piece = view[: CHUNK_BYTES - self._buffer.size]
+            self._buffer.add(piece)
+            self.size += len(piece)
+            view = view[len(piece) :]
+            if self._buffer.size == CHUNK_BYTES:
                 await self._write_chunk()
 
     async def finish(self) -> BlobRef:
@@ -211,7 +238,7 @@ class BlobWriter:
         """
         if self._ref is None:
             self._writes.check()
-            if self._buffer.tell():
+            if self._buffer.size:
                 await self._write_chunk()
             await self._writes.finish()
             self._ref = BlobRef(self.id, self.size, CHUNK_BYTES, is_compressed=self._compress)
@@ -251,7 +278,7 @@ class BlobWriter:
 
         Return whether everything is deleted. Otherwise `Blobs.collect` deletes the rest later.
         """
-        self._buffer = BytesIO()
+        self._buffer = _Pieces()
         await self._writes.close()
         garbage = _GARBAGE[self.id]
         marking = garbage.put(_Garbage(self._now(), self._chunks))
@@ -282,15 +309,28 @@ class BlobWriter:
             raise UploadExpired from conflict
         self._pending = pending
 
+    async def take_reservation(self) -> bool:
+        """Use the pending record of `Blobs.reserving`. Return False if it is gone or due for renewal.
+
+        It is read, because a restore or the deletion of the owner can have removed it. A crash would then
+        leave chunks that no collector finds.
+        """
+        pending = await self._owner.read(_PENDING[self.id])
+        if pending.value is None or self._now() - pending.value.touched > RENEW_S:
+            return False
+        self._pending = pending.value
+        self._pending_version = pending.version
+        return True
+
     async def _write_chunk(self) -> None:
         if self._chunks >= self._pending.chunks or self._now() - self._pending.touched > RENEW_S:
             await self.renew()
-        row, chunk = _chunk_row(self.id, self._chunks), self._buffer.getvalue()
+        row, chunk = _chunk_row(self.id, self._chunks), self._buffer.join()
         if self._compress:
             compressor = zstandard.ZstdCompressor(level=1, write_checksum=True)
             chunk = min(chunk, compressor.compress(chunk), key=len)
         self._chunks += 1
-        self._buffer = BytesIO()
+        self._buffer = _Pieces()
         await self._writes.start(self._put, row, chunk)
 
     async def _put(self, row: bytes, chunk: bytes) -> None:
@@ -308,8 +348,10 @@ class Blobs:
         environment: Environment,
         view: Table | None = None,
         slots: DeferredSemaphore | None = None,
+        reservations: Reservations | None = None,
     ) -> None:
         self._table = table
+        self._reservations = reservations or Reservations(environment.now, RENEW_S)
         self._environment = environment
         self._view = table if view is None else view
         self._slots = slots or DeferredSemaphore(_CONCURRENT_WRITES)
@@ -318,7 +360,7 @@ class Blobs:
 
     def through(self, table: Table) -> Blobs:
         """Return the same blobs, which are read through a view of the table. Writers bypass that."""
-        return Blobs(self._table, self._environment, table, self._slots)
+        return Blobs(self._table, self._environment, table, self._slots, self._reservations)
 
     def _direct(self, owner: Row) -> Row:
         """Return a row without the view through which its user may have opened it."""
@@ -326,11 +368,31 @@ class Blobs:
 
     async def create(self, owner: Row, *, compress: bool = False) -> BlobWriter:
         """Return the writer of a new blob. `owner` is the row that will refer to it."""
-        writer = BlobWriter(
-            self._direct(owner), self._slots, self._entropy(16).hex(), self._now, compress
-        )
+        owner = self._direct(owner)
+        if reserved_id := self._reservations.take(owner.name):
+            writer = BlobWriter(owner, self._slots, reserved_id, self._now, compress)
+            if await writer.take_reservation():
+                return writer
+        writer = BlobWriter(owner, self._slots, self._entropy(16).hex(), self._now, compress)
         await writer.renew()
         return writer
+
+    @contextlib.contextmanager
+    def reserving(
+        self, owner: Row, published: BlobRef, operations: list[SubOperation]
+    ) -> Iterator[list[SubOperation]]:
+        """Yield the operations that publish a blob, for the block to execute.
+
+        In a series of blobs, one is added that saves the next `create` its write, see `blob_reservations`.
+        """
+        is_inline = bool(published.row)
+        has_room = len(operations) < MAX_MUTATIONS
+        if is_inline or not has_room or not self._reservations.count_blob(owner.name):
+            yield operations
+            return
+        blob_id = self._entropy(16).hex()
+        yield [*operations, _PENDING[blob_id].put(_Pending(self._now(), _RESERVED_CHUNKS))]
+        self._reservations.add(owner.name, blob_id)
 
     def create_inline(self, owner: Row, content: bytes) -> InlineBlob:
         """Return a new blob with up to `INLINE_BYTES`. `owner` is the row that will refer to it."""

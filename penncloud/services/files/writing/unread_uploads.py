@@ -7,10 +7,14 @@ Without it, the uploads of `bench.webdav --only-tiny` take a quarter more proces
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Unpack
 
 from penncloud.services.base.blobs import (
     INLINE_BYTES,
+    BlobRef,
+    BlobWriter,
+    InlineBlob,
 )
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.tree.cells import if_name_unchanged, put_entry
@@ -24,15 +28,15 @@ from penncloud.services.files.tree.path_hints import UploadHint
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.space import Space
-from penncloud.services.files.writing.uploads import FileOptions, NewFile, Uploads
-from penncloud.services.identity.quotas import add_to_used
+from penncloud.services.files.writing.uploads import FileOptions, NewFile, Uploads, scanner_for
+from penncloud.services.identity.quotas import Usage, add_to_used
 from penncloud.store.table import Conflict
 
 
-def find_hint(tree: Tree[Read], path: tuple[str, ...], content: bytes) -> UploadHint | None:
+def find_hint(tree: Tree[Read], path: tuple[str, ...]) -> UploadHint | None:
     """Return the hint for `create_unread`, if that is worth trying."""
     paths = tree.storage.paths
-    if paths is None or len(content) > INLINE_BYTES:
+    if paths is None or scanner_for(tree) is not None:
         return None
     return paths.hints.upload(tree.user, path)
 
@@ -40,16 +44,40 @@ def find_hint(tree: Tree[Read], path: tuple[str, ...], content: bytes) -> Upload
 async def create_unread(
     tree: Tree[Edit], hint: UploadHint, name: str, content: bytes, **options: Unpack[FileOptions]
 ) -> Entry | None:
-    """Like `Uploads.create_file` for a name that is probably free.
+    """Like `Uploads.write_file` for a name that is probably free.
 
     Return None, and change nothing, if the hint is outdated, the name is taken or space is short.
     """
-    uploads, folder, size = Uploads(tree), hint.folder, len(content)
-    file, usage = NewFile(folder.id, clean_name(name), **options), await Space(tree).room()
-    if not usage.can_store(size):
+    file, usage = NewFile(hint.folder.id, clean_name(name), **options), await Space(tree).room()
+    if not usage.can_store(len(content)):
         return None
-    blob, now = tree.blobs.create_inline(tree.writable_row(), content), tree.now()
-    entry = await uploads.new_entry(file, file.name, blob.ref, None, now)
+    publish = partial(_publish, tree, hint, file, usage)
+    if len(content) <= INLINE_BYTES:
+        blob = tree.blobs.create_inline(tree.writable_row(), content)
+        return await publish(ref=blob.ref, blob=blob)
+    writer = await tree.create_blob()
+    entry = None
+    try:
+        await writer.write(content)
+        entry = await publish(ref=await writer.finish(), blob=writer)
+    finally:
+        if entry is None:
+            await writer.abort()
+    return entry
+
+
+async def _publish(
+    tree: Tree[Edit],
+    hint: UploadHint,
+    file: NewFile,
+    usage: Usage,
+    *,
+    ref: BlobRef,
+    blob: BlobWriter | InlineBlob,
+) -> Entry | None:
+    uploads, folder, size = Uploads(tree), hint.folder, ref.size
+    now = tree.now()
+    entry = await uploads.new_entry(file, file.name, ref, None, now)
     operations = [
         *hint.conditions,
         *blob.publish_operations(),

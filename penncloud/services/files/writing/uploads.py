@@ -313,8 +313,10 @@ class Uploads:
         await tree.expect_change()
         # A write through the tree would drop what the request has read ahead.
         row = FILE_ROWS.open(tree.storage.common.table, tree.user)
+        operations = [*operations, RECENT.append(upload)]
         try:
-            version = (await row.mutate([*operations, RECENT.append(upload)])).version
+            with tree.blobs.reserving(row, entry.blob, operations) as mutation:
+                version = (await row.mutate(mutation)).version
         except LimitExceeded as error:
             # Another write has taken the space since the usage was read.
             raise Conflict(0, None) from error

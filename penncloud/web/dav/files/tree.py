@@ -199,7 +199,7 @@ class DavFiles(ResourceTree[File]):
         return await self.write_with(create, checksum, target, overwrite)
 
     async def write_new(self, path: Path, content: bytes) -> File | None:
-        hint = find_hint(self.home.own, path, content)
+        hint = find_hint(self.home.own, path)
         if hint is None:
             return None
         checksum, times = Checksum(self.request.getHeader("oc-checksum")), Times.of(self.request)
