@@ -1,8 +1,8 @@
 """Measures the upload and the download of a large file, and what they cost.
 
-`python -m bench.files [--megabytes N]` starts a local cluster, uploads a file through the load balancer and
-downloads it again. References from the same run: `dd` with `conv=fdatasync`, and the download of the same
-file from nginx (`apt install nginx-light`).
+`python -m bench.files [--megabytes N]` starts a cloud, uploads a file through the load balancer of each
+machine and downloads it again. References from the same run: `dd` with `conv=fdatasync`, and the download of
+the same file from nginx (`apt install nginx-light`), with TLS if the cloud has it.
 
 The costs include all processes of the cluster, and the work that storage servers do after the end of the
 upload, such as merging files.
@@ -21,18 +21,17 @@ import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from attrs import frozen
+from attrs import evolve, frozen
 from google_crc32c import extend
 
+from bench import clouds
 from bench.directories import temporary_directory
-from penncloud.deploy.data_directory import cluster_file
 from penncloud.deploy.data_directory.cluster_file import ClusterFile
-from penncloud.deploy.data_directory.layout import Layout
-from tests.processes.ports import free_base_port, free_ports, port_options
+from tests.processes.ports import free_ports
 from tests.processes.user import RequestFailed, User
 
 MB = 1_000_000
@@ -56,11 +55,12 @@ http {{
     uwsgi_temp_path {directory};
     scgi_temp_path {directory};
     server {{
-        listen 127.0.0.1:{port};
+        listen 127.0.0.1:{port}{tls};
         root {directory};
     }}
 }}
 """
+_NGINX_TLS = " ssl; ssl_protocols TLSv1.3; ssl_certificate {0.cert}; ssl_certificate_key {0.key}"
 
 
 def main() -> None:
@@ -73,31 +73,29 @@ def main() -> None:
     add("--megabytes", type=int, default=1000, help="size of the file (default: 1000)")
     add("--settle", type=float, default=3.0, help="seconds without writes that end a measurement")
     add("--directory", default=tempfile.gettempdir(), help="data directory, on the disk to measure")
-    add("--set", action="append", default=[], help="setting for `penncloud up`, SECTION.KEY=VALUE")
+    clouds.add_options(parser)
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     size = arguments.megabytes * MB
-    with temporary_directory(arguments.directory) as name:
+    with (
+        temporary_directory(arguments.directory) as name,
+        clouds.revisions(arguments.against) as revisions,
+    ):
         directory = Path(name)
         file = directory / "file"
         checksum = _write_file(file, size)
         disk = size / _copy_s(file, directory / "copy")
-        nginx = size / _nginx_s(directory, checksum)
-        layout = Layout.at(str(directory / "data"))
-        ports = port_options(free_base_port())
-        settings = [f"--set={text}" for text in arguments.set]
-        try:
-            _penncloud("up", "--detach", f"--timeout={TIMEOUT_S}", *ports, *settings, layout=layout)
-            upload, download = _measure(layout, file, checksum, arguments.settle)
-        finally:
-            _penncloud("down", layout=layout)
-    _print(size, upload, download, disk, nginx)
-
-
-def _penncloud(*arguments: str, layout: Layout) -> None:
-    command = [sys.executable, "-m", "penncloud.cli", *arguments, f"--data={layout.root}"]
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+        setup = arguments.setup
+        certificate = clouds.create_certificate(setup, directory)
+        nginx = size / _nginx_s(directory, checksum, certificate)
+        for number, revision in enumerate(revisions):
+            data = directory / f"data-{number}"
+            with clouds.start(setup, data, certificate, revision, arguments.set) as cloud:
+                upload, download = _measure(cloud, file, checksum, arguments.settle)
+            shutil.rmtree(data)
+            print(f"\n{setup}, {revision.name}\n")
+            _print(size * len(cloud.urls), upload, download, disk, nginx)
 
 
 # -- references ----------------------------------------------------------------------------------
@@ -126,17 +124,19 @@ def _copy_s(source: Path, target: Path) -> float:
     return duration_s
 
 
-def _nginx_s(directory: Path, checksum: int) -> float:
+def _nginx_s(directory: Path, checksum: int, certificate: clouds.Certificate | None) -> float:
     """Return how long the download of `directory`/file from nginx takes."""
     program = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
     if program is None:
         raise SystemExit("nginx is not installed (Debian: nginx-light)")
     port = free_ports(1)
     configuration = directory / "nginx.conf"
-    configuration.write_text(_NGINX.format(directory=directory, port=port))
+    scheme = "https" if certificate else "http"
+    tls = _NGINX_TLS.format(certificate) if certificate else ""
+    configuration.write_text(_NGINX.format(directory=directory, port=port, tls=tls))
     nginx = subprocess.Popen([program, "-c", str(configuration), "-e", f"{directory}/nginx.log"])
     try:
-        user = User(f"http://127.0.0.1:{port}", "")
+        user = User(f"{scheme}://127.0.0.1:{port}", "")
         deadline = time.monotonic() + TIMEOUT_S
         while True:
             try:
@@ -172,25 +172,30 @@ class Transfer:
 
 
 def _measure(
-    layout: Layout, path: Path, checksum: int, quiet_s: float
+    cloud: clouds.Cloud, path: Path, checksum: int, quiet_s: float
 ) -> tuple[Transfer, Transfer]:
-    document = cluster_file.read(layout)
-    assert document is not None
-    user = User(f"http://localhost:{document.lb[0].port}", "lena", timeout_s=TIMEOUT_S)
-    user.sign_up("correct horse battery")
-    _settle(document, quiet_s)
+    documents = [machine.document for machine in cloud.machines]
+    first = User(cloud.urls[0], "lena", timeout_s=TIMEOUT_S)
+    first.sign_up("correct horse battery")
+    users = {f"file-{number}": evolve(first, url=url) for number, url in enumerate(cloud.urls)}
+    _settle(documents, quiet_s)
 
     def upload() -> float:
         started = time.monotonic()
-        with path.open("rb") as file:
-            blocks: Iterator[bytes] = iter(lambda: file.read(BLOCK_BYTES), b"")
-            user.upload_stream("file", path.stat().st_size, blocks)
+        for name, user in users.items():
+            user.upload_stream(name, path.stat().st_size, _blocks(path))
         return time.monotonic() - started
 
-    return (
-        _transfer(document, quiet_s, upload),
-        _transfer(document, quiet_s, lambda: _download(user, "/files/file", checksum)),
-    )
+    def download() -> float:
+        return sum(_download(user, f"/files/{name}", checksum) for name, user in users.items())
+
+    return _transfer(documents, quiet_s, upload), _transfer(documents, quiet_s, download)
+
+
+def _blocks(path: Path) -> Iterator[bytes]:
+    with path.open("rb") as file:
+        while block := file.read(BLOCK_BYTES):
+            yield block
 
 
 def _download(user: User, path: str, checksum: int) -> float:
@@ -207,16 +212,15 @@ def _download(user: User, path: str, checksum: int) -> float:
     return duration_s
 
 
-def _transfer(document: ClusterFile, quiet_s: float, run: object) -> Transfer:
-    assert callable(run)
-    for pid in _processes(document):
+def _transfer(documents: list[ClusterFile], quiet_s: float, run: Callable[[], float]) -> Transfer:
+    for pid in _processes(*documents):
         with suppress(FileNotFoundError, ProcessLookupError):  # Child processes end at any time.
             Path(f"/proc/{pid}/clear_refs").write_text("5")
-    before = usage(document)
+    before = usage(*documents)
     seconds = run()
-    after = _settle(document, quiet_s)
+    after = _settle(documents, quiet_s)
     peak: dict[str, int] = {}
-    for pid, server in _processes(document).items():
+    for pid, server in _processes(*documents).items():
         role = server.partition("-")[0]
         peak[role] = max(peak.get(role, 0), _peak_memory(pid))
     return Transfer(
@@ -224,23 +228,23 @@ def _transfer(document: ClusterFile, quiet_s: float, run: object) -> Transfer:
     )
 
 
-def _settle(document: ClusterFile, quiet_s: float) -> Usage:
+def _settle(documents: list[ClusterFile], quiet_s: float) -> Usage:
     """Wait until the storage servers write no more. Return the usage at their last write."""
     deadline = time.monotonic() + MAX_SETTLE_S
-    last = usage(document)
+    last = usage(*documents)
     changed = time.monotonic()
     while time.monotonic() < min(changed + quiet_s, deadline):
         time.sleep(0.2)
-        present = usage(document)
+        present = usage(*documents)
         if present.written_bytes != last.written_bytes:
             last, changed = present, time.monotonic()
     return last
 
 
-def usage(document: ClusterFile) -> Usage:
+def usage(*documents: ClusterFile) -> Usage:
     """Return the totals of all servers of a cluster on this machine."""
     usage = Usage(Counter(), Counter())
-    for pid, server in _processes(document).items():
+    for pid, server in _processes(*documents).items():
         try:
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
             written = Path(f"/proc/{pid}/io").read_text()
@@ -248,13 +252,13 @@ def usage(document: ClusterFile) -> Usage:
             continue  # The process has ended, and counts as a child of its parent.
         # With children that have ended.
         usage.cpu_s[server.partition("-")[0]] += sum(map(int, fields[11:15]))
-        if server.startswith("storage"):
+        if server.startswith(("storage", "machine")):
             usage.written_bytes[server] += int(written.partition("\nwrite_bytes: ")[2].split()[0])
     ticks = os.sysconf("SC_CLK_TCK")
     return Usage(Counter({k: v / ticks for k, v in usage.cpu_s.items()}), usage.written_bytes)
 
 
-def _processes(document: ClusterFile) -> dict[int, str]:
+def _processes(*documents: ClusterFile) -> dict[int, str]:
     """Return the server of each process of the cluster by pid. Child processes belong to their parent's."""
     parents = {}
     for entry in Path("/proc").iterdir():
@@ -264,8 +268,12 @@ def _processes(document: ClusterFile) -> dict[int, str]:
             except OSError:
                 continue
             parents[int(entry.name)] = int(stat.rpartition(")")[2].split()[1])
-    servers = {server.pid: server.id for server in document.servers}
-    servers[document.agent.pid] = document.agent.id
+    servers = {}
+    for document in documents:
+        own = {server.pid: server.id for server in document.servers}
+        agent = document.agent
+        own[agent.pid] = f"machine-{agent.id}" if agent.pid in own else agent.id
+        servers |= own
     found = {}
     for pid in parents:
         ancestor = pid

@@ -35,10 +35,10 @@ from pathlib import Path
 from twisted.internet.task import deferLater
 
 from bench.corpus import Corpus
-from bench.day.setups import name_server
 from bench.directories import temporary_directory
 from bench.files import usage
 from bench.mail_peer import Peer
+from bench.name_server import name_server
 from bench.spam import PASSWORD, teach_samples, wait_until_learned
 from penncloud.cli._cluster import with_table
 from penncloud.cli._main import parser as commands

@@ -30,9 +30,9 @@ from urllib.parse import quote
 
 from bench import mail_peer, spam
 from bench.day.history import PASSWORD
-from bench.day.setups import name_server
 from bench.directories import temporary_directory
 from bench.grown.meter import drop_from_page_cache
+from bench.name_server import name_server
 from penncloud.cli._cluster import with_table
 from penncloud.cli._main import parser as commands
 from penncloud.deploy.data_directory.configuration import read_topology

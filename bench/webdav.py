@@ -1,12 +1,14 @@
 """Measures the WebDAV server beside `rclone serve webdav` in the same run.
 
-`python -m bench.webdav [--megabytes N]` starts a local cluster and rclone's server (`apt install rclone`).
+`python -m bench.webdav [--megabytes N]` starts a cloud and rclone's server (`apt install rclone`).
 The clients are the same for both: rclone copies a large file and 1,000 small ones. A program with eight
 connections uploads 10,000 tiny files, and lists them. It is needed because rclone sends at most 100 requests
 per second, and three for each file. `--only-tiny` runs only these uploads.
 
-rclone's server writes to one disk without waiting for it. PennCloud answers an upload when three storage
-servers have it on their disks.
+The same program uploads a mix of documents and photos, one after the other. `--only-mix` runs only that.
+
+PennCloud answers an upload when all its copies are on their disks. rclone's server cannot wait for its disk,
+so the client does that for it: it syncs each uploaded file and its folder. Both have HTTPS, or neither.
 """
 
 from __future__ import annotations
@@ -26,17 +28,20 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 from http.client import HTTPConnection
+from itertools import cycle, islice
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
 from attrs import frozen
 
+from bench import clouds
 from bench.directories import temporary_directory
-from tests.processes.cluster import RunningCluster
+from bench.files import usage
 from tests.processes.ports import free_ports
-from tests.processes.user import User
+from tests.processes.user import User, connect
 from tests.waiting import PATIENCE_S
 
 MB: Final = 1_000_000
@@ -46,12 +51,20 @@ LISTINGS: Final = 5
 CONNECTIONS: Final = 8
 PASSWORD: Final = "correct horse battery"
 _RATE_LABEL: Final = f"files uploaded per second with {CONNECTIONS} connections"
+# Of 100 files, how many are between two sizes: notes, documents, scans and pictures, and photos.
+MIX: Final = ((20, 200, 4_000), (45, 4_000, 100_000), (25, 100_000, MB), (10, MB, 5 * MB))
+_MIX_LABELS: Final = (
+    "upload of a file of the mix, mean, ms",
+    "upload of a file of the mix, median, ms",
+    "processor time of the servers for a file of the mix, ms",
+)
 _LABELS: Final[tuple[str, ...]] = (
     "upload of a large file, MB/s",
     "download of a large file, MB/s",
     "upload of {files.small_count:,} files of 10 kB with rclone, s",
     _RATE_LABEL,
     "PROPFIND of {files.listed_count:,} files, ms",
+    *_MIX_LABELS,
 )
 
 
@@ -68,33 +81,56 @@ def main() -> None:
         "--files",
         type=int,
         default=1000,
-        help="number of small files (default: 1000); ten times as many are listed",
+        help="number of small files, and of the mix (default: 1000); ten times as many are listed",
     )
     parser.add_argument("--only-tiny", action="store_true", help="only upload the tiny files")
+    parser.add_argument("--only-mix", action="store_true", help="only upload the mix of sizes")
+    clouds.add_options(parser)
     arguments = parser.parse_args()
     labels, measure = _LABELS, _measure
     if arguments.only_tiny:
         labels, measure = (_RATE_LABEL,), _measure_rate
+    elif arguments.only_mix:
+        labels, measure = _MIX_LABELS, Client.upload_mix
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    with temporary_directory() as name:
+    with temporary_directory() as name, clouds.revisions(arguments.against) as revisions:
         files = TestFiles(
             Path(name), arguments.megabytes * MB, arguments.files, 10 * arguments.files
         )
-        if not arguments.only_tiny:
+        if measure is _measure:
             files.create()
-        with _rclone_server(files.path / "served") as url:
-            theirs = measure(Client(url, files))
-        cluster = RunningCluster(str(files.path / "cluster"))
-        try:
-            cluster.start()
-            User(cluster.url, "ada").sign_up(PASSWORD)
-            ours = measure(Client(f"{cluster.url}dav/", files))
-        finally:
-            cluster.kill_all()
-    print("| | PennCloud | rclone serve webdav |\n|---|---|---|")
-    for label, one, other in zip(labels, ours, theirs, strict=True):
-        print(f"| {label.format(files=files)} | {one:,.3g} | {other:,.3g} |")
+        certificate = clouds.create_certificate(arguments.setup, files.path)
+        results = {}
+        for number, revision in enumerate(revisions):
+            data = files.path / f"data-{number}"
+            with clouds.start(arguments.setup, data, certificate, revision, arguments.set) as cloud:
+                results[revision.name] = measure(_sign_up(cloud, files))
+        with _rclone_server(files, certificate) as client:
+            results["rclone serve webdav"] = measure(client)
+    print(f"| {arguments.setup} | {' | '.join(results)} |\n|---|{'---|' * len(results)}")
+    for label, *figures in zip(labels, *results.values(), strict=True):
+        print(f"| {label.format(files=files)} |", *(f"{each:,.1f} |" for each in figures))
+
+
+def _sign_up(cloud: clouds.Cloud, files: TestFiles) -> Client:
+    User(cloud.urls[0], "ada").sign_up(PASSWORD)
+    documents = [machine.document for machine in cloud.machines]
+
+    def cpu_s() -> float:
+        return usage(*documents).cpu_s.total()
+
+    return Client(f"{cloud.urls[0]}dav/", files, cpu_s)
+
+
+def _mixed_sizes(count: int) -> list[int]:
+    """Return sizes as in `MIX`, the same in each run. Within a class, small ones are more frequent."""
+    chance = random.Random(1)
+    bounds = [(low, high) for share, low, high in MIX for _ in range(share)]
+    chance.shuffle(bounds)
+    return [
+        round(low * (high / low) ** chance.random()) for low, high in islice(cycle(bounds), count)
+    ]
 
 
 @frozen
@@ -124,10 +160,33 @@ class Client:
 
     url: str
     files: TestFiles
+    server_cpu_s: Callable[[], float]
+    # The directory of a server that does not wait for its disk.
+    unsynced: Path | None = None
 
     def upload(self, folder: str) -> float:
         """Copy a folder to the server. Return the seconds."""
-        return _seconds(lambda: self._copy(str(self.files.path / folder), f":webdav:{folder}"))
+        source = self.files.path / folder
+        started = time.monotonic()
+        self._copy(str(source), f":webdav:{folder}")
+        for file in source.iterdir():
+            self._sync(f"{folder}/{file.name}")
+        return time.monotonic() - started
+
+    def upload_mix(self) -> list[float]:
+        """Upload files of mixed sizes. Return the figures for `_MIX_LABELS`."""
+        sizes = _mixed_sizes(self.files.small_count)
+        noise = random.Random(1).randbytes(max(sizes))
+        connection = self._connect()
+        self._request(connection, "MKCOL", "mix")
+        before_s = self.server_cpu_s()
+        # The search does not read archives, and the other server has no search.
+        times_s = [
+            _seconds(partial(self._put, connection, f"mix/{number}.zip", noise[:size]))
+            for number, size in enumerate(sizes)
+        ]
+        cpu_s = (self.server_cpu_s() - before_s) / len(sizes)
+        return [1000 * statistics.mean(times_s), 1000 * statistics.median(times_s), 1000 * cpu_s]
 
     def download(self, folder: str) -> float:
         """Copy a folder from the server. Return the seconds."""
@@ -145,7 +204,7 @@ class Client:
         def upload(numbers: range) -> None:
             connection = self._connect()
             for number in numbers:
-                self._request(connection, "PUT", f"listed/{number:05}.txt", b"x")
+                self._put(connection, f"listed/{number:05}.txt", b"x")
 
         with ThreadPoolExecutor(CONNECTIONS) as pool:
             return _seconds(lambda: list(pool.map(upload, numbers)))
@@ -161,7 +220,20 @@ class Client:
         return _seconds(send)
 
     def _connect(self) -> HTTPConnection:
-        return HTTPConnection(urlsplit(self.url).netloc)
+        return connect(self.url, PATIENCE_S)
+
+    def _put(self, connection: HTTPConnection, path: str, content: bytes) -> None:
+        self._request(connection, "PUT", path, content)
+        self._sync(path)
+
+    def _sync(self, path: str) -> None:
+        if self.unsynced is None:
+            return
+        file = self.unsynced / path
+        for each in (file, file.parent):
+            descriptor = os.open(each, os.O_RDONLY)
+            os.fsync(descriptor)
+            os.close(descriptor)
 
     def _request(
         self, connection: HTTPConnection, method: str, path: str, body: bytes = b"", **headers: str
@@ -192,7 +264,14 @@ def _measure(client: Client) -> list[float]:
     [rate] = _measure_rate(client)
     listing = statistics.median(client.list_files() for _ in range(LISTINGS))
     megabytes = client.files.large_bytes / MB
-    return [megabytes / upload, megabytes / download, small, rate, 1000 * listing]
+    return [
+        megabytes / upload,
+        megabytes / download,
+        small,
+        rate,
+        1000 * listing,
+        *client.upload_mix(),
+    ]
 
 
 def _measure_rate(client: Client) -> list[float]:
@@ -206,19 +285,28 @@ def _seconds(work: Callable[[], object]) -> float:
 
 
 @contextmanager
-def _rclone_server(directory: Path) -> Iterator[str]:
-    """Run rclone's server for a new directory, and yield its URL."""
+def _rclone_server(files: TestFiles, certificate: clouds.Certificate | None) -> Iterator[Client]:
+    """Run rclone's server for a new directory, and yield its client."""
+    directory = files.path / "served"
     directory.mkdir()
     port = free_ports(1)
     command = ["rclone", "serve", "webdav", str(directory), f"--addr=127.0.0.1:{port}"]
+    if certificate:
+        command += [f"--cert={certificate.cert}", f"--key={certificate.key}"]
+    scheme = "https" if certificate else "http"
     server = subprocess.Popen([*command, "--user=ada", f"--pass={PASSWORD}"])
-    url = f"http://127.0.0.1:{port}/"
+    url = f"{scheme}://127.0.0.1:{port}/"
     try:
         _wait_for(url)
-        yield url
+        yield Client(url, files, partial(_cpu_s, server.pid), directory)
     finally:
         server.terminate()
         server.wait()
+
+
+def _cpu_s(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
 
 
 def _wait_for(url: str) -> None:

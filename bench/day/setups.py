@@ -11,10 +11,8 @@ import json
 import multiprocessing
 import os
 import shutil
-import socket
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -26,10 +24,10 @@ from typing import Final, cast
 
 from attrs import frozen
 from twisted.internet.task import deferLater
-from twisted.names import dns
 
 from bench.day import image
 from bench.idle import server_pids
+from bench.name_server import name_server
 from bench.revisions import WORKING_TREE, Revision
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._main import parser as commands
@@ -187,28 +185,6 @@ def _wait_until_settled(cluster: RunningCluster) -> None:
                 return
         time.sleep(next(pauses_s))
     raise SystemExit("the cloud does not finish its background work")
-
-
-@contextmanager
-def name_server() -> Iterator[int]:
-    """Yield the port of a DNS server that knows no names, so that checks of senders stay on this machine."""
-
-    def serve() -> None:
-        while (query := server.recvfrom(4096))[0]:
-            message = dns.Message()
-            message.fromStr(query[0])
-            message.answer, message.recAv, message.rCode, message.additional = 1, 1, dns.ENAME, []
-            server.sendto(message.toStr(), query[1])
-
-    with socket.socket(type=socket.SOCK_DGRAM) as server:
-        server.bind(("127.0.0.1", 0))
-        thread = threading.Thread(target=serve, daemon=True)
-        thread.start()
-        try:
-            yield server.getsockname()[1]
-        finally:
-            server.sendto(b"", server.getsockname())
-            thread.join()
 
 
 @contextmanager

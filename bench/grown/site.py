@@ -12,7 +12,8 @@ from typing import Any, Final
 
 from twisted.internet.task import deferLater
 
-from bench.day.setups import call_with_cloud, growing_pauses_s, name_server
+from bench.day.setups import call_with_cloud, growing_pauses_s
+from bench.name_server import name_server
 from bench.revisions import WORKING_TREE
 from penncloud.deploy.data_directory.configuration import read_topology
 from penncloud.services.base.jobs.queue import NoSuchJob

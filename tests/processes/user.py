@@ -1,4 +1,4 @@
-"""A client of the web frontends that uses plain, blocking HTTP, like a script. Not thread-safe."""
+"""A client of the web frontends that uses blocking HTTP, like a script. Not thread-safe."""
 
 from __future__ import annotations
 
@@ -26,6 +26,12 @@ _TOKEN: Final = re.compile(rb'<meta name="csrf" content="([^"]+)">')
 
 class RequestFailed(Exception):
     """The frontend did not confirm a request. It may have been executed."""
+
+
+def connect(url: str, timeout_s: float) -> http.client.HTTPConnection:
+    parts = urlsplit(url)
+    kind = http.client.HTTPSConnection if parts.scheme == "https" else http.client.HTTPConnection
+    return kind(parts.netloc, timeout=timeout_s)
 
 
 @define
@@ -175,7 +181,7 @@ class User:
             sent["x-csrf-token"] = self.csrf
         if isinstance(body, list):
             sent["content-length"] = str(sum(map(len, body)))
-        connection = http.client.HTTPConnection(urlsplit(self.url).netloc, timeout=self.timeout_s)
+        connection = connect(self.url, self.timeout_s)
         try:
             connection.request(method, path, body or None, sent)
             yield connection.getresponse()
