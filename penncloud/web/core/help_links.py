@@ -1,4 +1,4 @@
-"""Who gets which pages of the manual, and where the frame's link "Help" leads.
+"""Lists the pages of the manual for each role, and the targets of the frame's link "Help".
 
 A target is the path of a page in docs/ without `.md`, and can have an anchor: `using/forms#make-a-form`.
 """
@@ -42,7 +42,7 @@ FOR_GUESTS: Final = (
 FOR_MEMBERS: Final = (*FOR_GUESTS, "running/security")
 SECTIONS_FOR_ADMINS: Final = ("faq#running-the-cloud",)
 
-# What nobody gets while a part is off. Administrators keep all pages on running, because the data stays.
+# These are hidden while their part is off. The pages in running/ are not, because the data stays.
 BY_PART: Final = {
     "calendars": (
         "using/calendar",
@@ -75,7 +75,7 @@ BY_PART: Final = {
     ),
 }
 
-# By the beginning of a template's name. The longest one counts whose target the reader gets.
+# The keys are prefixes of template names. The longest match wins, unless the reader may not see its target.
 BY_TEMPLATE: Final = {
     "account/": "using/account",
     "account/calendar_apps": "using/apps#connect-calendars-and-contacts",
@@ -143,10 +143,16 @@ class Reader:
     role: Role
     parts_off: frozenset[str] = frozenset()
 
-    def gets(self, target: str) -> bool:
+    def is_switched_off(self, target: str) -> bool:
+        """Return whether a page or section is about a part that is off."""
         page = target.partition("#")[0]
         hidden = [each for part in self.parts_off for each in BY_PART.get(part, ())]
-        if page in hidden or target in hidden:
+        return page in hidden or target in hidden
+
+    def gets(self, target: str) -> bool:
+        """Return whether the reader may see a page or section."""
+        page = target.partition("#")[0]
+        if self.is_switched_off(target):
             return False
         if self.role == "admin":
             return True

@@ -19,7 +19,7 @@ from penncloud.web.core.help_links import Reader, role_of
 from penncloud.web.core.request import WebRequest
 from penncloud.web.help._manual import INDEX, Manual
 from penncloud.web.help._pages import table_of_contents
-from penncloud.web.help._search import parse_question, search
+from penncloud.web.help._search import search
 
 MAX_WAITING: Final = 100
 _PICTURE_TYPES: Final = {".png": "image/png", ".svg": "image/svg+xml"}
@@ -51,12 +51,11 @@ class _HelpPages(Pages):
     async def _results(self, request: WebRequest, text: str) -> bytes:
         reader = self._reader(request)
         try:
-            query = parse_question(text)
+            hits, has_more = await self._in_thread(
+                lambda: search(self._manual.pages_for(reader), reader, text)
+            )
         except BadQuery as error:
             return self._context.page(request, "help/results.html", message_of(error), query=text)
-        hits, has_more = await self._in_thread(
-            lambda: search(self._manual.pages_for(reader), reader, query)
-        )
         return self._context.page(
             request, "help/results.html", query=text, hits=hits, has_more=has_more
         )
@@ -67,7 +66,7 @@ class _HelpPages(Pages):
             return see_other(request, "/help")
         reader = self._reader(request)
         exists = await self._in_thread(lambda: self._manual.has_page(name))
-        if not exists or not Reader("admin", reader.parts_off).gets(name):
+        if not exists or reader.is_switched_off(name):
             raise WebError(404, tr("There is no page at this address."))
         if not reader.gets(name):
             raise _refusal(reader, name)

@@ -39,7 +39,7 @@ class Manual:
 
     @cached_property
     def _files(self) -> Mapping[str, Path]:
-        """Requests can open only these."""
+        """The pages and pictures by their paths in docs/. Requests can open no other file."""
         directory = self._find_directory()
         paths = sorted([*directory.rglob("[!.]*.md"), *directory.glob("images/*.*")])
         return {path.relative_to(directory).as_posix(): path for path in paths}

@@ -48,7 +48,7 @@ class Page:
         return self.sections[0].title
 
     def sections_for(self, reader: Reader) -> Iterator[Section]:
-        """Leave out the sections that the reader does not get, with their subsections."""
+        """Yield the sections that the reader may see. A hidden section also hides its subsections."""
         hidden: Section | None = None
         for section in self.sections:
             if hidden and section.level > hidden.level:
@@ -84,7 +84,7 @@ def parse_page(name: str, source: str) -> Page:
 
 
 def table_of_contents(index: Page, reader: Reader) -> dict[str, list[ListedPage]]:
-    """Return the reader's pages in the tables of docs/README.md, by the headings of these."""
+    """Return the reader's pages that docs/README.md lists, grouped by its headings."""
     groups: dict[str, list[ListedPage]] = {}
     chapter = ""
     for section in index.sections:

@@ -2,26 +2,29 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
+from math import log
+from posixpath import basename, dirname
 from string import ascii_letters
 from typing import Final
 
-from attrs import evolve, frozen
+from attrs import frozen
 
-from penncloud.services.base.text_index.query import SearchQuery, highlight, parse_search, snippet
-from penncloud.services.base.text_index.words import Phrase, parse_phrase
+from penncloud.services.base.text_index.query import SearchQuery, highlight, snippet
+from penncloud.services.base.text_index.words import Phrase
 from penncloud.services.formats.folding import fold
 from penncloud.web.core.help_links import Reader
 from penncloud.web.help._pages import Page, Section
+from penncloud.web.help._questions import parse_question
 
 MAX_RESULTS: Final = 30
-# People type questions, whose answers need not have these words.
-_FILLER: Final = re.compile(r"(?i)an?|are|can|do|does|how|i|is|my|the|to|what|where|why")
-_STEM: Final = re.compile(r"(?i)([a-z]{4,}?)(?:ing|ed|es|e|s)?\??")
-_OPERATOR: Final = re.compile(r'(?<!\S)\w+:[^\s"]*')
-# Results in these directories follow those in the guides.
-_LATER: Final = {"reference": 1, "developing": 2, "decisions": 2}
+# Sections in these directories count less than those of the guides.
+_DIRECTORY_WEIGHTS: Final = {"reference": 0.3, "developing": 0.2, "decisions": 0.2}
+# A section that lacks some of the words needs this fraction of the best score.
+_MIN_PARTIAL_SCORE: Final = 0.6
+_HEADING_POINTS: Final = 1.5
+_PAGE_TITLE_POINTS: Final = 0.5
+_USUAL_SECTION_CHARS: Final = 600
 
 
 @frozen
@@ -34,50 +37,63 @@ class Hit:
     snippet: Sequence[tuple[str, bool]]
 
 
-def parse_question(text: str) -> SearchQuery:
-    """Return a search in which "sharing" also finds "shares". Raises BadQuery."""
-    # An operator such as `from:` is something to look up here.
-    query = parse_search(_OPERATOR.sub(r'"\g<0>"', text))
-    phrases = [
-        _any_form(word) or phrase
-        for word, phrase in zip(query.words, query.phrases, strict=True)
-        if not _FILLER.fullmatch(word)
+@frozen
+class _Match:
+    page: Page
+    section: Section
+    score: float
+    has_all_words: bool
+
+
+def search(pages: Iterable[Page], reader: Reader, question: str) -> tuple[list[Hit], bool]:
+    """Return the best sections, and whether there are more. Raises BadQuery."""
+    places = [(page, section) for page in pages for section in page.sections_for(reader)]
+    sections = [section for _, section in places]
+    query = parse_question(question, sections)
+    rarities = [_rarity(each, sections) for each in query.phrases]
+    matches = [
+        _match(page, section, query.phrases, rarities)
+        for page, section in places
+        if _has_any(section, query.phrases) and not _has_any(section, query.excluded)
     ]
-    return evolve(query, phrases=phrases or query.phrases)
+    matches.sort(key=lambda each: each.score, reverse=True)
+    min_score = _MIN_PARTIAL_SCORE * matches[0].score if matches else 0
+    good = [each for each in matches if each.has_all_words or each.score >= min_score]
+    hits = [_hit(each.page, each.section, query) for each in good[:MAX_RESULTS]]
+    return hits, len(good) > MAX_RESULTS
 
 
-def _any_form(word: str) -> Phrase | None:
-    found = _STEM.fullmatch(word)
-    return parse_phrase(found[1], is_prefix=True) if found else None
+def _has_any(section: Section, phrases: Iterable[Phrase]) -> bool:
+    return any(each.is_in(section.folded) for each in phrases)
 
 
-def search(pages: Iterable[Page], reader: Reader, query: SearchQuery) -> tuple[list[Hit], bool]:
-    """Return the best sections, and whether there are more."""
-    found = [
-        (page, section)
-        for page in pages
-        for section in page.sections_for(reader)
-        if _matches(page, section, query)
-    ]
-    found.sort(key=lambda each: _rank(each[0], each[1], query))
-    return [_hit(*each, query) for each in found[:MAX_RESULTS]], len(found) > MAX_RESULTS
+def _rarity(phrase: Phrase, sections: Sequence[Section]) -> float:
+    """Return the inverse document frequency: a rare word says more about a question than a common one."""
+    count = sum(phrase.is_in(each.folded) for each in sections)
+    return log(1 + len(sections) / (1 + count))
 
 
-def _matches(page: Page, section: Section, query: SearchQuery) -> bool:
-    """Some of the words can be in the title of the page instead."""
-    missing = [each for each in query.phrases if not each.is_in(section.folded)]
-    if len(missing) == len(query.phrases):
-        return False
-    is_excluded = any(each.is_in(section.folded) for each in query.excluded)
-    return not is_excluded and all(each.is_in(fold(page.title)) for each in missing)
-
-
-def _rank(page: Page, section: Section, query: SearchQuery) -> tuple[int, ...]:
-    directory = page.name.partition("/")[0]
-    in_heading = sum(each.is_in(fold(section.title)) for each in query.phrases)
-    in_title = sum(each.is_in(fold(f"{page.title} {page.name}")) for each in query.phrases)
-    mentions = sum(len(each.spans(section.folded)) for each in query.phrases)
-    return _LATER.get(directory, 0), -2 * in_heading - in_title, section.level > 1, -mentions
+def _match(
+    page: Page, section: Section, phrases: Sequence[Phrase], rarities: Sequence[float]
+) -> _Match:
+    heading = fold(section.title)
+    page_title = fold(f"{page.title} {basename(page.name)}")
+    length = len(section.folded) / _USUAL_SECTION_CHARS
+    score = 0.0
+    words_found = 0
+    for phrase, rarity in zip(phrases, rarities, strict=True):
+        # As in BM25, each further mention adds less, and a long section needs more of them.
+        mentions = len(phrase.spans(section.folded))
+        points = 2 * mentions / (mentions + 0.5 + length / 2)
+        if phrase.is_in(heading):
+            points += _HEADING_POINTS
+        if phrase.is_in(page_title):
+            points += _PAGE_TITLE_POINTS
+        if points:
+            score += points * rarity
+            words_found += 1
+    score *= words_found * _DIRECTORY_WEIGHTS.get(dirname(page.name), 1)
+    return _Match(page, section, score, has_all_words=words_found == len(phrases))
 
 
 def _marked(text: str, query: SearchQuery) -> list[tuple[str, bool]]:

@@ -1,6 +1,7 @@
 """/help for each kind of reader."""
 
 import re
+from urllib.parse import quote
 
 from penncloud.platform.config import Cluster
 from tests.harness.guests import guest_browser
@@ -57,6 +58,18 @@ class HelpTests(ApiCase):
         self.assertIn("<mark>Snooze</mark> a", (await browser.get("/help?q=snoozing")).text)
         for words, hidden in {"backups": "running/backup", "contacts": "using/contacts"}.items():
             self.assertNotIn(hidden, " ".join(await self.links(browser, f"/help?q={words}")))
+
+    async def test_the_search_understands_everyday_questions(self):
+        browser = await self.browser_of("ada")
+        for question, answer in {
+            "Out of office": "using/mail#set-a-vacation-reply",
+            "e-mail signature": "using/mail#add-a-signature",
+            "deleted a file by mistake, help!": "using/files#restore-a-deleted-file",
+            "reset pasword": "using/account#reset-a-forgotten-password",
+        }.items():
+            found = await self.links(browser, f"/help?q={quote(question)}")
+            self.assertIn(answer, found[:3], question)
+        self.assertEqual(await self.links(browser, "/help?q=%22a+doodle%22"), [])
 
     async def test_unusual_searches_and_addresses(self):
         browser = self.frontend.browser()

@@ -1,0 +1,81 @@
+"""Turns a question in everyday words into a search for the words of the manual. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from difflib import get_close_matches
+from typing import Final
+
+from attrs import evolve
+
+from penncloud.services.base.text_index.query import SearchQuery, parse_search
+from penncloud.services.base.text_index.words import Phrase, parse_phrase
+from penncloud.services.formats.folding import fold
+from penncloud.web.help._pages import Section
+
+# The manual's word, and a pattern of what people type instead.
+_SYNONYMS: Final = {
+    "mail": "e-?mails?",
+    "vacation": "out[ -]of[ -]office|auto[ -]?(?:reply|responder)",
+    "login": "(?:log|sign)[ -]in|log ?on",
+    "two-factor": "2fa|mfa|two[ -]step",
+    "repeat": "recurring",
+    "event": "appointments?",
+    "date poll": "doodle",
+    "form": "surveys?|questionnaires?",
+    "trash": "recycle bin|wastebasket",
+    "restore": "undelete",
+}
+_QUOTED: Final = r'"[^"]*"?'
+# The answer to a question need not have these words.
+_FILLER: Final = re.compile(
+    r"an?|and|are|at|be|by|for|in|is|it|of|on|or|the|to|with|i|me|my|our|we|you|(?:some|any)(?:one|body)"
+    r"|can|cannot|do|does|(?:can|don|doesn|won)['\u2019]?t|help|much|please|too|want|how|what|where|why"
+)
+_STEM: Final = re.compile(r"([a-z]{4,}?)(?:ing|ed|es|e|s)?")
+_OPERATOR: Final = re.compile(r'(?<!\S)\w+:[^\s"]*')
+_MIN_SIMILARITY: Final = 0.82
+
+
+def parse_question(text: str, sections: Sequence[Section]) -> SearchQuery:
+    """Return a search that tolerates synonyms, other endings and typing errors. Raises BadQuery."""
+    # An operator such as `is:unread` is something to look up here.
+    text = _OPERATOR.sub(r'"\g<0>"', _replace_synonyms(text))
+    query = parse_search(text)
+    phrases = []
+    for typed, exact in zip(query.words, query.phrases, strict=True):
+        word = fold(typed).strip(".,:;!?()")
+        if _FILLER.fullmatch(word):
+            continue
+        phrase = _any_form(word) or exact
+        if not any(phrase.is_in(each.folded) for each in sections):
+            phrase = _correct_spelling(word, sections) or phrase
+        phrases.append(phrase)
+    return evolve(query, phrases=phrases or query.phrases)
+
+
+def _replace_synonyms(text: str) -> str:
+    """Text in quotation marks stays as it is."""
+    pieces = re.split(f"({_QUOTED})", text)
+    return "".join(each if each.startswith('"') else _reword(each) for each in pieces)
+
+
+def _reword(text: str) -> str:
+    for word, synonyms in _SYNONYMS.items():
+        text = re.sub(rf"(?i)(?<!\S)(?:{synonyms})\b", word, text)
+    return text
+
+
+def _any_form(word: str) -> Phrase | None:
+    stem = _STEM.fullmatch(word)
+    return parse_phrase(stem[1], is_prefix=True) if stem else None
+
+
+def _correct_spelling(word: str, sections: Sequence[Section]) -> Phrase | None:
+    """Return the phrase for the most similar word of the headings, if one is similar enough."""
+    if not word.isalpha():
+        return None
+    headings = " ".join(each.title for each in sections).lower()
+    similar = get_close_matches(word, set(re.findall("[a-z]{4,}", headings)), 1, _MIN_SIMILARITY)
+    return _any_form(similar[0]) if similar else None
