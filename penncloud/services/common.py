@@ -236,7 +236,7 @@ class Common:
         await self.offered(NoticeSender).send(address, subject, text, cause=cause)
 
     def has_feature(self, name: str) -> bool:
-        """Return whether a feature is built. One that is switched off is."""
+        """Return whether a feature is built. Switching it off does not change that."""
         return any(each.name == name for each in self.features)
 
     def feature(self, kind: type[_F]) -> _F:

@@ -37,7 +37,7 @@ class Switches(Protocol):
 
     @property
     def switched_parts(self) -> Mapping[str, bool]:
-        """Whether a part is on, for those in which the console differs from the configuration."""
+        """The console's switches that override the configuration, by part. True means on."""
 
     async def refresh_switches(self) -> None: ...
 
@@ -88,6 +88,6 @@ class Parts:
         return tuple(path for each in self.all if each.name in self.off for path in each.paths)
 
     async def is_on_now(self, name: str) -> bool:
-        """Like `is_on`, for mail servers and commands. Unlike frontends, they do not follow the console."""
+        """Like `is_on`, for mail servers and commands, which do not watch the settings."""
         await self._switches.refresh_switches()
         return self.is_on(name)

@@ -75,7 +75,7 @@ SECTIONS: Final = {
 
 
 def with_help(source: str, findings: Iterable[Finding]) -> list[Finding]:
-    """Return the findings of a check or feature, each with `help`. One that has it already keeps it."""
+    """Return the findings of a check or feature, with `help` filled in where it was empty."""
     return [replace(each, help=each.help or _path(source, each)) for each in findings]
 
 

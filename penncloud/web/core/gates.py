@@ -35,7 +35,7 @@ class SwitchedOff(WebError):
 
 @frozen
 class Gate:
-    """It is open while all the parts with these `names` are on."""
+    """A gate is open while all parts in `names` are on."""
 
     _parts: Parts
     names: tuple[str, ...] = ()
@@ -53,7 +53,7 @@ class Gates:
 
     @contextmanager
     def of(self, part: str) -> Iterator[None]:
-        """Blocks can be nested, for what needs two parts. The name of another feature has no effect."""
+        """Blocks can be nested, for what needs two parts. A name that is not a part has no effect."""
         outer = self.current
         if part in PART_NAMES:
             self.current = evolve(outer, names=(*outer.names, part))

@@ -13,7 +13,7 @@ from penncloud.web.core.gates import Gate, Gates
 
 @frozen
 class Visit:
-    """Who opens the home page, and on which day in their zone."""
+    """A user's request for the home page. `day` is today in the user's time zone."""
 
     user: str
     csrf: str
