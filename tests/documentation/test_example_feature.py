@@ -14,6 +14,7 @@ from tests.documentation.generated import DOCS, ROOT
 from tests.languages.unmarked import unmarked
 from tests.tiers import second_tier
 
+_TESTS = ("tests.web.test_memos", "tests.edits.test_table.MemosTests")
 _FILE = re.compile(r"^`([\w/.]+)`:\n\n```(\w+)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 
 
@@ -32,22 +33,27 @@ class ExampleFeatureTests(SynchronousTestCase):
                 path.write_text(code)
 
     def test_the_tests_of_the_page_pass(self):
-        pages = ("adding-a-feature.md", "notifications-and-search.md", "pages.md")
+        pages = (
+            "adding-a-feature.md",
+            "notifications-and-search.md",
+            "pages.md",
+            "edits-example.md",
+        )
         files = _FILE.findall("".join((DOCS / "developing" / each).read_text() for each in pages))
         self.assertEqual(
             {name for name, _, _ in files if "memos" not in name}, {"penncloud/services/cloud.py"}
         )
         with TemporaryDirectory() as directory:
             checkout = Path(directory)
-            for name in ("penncloud", "static", "tests/web"):
+            for name in ("penncloud", "static", "tests/web", "tests/edits"):
                 shutil.copytree(ROOT / name, checkout / name)
             for path in (ROOT / "tests").iterdir():
-                if path.name != "web":
+                if path.name not in ("web", "edits"):
                     (checkout / path.relative_to(ROOT)).symlink_to(path)
             self.add_files(checkout, files)
             self.assertEqual(unmarked(*{checkout / name for name, _, _ in files}), [])
             done = subprocess.run(
-                [sys.executable, "-m", "twisted.trial", "tests.web.test_memos"],
+                [sys.executable, "-m", "twisted.trial", *_TESTS],
                 cwd=checkout,
                 env={**os.environ, "PYTHONPATH": directory},
                 stdout=subprocess.PIPE,
@@ -55,4 +61,4 @@ class ExampleFeatureTests(SynchronousTestCase):
                 text=True,
                 check=False,
             )
-        self.assertIn("PASSED (successes=5)", done.stdout)
+        self.assertIn("PASSED (successes=7)", done.stdout)
