@@ -41,12 +41,12 @@ _DESTRUCTIVE_OPTIONS: Final = ("remove", "replace", "revoke")
 
 
 def installed_clouds(setup_data: str = SETUP_DATA) -> Collection[Place]:
-    """Return the cloud of the container, or those that systemd runs, or that of `penncloud setup`."""
+    """Return this machine's clouds. Look in the container, then in systemd's units, then in `setup_data`."""
     if container.is_inside():
         return [("--data", str(container.DATA))]
     if places := enabled_places():
         return places
-    is_set_up = _is_closed(setup_data) or Layout.at(setup_data).etc.is_dir()
+    is_set_up = _is_unreadable(setup_data) or Layout.at(setup_data).etc.is_dir()
     return [("--data", setup_data)] if is_set_up else []
 
 
@@ -54,11 +54,10 @@ def choose_cloud(
     arguments: argparse.Namespace, find_installed: Callable[[], Collection[Place]]
 ) -> None:
     """Complete the options that select a cloud. Raises Unavailable."""
-    options = vars(arguments)
-    data = options.get("data")
+    data = getattr(arguments, "data", None)
     if data == SETUP_DATA and container.is_inside() and not os.path.exists(data):
         arguments.data = str(container.DATA)  # The manual's commands name the other directory.
-    if any(map(options.get, ("coordinators", "config", "dir"))):
+    if _has_any_option(arguments, ("coordinators", "config", "dir")):
         return
     if not isinstance(data, DefaultData) or _needs_no_cloud(arguments):
         return
@@ -75,7 +74,7 @@ def _choose_installed(arguments: argparse.Namespace, places: list[Place]) -> Non
         choices = " or ".join(map(" ".join, places))
         raise Unavailable(f"this machine has several clouds; choose one with {choices}")
     [(option, path)] = places
-    if _is_closed(path):
+    if _is_unreadable(path):
         raise Unavailable(f"this user cannot read the cloud in {path}: run the command as root")
     if option == "--data":
         arguments.data = DefaultData(path)
@@ -84,17 +83,27 @@ def _choose_installed(arguments: argparse.Namespace, places: list[Place]) -> Non
 
 
 def _needs_no_cloud(arguments: argparse.Namespace) -> bool:
-    is_backup = arguments.command_parser.prog.split()[-1] == "backup"
-    return is_backup and any(map(vars(arguments).get, ("list", "verify", "remove")))
+    is_backup = _last_word(arguments) == "backup"
+    return is_backup and _has_any_option(arguments, ("list", "verify", "remove"))
 
 
-def _is_closed(directory: str) -> bool:
+def _is_unreadable(directory: str) -> bool:
     return os.path.isdir(directory) and not os.access(directory, os.X_OK)
 
 
 def _is_destructive(arguments: argparse.Namespace) -> bool:
-    word = arguments.command_parser.prog.split()[-1]
-    return word in _DESTRUCTIVE_WORDS or any(map(vars(arguments).get, _DESTRUCTIVE_OPTIONS))
+    word = _last_word(arguments)
+    return word in _DESTRUCTIVE_WORDS or _has_any_option(arguments, _DESTRUCTIVE_OPTIONS)
+
+
+def _last_word(arguments: argparse.Namespace) -> str:
+    """Return "delete" for the command `penncloud user delete`."""
+    command: str = arguments.command_parser.prog
+    return command.rsplit(maxsplit=1)[-1]
+
+
+def _has_any_option(arguments: argparse.Namespace, names: Collection[str]) -> bool:
+    return any(getattr(arguments, name, None) for name in names)
 
 
 def _name_cloud(arguments: argparse.Namespace) -> None:
