@@ -35,6 +35,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.leaving.exports import TooManyExports
 from penncloud.store.table import InvalidRequest, StorageFull
 from penncloud.web.core.body import MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT, BodySlots
+from penncloud.web.core.compression import compress_response
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import ConflictQuestion
 from penncloud.web.core.errors import (
@@ -348,6 +349,7 @@ class Application(Klein):
             return None
         if not request.responseHeaders.hasHeader(b"content-type"):
             request.setHeader(b"content-type", b"text/html; charset=utf-8")
+        result = compress_response(request, result, self._context.environment)
         # With a known length, clients can use the response although they are still sending the request.
         if request.code not in (204, 304):
             request.setHeader(b"content-length", b"%d" % len(result))

@@ -12,6 +12,8 @@ const UNCONFIRMED_MS = 30_000;
 const DOUBT_MS = 60_000;
 const REPEAT_MS = 180_000;
 const PAUSE_MS = 1_000;
+// A request follows from a click or a key for so long.
+const ACTION_MS = 500;
 
 /** What the stream of events knows about the connection to the server. */
 export const link = { isConnected: true, silentAt: 0 };
@@ -74,6 +76,20 @@ export async function repeating(attempt) {
   }
 }
 
+let actedAt = 0;
+for (const type of ["click", "keydown"]) {
+  globalThis.addEventListener?.(type, () => { actedAt = Date.now(); }, true);
+}
+
+/** Let the server compress one response for each action of the user. See web/core/compression.py. */
+function actionHeader(method = "GET") {
+  if (method !== "GET" || Date.now() - actedAt > ACTION_MS) {
+    return {};
+  }
+  actedAt = 0;
+  return { "x-user-action": "1" };
+}
+
 /** Call fetch(), but throw RequestFailed if there is no response. `isRepeatable`: a second attempt would do no harm. */
 export async function fetchWatched(url, { signal, isRepeatable, ...options }) {
   const controller = new AbortController();
@@ -84,7 +100,8 @@ export async function fetchWatched(url, { signal, isRepeatable, ...options }) {
   signal?.addEventListener("abort", () => controller.abort(signal.reason));
   try {
     signal?.throwIfAborted();
-    return await fetch(url, { ...options, signal: controller.signal });
+    const headers = { ...options.headers, ...actionHeader(options.method) };
+    return await fetch(url, { ...options, headers, signal: controller.signal });
   } catch (error) {
     const cause = controller.signal.reason ?? error;
     throw cause instanceof RequestFailed || cause.name === "AbortError" ? cause : new RequestFailed(0, tr("The server cannot be reached."));
