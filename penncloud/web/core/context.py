@@ -193,7 +193,7 @@ class WebContext:
 
         `problem` tells why the user's input was refused. With one, the response has `problem_status`.
 
-        Besides `values`, templates can use `problem`, `session` (or none), `csrf`, `path`,
+        Besides `values`, templates can use `problem`, `session` (or none), `csrf`, `path`, `fragment`,
         `navigation`, `help_url`, `appearance`, `lb_url`, `is_redirected` and `domain`.
         """
         if problem:
@@ -226,6 +226,7 @@ class WebContext:
             "session": request.session,
             "csrf": request.csrf,
             "path": request.path.decode("utf-8", "replace"),
+            "fragment": request.getHeader("x-fragment"),
             "navigation": self.navigation,
             "help_url": help_url(template, role_of(request.session), self.cloud.parts.off),
             "appearance": self.cloud.settings.appearance,

@@ -23,7 +23,7 @@ const edition = (page) => `${page.querySelector('meta[name="static-version"]')?.
 
 /** Return `{page, url}` after redirects. "Channel not found" is a page, too. Throws RequestFailed. */
 async function fetchPane(url, signal) {
-  const response = await fetchWatched(url, { signal, isRepeatable: true, headers: { accept: "text/html" } });
+  const response = await fetchWatched(url, { signal, isRepeatable: true, headers: { accept: "text/html", "x-fragment": "with-sidebar" } });
   const page = parsePage(await response.text().catch(() => { throw new RequestFailed(0, tr("The connection was lost.")); }));
   if (!page.querySelector("main > .channel")) {
     throw new RequestFailed(response.status, tr("The server responded with status {status}.", { status: response.status }));

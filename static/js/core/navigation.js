@@ -25,6 +25,11 @@ export async function loadPage(url, options = {}) {
   return parsePage(await (await request(url, { ...options, headers: { accept: "text/html", ...options.headers } })).text());
 }
 
+/** Like `loadPage`, with only the title and `main`. With `hasSidebar`, it also has the sidebar. */
+export function loadFragment(url, { hasSidebar = false, ...options } = {}) {
+  return loadPage(url, { ...options, headers: { "x-fragment": hasSidebar ? "with-sidebar" : "main" } });
+}
+
 /** Return whether a key belongs to a field or a dialog, and so is no shortcut. */
 export const isTyping = ({ target, isComposing }) =>
   isComposing || target.isContentEditable || Boolean(target.closest?.("input:not([type='checkbox']), textarea, select, dialog[open]"));

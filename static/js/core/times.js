@@ -19,7 +19,12 @@ function chosenZone() {
 }
 
 const timeZone = chosenZone();
-const format = (options) => new Intl.DateTimeFormat(region, { timeZone, ...options });
+
+/** Creating a format is slow, and a page uses few of them. */
+function format(options) {
+  let created;
+  return { format: (date) => (created ??= new Intl.DateTimeFormat(region, { timeZone, ...options })).format(date) };
+}
 
 const short = format({ hour: "numeric", minute: "2-digit" });
 const day = format({ day: "numeric", month: "short", hour: "numeric", minute: "2-digit" });

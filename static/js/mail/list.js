@@ -5,7 +5,7 @@ import { Drafts } from "../core/drafts.js";
 import { cloudName } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { leaveTo } from "../core/leaving.js";
-import { loadPage } from "../core/navigation.js";
+import { loadFragment } from "../core/navigation.js";
 import { oneAtATime, plainListUrl } from "./list-logic.js";
 import { all, createProblem, find, focusedIn, folderLink, get, mailUrl, on } from "./page.js";
 import { replaceSidebar } from "./sidebar.js";
@@ -150,7 +150,7 @@ class MessageList {
   async #load(listing) {
     const { ended } = this.#holds;
     try {
-      const page = listing === this.#shown && (await loadPage(listing.url));
+      const page = listing === this.#shown && (await loadFragment(listing.url, { hasSidebar: true }));
       const missesChange = find("#list") && this.#holds.begun !== ended;
       if (this.#press) {
         this.#press.hasMissedRefresh = true;
@@ -202,13 +202,29 @@ function keepOpenRow(newForm) {
   return true;
 }
 
+/** Most updates change one row or none. The others stay, and need no new layout. @param {Element} parent @param {Element} fresh */
+function updateChildren(parent, fresh) {
+  const wanted = [...fresh.children];
+  if (wanted.length !== parent.children.length) {
+    parent.replaceChildren(...fresh.childNodes);
+    return;
+  }
+  for (const [index, child] of [...parent.children].entries()) {
+    if (child.matches(".message-list, ul") && child.cloneNode().isEqualNode(wanted[index].cloneNode())) {
+      updateChildren(child, wanted[index]);
+    } else if (!child.isEqualNode(wanted[index])) {
+      child.replaceWith(wanted[index]);
+    }
+  }
+}
+
 /** @param {HTMLElement} form @param {HTMLElement} newForm */
 function replaceRows(form, newForm) {
   const selected = new Set(selectedRows().map(keyOf));
   const [focused, oldRow, head] = [focusedIn("#list *"), focusedRow(), find(".head", form)];
   const position = rows().findIndex((each) => each === oldRow);
-  form.replaceChildren(...newForm.childNodes);
-  if (head) {
+  updateChildren(form, newForm);
+  if (head && !head.isConnected) {
     find(".head", form)?.replaceWith(head); // An open menu returns the focus to its button.
   }
   rows().forEach((row) => (checkboxOf(row).checked = selected.has(keyOf(row))));

@@ -1,7 +1,7 @@
 // Moves between the folders, searches and messages of a mailbox without loading the page again.
 // The entry of a message in the browser's history names the list from which it was opened.
 
-import { Navigation, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
+import { Navigation, loadFragment, restoreScroll, saveScroll } from "../core/navigation.js";
 import { whileTyping } from "../core/search.js";
 import { turns } from "./choice.js";
 import { plainListUrl, successorOf } from "./list-logic.js";
@@ -86,7 +86,7 @@ class View {
     const prepared = this.#prepared;
     const isValid = prepared && !url.search && prepared.state === stateOf(currentRow()) && Date.now() < prepared.until;
     this.#prepared = null;
-    return isMessage(url.pathname) ? (isValid && (await prepared.page)) || loadPage(url, { signal }) : null;
+    return isMessage(url.pathname) ? (isValid && (await prepared.page)) || loadFragment(url, { signal }) : null;
   };
 
   /** @param {Document | null} page */
@@ -97,7 +97,7 @@ class View {
       this.#placeMessage();
       const row = successorOf(rows(), currentRow());
       if (row && isMessage(pathOf(row))) {
-        this.#prepared = { state: stateOf(row), until: Date.now() + PREPARED_MS, page: loadPage(pathOf(row)).catch(() => null) };
+        this.#prepared = { state: stateOf(row), until: Date.now() + PREPARED_MS, page: loadFragment(pathOf(row)).catch(() => null) };
       }
     } else if (page) {
       navigation.go(path ? path + location.search : list.url(), { replace: true }); // It was moved or deleted.
@@ -170,7 +170,7 @@ if (location.pathname === SEARCH) {
   const field = /** @type {HTMLInputElement} */ (get("[role=search] [name=q]"));
   whileTyping(async (/** @type {AbortSignal} */ signal, /** @type {string} */ address) => {
     const url = plainListUrl(new URL(address, location.href));
-    const page = await loadPage(url, { signal });
+    const page = await loadFragment(url, { signal, hasSidebar: true });
     const replace = list.url().startsWith(SEARCH);
     list.choose(url, page);
     navigation.go(url, { replace });

@@ -4,7 +4,7 @@
 import { Drafts } from "../core/drafts.js";
 import { request } from "../core/http.js";
 import { leaveTo } from "../core/leaving.js";
-import { loadPage, parsePage } from "../core/navigation.js";
+import { loadFragment, parsePage } from "../core/navigation.js";
 import { afterActions } from "../core/notice.js";
 import { currentRow, focusRow, list, rowWith, subjectOf } from "./list.js";
 import { fitFrames, onSubmit } from "./message-content.js";
@@ -116,7 +116,7 @@ export function showFailure(error) {
 
 /** Bring the later messages of the conversation up to date. Those that stay keep their state. @param {string} path */
 async function updateThread(path) {
-  const page = await loadPage(path).catch(() => null);
+  const page = await loadFragment(path).catch(() => null);
   if (!page || !find("#message", page) || path !== openPath() || !isMessageShown()) {
     return;
   }

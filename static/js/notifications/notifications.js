@@ -84,7 +84,8 @@ async function catchUp() {
   }
 }
 
-if (sessionName) {
+// A page in a frame leaves this to the one around it.
+if (sessionName && !globalThis.frameElement) {
   showCounts(JSON.parse(sessionStorage.getItem(KEY)) ?? {});
   subscribe("notifications", { onEvent: show, onPosition: catchUp });
   // Scripts change the title when they show another message or folder.
