@@ -82,3 +82,26 @@ class LoadingJourney(DocumentJourney):
         wait_for(page, lambda: page.evaluate(painted), "the page")
         waiting[0].continue_()
         wait_for_grid(page)
+
+
+@second_tier
+class CompressionJourney(DocumentJourney):
+    service_workers = "allow"
+
+    def test_another_site_cannot_cause_a_compressed_page(self):
+        visitor = self.new_user("ann.compressed", at_home=True)
+        page, inbox = visitor.page, self.origin(visitor) + "/mail"
+        wait_for(page, lambda: page.evaluate("!!navigator.serviceWorker.controller"), "the worker")
+
+        def encoding_after(script, url=inbox):
+            with page.expect_response(url) as response:
+                page.evaluate(script, url)
+            page.wait_for_url(url)
+            return response.value.headers.get("content-encoding")
+
+        go = "(url) => { location.href = url; }"
+        self.assertEqual(encoding_after(go), "gzip")
+        click = """document.querySelector("a[href='/mail/sent']").click()"""
+        self.assertEqual(encoding_after(click, inbox + "/sent"), "gzip")
+        page.goto(self.origin(visitor).replace("localhost", "127.0.0.1") + "/login")
+        self.assertIsNone(encoding_after(go))
