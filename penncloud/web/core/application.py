@@ -349,11 +349,11 @@ class Application(Klein):
             return None
         if not request.responseHeaders.hasHeader(b"content-type"):
             request.setHeader(b"content-type", b"text/html; charset=utf-8")
-        result = compress_response(request, result, self._context.environment)
+        body = compress_response(request, result, self._context.environment)
         # With a known length, clients can use the response although they are still sending the request.
         if request.code not in (204, 304):
-            request.setHeader(b"content-length", b"%d" % len(result))
-        return result
+            request.setHeader(b"content-length", b"%d" % len(body))
+        return body
 
     def _shield(self, response: Deferred[Any]) -> Deferred[Any]:
         """Return a Deferred that can be cancelled without cancelling `response`.
