@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -71,7 +72,7 @@ def checked_out(commit: str) -> Iterator[Revision]:
         revision = Revision(name, Path(directory))
         subprocess.run(["tar", "x", "-C", directory], input=archive, check=True)
         if not (vendor := revision.code / "static/vendor").exists():
-            vendor.symlink_to(ROOT / "static/vendor")
+            shutil.copytree(ROOT / "static/vendor", vendor)  # Frontends would not follow a link.
         # Otherwise each child process might have to compile what it imports.
         revision.run("-m", "compileall", "-q", "penncloud")
         imported = revision.run("-Pc", "import penncloud; print(penncloud.__file__)").decode()
