@@ -48,7 +48,7 @@ _OURS: Final = {
     "chat": Part(
         "/chat/c/plans",
         "form.composer",
-        (Click("open a channel", "#channels [data-id=general]", ".channel .message-text"),),
+        (Click("open a channel", ".channel-link:has-text('general')", ".channel .message-text"),),
     ),
     "files": Part(
         "/files/",
