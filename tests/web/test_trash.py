@@ -29,6 +29,7 @@ class MemoryBin(Feature):
         return self
 
     async def items(self, user, limit, before):
+        assert limit <= 1000, "more than one read of the store returns"
         older = [x for x in self.deleted.values() if before is None or x.position < before]
         return sorted(older, key=lambda each: each.position, reverse=True)[:limit]
 

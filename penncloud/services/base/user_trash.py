@@ -12,7 +12,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.trash import AlreadyBack, NotInTrash, Restored, TrashBin, TrashItem
 
-# The items that one request restores of a period.
+# The items that one request restores of a period. One read of the store returns no more.
 MAX_AT_ONCE: Final = 1000
 Position = tuple[float, str]
 
@@ -72,12 +72,13 @@ class UserTrash:
 
     async def restore_period(self, since: float, before: Position) -> Outcome:
         """Undo the deletions of a period, the latest first. So a calendar is back before its events."""
-        listed = await self.latest(MAX_AT_ONCE + 1, before)
-        wanted = [each for each in listed if each.item.deleted_at >= since]
-        batch = wanted[:MAX_AT_ONCE]
+        listed = await self.latest(MAX_AT_ONCE, before)
+        batch = [each for each in listed if each.item.deleted_at >= since]
         outcome = await self.restore(each.id for each in batch)
-        if len(wanted) > len(batch):
-            outcome.rest = batch[-1].item.position
+        if len(batch) == MAX_AT_ONCE:
+            last = batch[-1].item.position
+            if any(each.item.deleted_at >= since for each in await self.latest(1, last)):
+                outcome.rest = last
         return outcome
 
     async def remove(self, ids: Iterable[str]) -> int:
