@@ -210,6 +210,28 @@ class MergingTests(MailCase):
         await self.assert_stored(text="Hi\n\nsix")
         self.assertIn("<b>Hi</b>", computer.fields["html"])
 
+    async def test_formats_in_the_draft_of_an_app_are_not_replaced(self):
+        raw = b"Message-ID: <a@b>\r\nContent-Type: text/html\r\n\r\n<body><p>Hi<p>at<p>ten"
+        await self.deliver_only(raw, "drafts")
+        computer, phone = await self.open(), await self.open()
+        html = "<div><p>{}</p><p>at</p><p>{}</p></div>".format
+        await phone.save(html=html("<b>Hi</b>", "<b>ten</b>"))
+        self.assertIn("Both", await computer.save(html=html("<i>Hi</i>", "six")))
+        for part in ("<b>Hi", "<i>Hi", "<b>ten", "six"):
+            self.assertIn(part, computer.fields["html"])
+
+    async def test_the_end_of_a_long_text_is_not_doubled(self):
+        text = "\n".join(f"Line {number}." for number in range(1, 211))
+        computer, phone = await self.begin(text=text)
+        await phone.save(text=text.replace("Line 200.", "Late"))
+        await computer.save(text=text.replace("Line 1.", "Early"))
+        await self.assert_stored(text=text.replace("Line 200.", "Late").replace("Line 1.", "Early"))
+
+    async def test_a_paragraph_that_both_have_moved_is_not_doubled_silently(self):
+        computer, phone = await self.begin(text="A\nB\nC\nD\nE")
+        await phone.save(text="B\nC\nA\nD\nE")
+        self.assertIn("Both", await computer.save(text="B\nC\nD\nE\nA"))
+
     async def test_hidden_page_does_not_conflict_with_its_own_save(self):
         computer, phone = await self.begin()
         await phone.save(subject="Hike")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections import Counter
 from collections.abc import Sequence
 from difflib import SequenceMatcher
 from itertools import chain, pairwise, takewhile
@@ -47,6 +48,10 @@ class Appearance(NamedTuple):
                 formats.append((letters, f"{kind} {_SYNONYMS.get(name, name)} {details}"))
         return Appearance(Appearance.of_text(plain_text.from_html(source)).words, tuple(formats))
 
+    @property
+    def tags(self) -> list[str]:
+        return [tag for _, tag in self.formats]
+
     def begins_with(self, other: Appearance) -> bool:
         return self.words.startswith(other.words) and set(self.formats) >= set(other.formats)
 
@@ -84,16 +89,41 @@ class _Changes:
     def __init__(self, seen: Sequence[str], version: list[Paragraph], compared: slice) -> None:
         self.kept: dict[int, Paragraph] = {}
         self.written: list[list[Paragraph]] = [[] for _ in range(len(seen) + 1)]
+        self.replacements: dict[int, list[Paragraph]] = {}
         old = [each[compared] for each in seen]
         new = [each.digest[compared] for each in version[: 2 * _MAX_PARAGRAPHS]]
         matcher = SequenceMatcher(None, old, new, autojunk=False)
         for kind, start, stop, first, end in matcher.get_opcodes():
+            if kind == "replace":
+                self.replacements |= dict.fromkeys(range(start, stop), version[first:end])
             for position, each in enumerate(version[first:end], start):
                 if kind == "equal":
                     self.kept[position] = each
                 else:
                     self.written[min(position, max(start, stop - 1))].append(each)
         self.written[-1] += version[len(new) :]
+
+    def would_lose_formats(self, position: int, seen: str, rival: Paragraph) -> bool:
+        """Return whether this version has changed a paragraph without the new formats of `rival`."""
+        if rival.digest == seen:
+            return False
+        if own := self.kept.get(position):
+            ours, theirs = set(own.look.formats), set(rival.look.formats)
+            return own.digest != seen and not (ours <= theirs or theirs <= ours)
+        passage = self.replacements.get(position, [])
+        return bool(passage) and all(each.look.tags != rival.look.tags for each in passage)
+
+
+def _rewrite_contested(seen: Sequence[str], one: _Changes, other: _Changes) -> None:
+    """Count the paragraphs as newly written whose new formats would otherwise be lost."""
+    contested = [
+        (changes, position)
+        for changes, rival in ((one, other), (other, one))
+        for position, each in changes.kept.items()
+        if rival.would_lose_formats(position, seen[position], each)
+    ]
+    for changes, position in contested:
+        changes.written[position].append(changes.kept.pop(position))
 
 
 def merge_paragraphs(
@@ -102,30 +132,43 @@ def merge_paragraphs(
     """Apply the changes of two versions to the text whose paragraphs had the digests `seen`.
 
     Also return whether a paragraph has stayed in both versions. If an editor has rewritten the markup of
-    the seen text, it `is_converted`, and new words in a paragraph replace new formats.
+    the seen text, it `is_converted`, and tags that both versions have count as no change.
     """
     seen = seen[:_MAX_PARAGRAPHS]
     compared = slice(_DIGEST_CHARS if is_converted else None)
     one, other = _Changes(seen, mine, compared), _Changes(seen, theirs, compared)
+    _rewrite_contested(seen, one, other)
     merged: list[Paragraph] = []
     has_both = False
     for previous, kept in pairwise([-1, *sorted(one.kept.keys() & other.kept.keys()), len(seen)]):
         between = slice(previous + 1, kept + 1)
-        for first, second in _rivals(one.written[between], other.written[between]):
+        ones, others = one.written[between], other.written[between]
+        # Both have the paragraphs beyond the seen ones, but maybe at different positions.
+        for first, second in _rivals(ones, others, is_one_piece=kept == _MAX_PARAGRAPHS):
             joined = _join(first, second)
             has_both |= joined not in (first, second)
             merged += joined
         if kept < len(seen):
             merged.append(_reformatted(seen[kept], one.kept[kept], other.kept[kept]))
-    return merged, has_both
+    is_doubled = bool(_counts(merged) - (_counts(mine) | _counts(theirs)))
+    return merged, has_both or is_doubled
+
+
+def _counts(paragraphs: list[Paragraph]) -> Counter[str]:
+    return Counter(each.look.words for each in paragraphs if each.look.words)
+
+
+def _count_equal(ones: list[Paragraph], others: list[Paragraph]) -> int:
+    are_equal = (one.look == other.look for one, other in zip(ones, others, strict=False))
+    return sum(takewhile(bool, are_equal))
 
 
 def _rivals(
-    ones: list[list[Paragraph]], others: list[list[Paragraph]]
+    ones: list[list[Paragraph]], others: list[list[Paragraph]], *, is_one_piece: bool
 ) -> list[tuple[list[Paragraph], list[Paragraph]]]:
     """Pair what both have written in one place. If both have rewritten a passage, it stays in one piece."""
     pairs = list(zip(ones, others, strict=True))
-    if any(one and other for one, other in pairs):
+    if is_one_piece or any(one and other for one, other in pairs):
         return [(list(chain(*ones)), list(chain(*others)))]
     return pairs
 
@@ -136,13 +179,8 @@ def _reformatted(seen: str, *versions: Paragraph) -> Paragraph:
 
 def _join(first: list[Paragraph], second: list[Paragraph]) -> list[Paragraph]:
     """Return both passages. The paragraphs with which both begin or end appear once."""
-
-    def count_equal(ones: list[Paragraph], others: list[Paragraph]) -> int:
-        are_equal = (one.look == other.look for one, other in zip(ones, others, strict=False))
-        return sum(takewhile(bool, are_equal))
-
-    head = count_equal(first, second)
-    tail = count_equal(first[head:][::-1], second[head:][::-1])
+    head = _count_equal(first, second)
+    tail = _count_equal(first[head:][::-1], second[head:][::-1])
     end = len(first) - tail
     added = second[head : len(second) - tail]
     if _continues(first[head:end], added):
