@@ -2,6 +2,7 @@
 
 The trash has the series as it was, and the keys of the occurrences. One that had changes of its own gets them
 back. One of a meeting becomes an override, because its answers have ended and those of the series have not.
+For the same reason, the deleted rest of a series becomes a series of its own.
 """
 
 from __future__ import annotations
@@ -12,19 +13,26 @@ from attrs import evolve
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Manage
-from penncloud.services.base.trash import CannotRestore
+from penncloud.services.base.trash import AlreadyBack, CannotRestore
 from penncloud.services.calendars.ical.alarms import OWNER, seen_by
 from penncloud.services.calendars.ical.components import Component, Property
 from penncloud.services.calendars.ical.exclusions import without_exclusions
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series import Occurrence, sequence_of
-from penncloud.services.calendars.ical.series_changes import as_override, rebuilt
+from penncloud.services.calendars.ical.series_changes import as_override, following, rebuilt
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, document_urls
 from penncloud.services.calendars.revival import Revival
 from penncloud.services.calendars.scheduling.participants import attendees
-from penncloud.services.calendars.scheduling.reception import TAG
-from penncloud.services.calendars.view import ANNOUNCED, AUTHOR, OCCURRENCES, CalendarView
-from penncloud.services.collections.collections import BadObject, Put, StoredObject
+from penncloud.services.calendars.scheduling.reception import INVITED, TAG
+from penncloud.services.calendars.view import (
+    ANNOUNCED,
+    AUTHOR,
+    FIRST_UID,
+    OCCURRENCES,
+    CalendarView,
+    name_for,
+)
+from penncloud.services.collections.collections import BadObject, Put, StoredObject, new_uid
 from penncloud.services.collections.trash import Trashed
 
 
@@ -74,6 +82,34 @@ async def with_occurrences(
     content.check()
     of_owner = CalendarObject(seen_by(content.data, OWNER))
     return view.as_put(stored.name, of_owner, notes, content.data), remarks
+
+
+async def rest_of_series(
+    revival: Revival, view: CalendarView[Manage], user: str, trashed: Trashed, old: StoredObject
+) -> tuple[Put, list[str]]:
+    """Like `with_occurrences`, for an occurrence and all later ones. Also raises AlreadyBack."""
+    [key] = keys_of(trashed)
+    if has_all(await _present_series(view, user, old), [key]):
+        raise AlreadyBack
+    if INVITED in old.notes:
+        raise CannotRestore(tr("ask the organizer to invite you again"))
+    earlier = CalendarObject(old.data)
+    first = earlier.find(key)
+    if first is None:
+        raise CannotRestore(tr("the series has no event at this time"))
+    uid = new_uid(view.environment)
+    events = following(earlier, first)
+    for each in events:
+        each.set(Property("UID", uid))
+    notes = {FIRST_UID: old.uid, **old.notes}
+    put, remarks = await revival.prepare(
+        view,
+        user,
+        evolve(old, name=name_for(uid), data=rebuilt(earlier, events).data, notes=notes),
+        existed_at=trashed.existed_at,
+        was_announced=ANNOUNCED in trashed.label.notes,
+    )
+    return put, [*remarks, tr("The restored events are now a series of their own.")]
 
 
 async def _present_series(view: CalendarView[Manage], user: str, old: StoredObject) -> StoredObject:

@@ -156,7 +156,8 @@ class Editor:
             change = series_changes.without_occurrence if scope == "this" else series_changes.before
             left = change(content, occurrence)
         if left and any((rest := self._stamped(content, left)).occurrences(-inf, inf)):
-            await view.put(name, rest, item.etag)
+            deleted_from = occurrence.key if occurrence and scope == "following" else ""
+            await view.put(name, rest, item.etag, deleted_from=deleted_from)
         else:
             await view.delete(name, item.etag)
 

@@ -18,7 +18,12 @@ from penncloud.services.base.rights import Manage
 from penncloud.services.base.trash import CannotRestore, NotInTrash, Restored, TrashItem
 from penncloud.services.calendars.calendars import LAST_CHANGE, SHARED, Calendars
 from penncloud.services.calendars.cells import PERSONAL_ROWS, VISITED
-from penncloud.services.calendars.deleted_occurrences import has_all, keys_of, with_occurrences
+from penncloud.services.calendars.deleted_occurrences import (
+    has_all,
+    keys_of,
+    rest_of_series,
+    with_occurrences,
+)
 from penncloud.services.calendars.ical.alarms import OWNER, REMIND, SERIES, SINGLE, index_key
 from penncloud.services.calendars.ical.times import DAY_S, parse_time
 from penncloud.services.calendars.leaving import remove_personal
@@ -36,6 +41,7 @@ from penncloud.services.calendars.view import (
     REMINDED,
     SOURCE,
     START,
+    WITH_FOLLOWING,
     CalendarView,
     calendar_path,
     event_url,
@@ -97,7 +103,9 @@ class CalendarBin(CollectionBin):
                 return None
             title = tr("Private")
         kind, label, icon = _KINDS[trashed.label.kind]
-        if keys := keys_of(trashed):
+        if WITH_FOLLOWING in trashed.label.notes:
+            label = tr("This and the following events")
+        elif keys := keys_of(trashed):
             label = trn("{count} event of a series", "{count} events of a series", len(keys))
         notes = trashed.label.notes
         start = parse_time(notes[START]) if START in notes else None
@@ -164,7 +172,8 @@ class CalendarBin(CollectionBin):
         """Return the name of the object, and remarks."""
         if keys_of(trashed):
             old = await self.collections.trash(trashed.owner).object(trashed)
-            put, remarks = await with_occurrences(self._revival, view, user, trashed, old)
+            prepare = rest_of_series if WITH_FOLLOWING in trashed.label.notes else with_occurrences
+            put, remarks = await prepare(self._revival, view, user, trashed, old)
         else:
             put, remarks = await self._revival.prepare(
                 view,

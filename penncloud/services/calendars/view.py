@@ -105,6 +105,7 @@ PARENT: Final = "parent"  # the UID of the task whose subtask it is
 ANNOUNCED: Final = "announced"  # "1" if its deletion has sent messages
 START: Final = "start"  # that of an event, see `time_text`
 OCCURRENCES: Final = "occurrences"  # their keys, with spaces, if the series itself has stayed
+WITH_FOLLOWING: Final = "following"  # "1" if all later occurrences were deleted too
 _TIMES_ONLY: Final = (
     "-t"  # ends ETags and tokens, so that apps read all again when the right changes
 )
@@ -471,16 +472,20 @@ class CalendarView(Generic[_Checked_co]):
         *,
         schedules: bool = True,
         moved: StoredObject | None = None,
+        deleted_from: str = "",
     ) -> Item:
         """Store an object, and return it. Its `data` differs from that of `content` if scheduling changed it.
 
         etag: what the present object has to have; "" if there must be none, "*" for any.
         moved: the same object at its former place with this owner, whose notes and alarms it keeps.
+        deleted_from: the key of the occurrence from which on the series goes to the trash.
         Raises NotAllowed, ObjectChanged, BadObject, NoSuchCollection and QuotaExceeded.
         """
         self.require(Edit)  # Not even a manager can change a calendar with a `SOURCE`.
         self.check(content)
-        change = await self._change(name, content, etag, schedules, moved)
+        change = await self._change(
+            name, content, etag, schedules, moved, deleted_from=deleted_from
+        )
         # A room has answered by now.
         for item in await self.get_many([name]) if change.operations else ():
             return item
@@ -608,9 +613,12 @@ class CalendarView(Generic[_Checked_co]):
         moved: StoredObject | None = None,
         *,
         is_final: bool = False,
+        deleted_from: str = "",
     ) -> Change:
         scheduler = self._scheduler if schedules else None
-        change = await self._store(name, new, etag, scheduler, moved, is_final=is_final)
+        change = await self._store(
+            name, new, etag, scheduler, moved, is_final=is_final, deleted_from=deleted_from
+        )
         if scheduler is not None:
             await scheduler.follow(change)
         return change
@@ -625,6 +633,7 @@ class CalendarView(Generic[_Checked_co]):
         moved: StoredObject | None,
         *,
         is_final: bool,
+        deleted_from: str,
     ) -> Change:
         stored = next(iter(await self._contents.objects([name])), None)
         old = self._item(stored) if stored else None
@@ -648,8 +657,14 @@ class CalendarView(Generic[_Checked_co]):
             earlier = moved or stored
             replaced = await self._keeping_clocks(earlier.data, change.new) if earlier else b""
             change.stored = self.as_put(name, change.new, change.notes, replaced)
-            if stored and (keys := _deleted_occurrences(change)):
-                partial = _label(stored, keys, is_announced=bool(change.operations))
+            keys = [deleted_from] if deleted_from else _deleted_occurrences(change)
+            if stored and keys:
+                partial = _label(
+                    stored,
+                    keys,
+                    is_announced=bool(change.operations),
+                    with_following=bool(deleted_from),
+                )
                 change.stored = evolve(change.stored, label=partial)
         label = None
         if stored and not new and not is_final:
@@ -729,7 +744,13 @@ def _deleted_occurrences(change: Change) -> list[str]:
     return []
 
 
-def _label(stored: StoredObject, keys: Sequence[str] = (), *, is_announced: bool) -> Label:
+def _label(
+    stored: StoredObject,
+    keys: Sequence[str] = (),
+    *,
+    is_announced: bool,
+    with_following: bool = False,
+) -> Label:
     content = CalendarObject(stored.data)
     first = None
     if content.kind == "VEVENT":
@@ -738,6 +759,7 @@ def _label(stored: StoredObject, keys: Sequence[str] = (), *, is_announced: bool
     notes = {
         START: time_text(first.start) if first else "",
         OCCURRENCES: " ".join(keys),
+        WITH_FOLLOWING: "1" if with_following else "",
         AUTHOR: stored.notes.get(AUTHOR, ""),
         PARENT: parent_of(content)[:1000],
         ANNOUNCED: "1" if is_announced else "",

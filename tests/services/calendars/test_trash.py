@@ -209,6 +209,39 @@ class OccurrenceTests(TrashCase):
         self.assertEqual([x.text("SUMMARY") for x in of_cy.content.components], ["New", ""])
         self.assertEqual(of_cy.content.main.text("SEQUENCE"), "2")
 
+    async def delete_following(self):
+        view, item = await self.calendars.find("ada", "meeting")
+        await self.feature.editor.delete(view, item.name, key=self.SECOND, scope="following")
+
+    async def test_following_events_return_with_their_exceptions(self):
+        moved = vevent(f"RECURRENCE-ID:{self.SECOND}", day=16)
+        await self.put("ada", vevent("SUMMARY:Tea", WEEKLY, "EXDATE:20270322T090000Z"), moved)
+        await self.delete_following()
+        await self.wait(400)
+        self.assertEqual((await self.titles(), await self.times("ada")), (["Tea"], [(8, 9)]))
+        await self.restore("Tea")
+        self.assertCountEqual(await self.times("ada"), [(8, 9), (16, 9), (29, 9)])
+        self.assertEqual(await self.titles(), [])
+
+    async def test_following_events_that_are_back_are_not_doubled(self):
+        await self.add("meeting", WEEKLY)
+        await self.delete_following()
+        [item] = await self.bin.items("ada", 9, None)
+        await self.add("meeting", WEEKLY)
+        with self.assertRaises(NotInTrash):
+            await self.bin.restore("ada", item.key)
+
+    async def test_following_meetings_return_silently_and_earlier_answers_stay(self):
+        await self.put("ada", vevent(WEEKLY, *self.people("ada", "bob", "eve@far.example")))
+        await self.answer("bob", "ACCEPTED")
+        await self.delete_following()
+        await self.sent()
+        self.assertIn("No invitations", (await self.restore("Review")).remarks[0])
+        await self.wait(400)
+        self.assertEqual((await self.sent(), len(await self.times("bob"))), ([], 1))
+        self.assertEqual(len(await self.times("ada")), 4)
+        self.assertEqual((await self.answers("ada"))["bob"], "ACCEPTED")
+
     async def test_moving_the_series_or_undoing_leaves_nothing(self):
         await self.put("ada", vevent("RRULE:FREQ=DAILY", "EXDATE:20270314T090000Z", day=7))
         await self.put("ada", vevent("RRULE:FREQ=DAILY", f"EXDATE:{self.SECOND}"))
