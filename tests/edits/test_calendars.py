@@ -58,6 +58,29 @@ class CalendarEditTests(TaskCase):
         await form.submit()
         self.assertCountEqual(await places(), ["Attic", "Yard", "Yard"])
 
+    async def test_a_new_repetition_asks_before_it_drops_an_event_that_was_changed(self):
+        async def edit(number, scope):
+            path = (await self.events())[number]["moveUrl"].replace("/move/", "/edit/")
+            return (await OpenForm.load(self.browser, path, "place")).fill("scope", scope)
+
+        for number, scope, change, left in (
+            (0, "all", ("repeat", ""), 1),
+            (1, "following", ("interval", "2"), 3),
+        ):
+            await self.store(*MONDAY, "RRULE:FREQ=DAILY;UNTIL=20231207T235959Z")
+            form = (await edit(number, scope)).fill(*change)
+            await (await edit(2, "this")).fill("title", "Party").submit()
+            await (await edit(3, "this")).fill("title", "Picnic").submit()
+            answer = await form.submit()
+            self.assertIn("Party", answer.text)
+            self.assertEqual("Picnic" in answer.text, scope == "all")
+            question = OpenForm(self.browser, form.action, answer.text, "base")
+            if scope == "all":
+                self.assertEqual((await question.choose("The other").submit()).status, 303)
+                self.assertEqual(len(await self.events()), 4)
+            await question.choose("Your").submit()
+            self.assertEqual(len(await self.events()), left)
+
     async def test_an_app_writes_an_event_during_the_save(self):
         await self.store(*MONDAY)
         form = await self.form()

@@ -237,6 +237,24 @@ class Editor:
         return rebuilt(content, components)
 
 
+def dropped_overrides(
+    content: CalendarObject, occurrence: Occurrence, fields: EventFields, scope: Scope
+) -> list[Occurrence]:
+    """Return the occurrences with changes of their own that a new rule in `Editor.update` removes."""
+    if fields.rule is UNSET or _is_same_rule(fields.rule, content):
+        return []
+    scope = _effective(content, occurrence, scope)
+    if scope == "this" or content.series.first is None:
+        return []
+    if scope == "following":
+        content = rebuilt(content, series_changes.following(content, occurrence))
+    start, end = _new_times(fields, occurrence)
+    new = rebuilt(content, series_changes.moved(content, occurrence, start, end, fields.rule))
+    days = {wall_clock(each.original).date() for each in new.series.overrides.values()}
+    overrides = content.series.overrides.values()
+    return [each for each in overrides if wall_clock(each.original).date() not in days]
+
+
 async def _open(
     view: CalendarView[Edit], name: str, key: str, etag: str | None
 ) -> tuple[Item, Occurrence | None]:

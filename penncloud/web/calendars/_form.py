@@ -12,6 +12,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import EditConflict
 from penncloud.services.base.rights import Edit, NotAllowed
+from penncloud.services.calendars.editing import dropped_overrides
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.fields import Alarm, BadEvent, EventFields
@@ -154,7 +155,9 @@ class EventForm(Pages):
         try:
             mine = await self._changes(typed, opened)
             typed = await merge_event(self._context, request.form(), opened, mine, present)
-            typed = replace(present, **confirmed_changes(request.form(), event, typed, present))
+            dropped = await self._dropped(request, event, typed, present)
+            confirmed = confirmed_changes(request.form(), event, typed, present, dropped)
+            typed = replace(present, **confirmed)
             opened = present
             return await self._update(request, event, typed, present)
         except EditConflict as conflict:
@@ -165,6 +168,17 @@ class EventForm(Pages):
             raise Conflict(0, None) from error
         except _REFUSALS as error:
             return await self._page(request, typed, opened, event, sentence(error))
+
+    async def _dropped(
+        self, request: WebRequest, event: Opened, typed: Typed, present: Typed
+    ) -> list[Occurrence]:
+        if typed.repetition == present.repetition or event.occurrence is None:
+            return []
+        content = event.item.content
+        if not content.series.overrides:
+            return []
+        fields = await self._fields(request, typed, present, event.occurrence)
+        return dropped_overrides(content, event.occurrence, fields, read_scope(request))
 
     async def _update(
         self, request: WebRequest, event: Opened, typed: Typed, present: Typed

@@ -1,13 +1,13 @@
 """Asks before an edit of a series replaces what was saved meanwhile in another of its events.
 
 The form shows one occurrence. Its field `series` is a base for the others: it names the values of the series,
-and those in which an occurrence differs from it.
+and those in which an occurrence differs from it. It also names each such occurrence as a whole.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC
 from functools import partial
 from typing import Any, Final
@@ -38,16 +38,25 @@ class _Unseen:
 
 
 def series_base(event: Opened) -> Base:
-    return Base.of({f"{name}@{each.key}": value for each, name, value in _values(event)})
+    values = {f"{name}@{each.key}": value for each, name, value in _values(event)}
+    overrides = event.item.content.series.overrides.values()
+    return Base.of(values | {each.key: _whole(event, each) for each in overrides})
 
 
-def confirmed_changes(form: Form, event: Opened, typed: Typed, present: Typed) -> dict[str, Any]:
-    """Return the changes, without those that the author has given up. Raises ConflictQuestion."""
+def confirmed_changes(
+    form: Form, event: Opened, typed: Typed, present: Typed, dropped: Sequence[Occurrence]
+) -> dict[str, Any]:
+    """Return the changes, without those that the author has given up. Raises ConflictQuestion.
+
+    dropped: the occurrences with changes of their own that the typed repetition removes.
+    """
     changes = typed.changes(present)
-    unseen = _find_unseen(form, event, changes, present)
+    unseen = _find_unseen(form, event, changes, present) | _find_dropped(form, event, dropped)
     mine = {_PREFIX + name: changes[name] for name in unseen}
     theirs = {_PREFIX + name: each for name, each in unseen.items()}
     labels = {_PREFIX + name: _label(event_labels(present)[name]) for name in unseen}
+    repetition = event_labels(typed)["repetition"]
+    labels[_PREFIX + "repetition"] = Shown(repetition.label, partial(_repetition_text, repetition))
     with ask_on_conflict(labels, form):
         chosen = read_base(form).with_defaults(dict.fromkeys(mine)).merge(mine, theirs)
     return {name: x for name, x in changes.items() if chosen.get(_PREFIX + name, x) == x}
@@ -66,9 +75,25 @@ def _find_unseen(
         # The author has seen the present value of the shown occurrence, or has been asked about it.
         is_replaced = name in changes and value not in (changes[name], getattr(present, name))
         if is_replaced and not seen.has_seen(f"{name}@{each.key}", value):
-            day = translate(date_text(wall_clock(each.start), "yMMMd")) if each.key else ""
+            day = _day(each) if each.key else ""
             found[name].append((day, value))
     return {name: _Unseen(values) for name, values in found.items()}
+
+
+def _find_dropped(form: Form, event: Opened, dropped: Sequence[Occurrence]) -> dict[str, _Unseen]:
+    seen = Base.parse(form.text("series", ""))
+    versions = ((each, _whole(event, each)) for each in dropped)
+    unseen = [(_day(each), x) for each, x in versions if not seen.has_seen(each.key, x)]
+    return {"repetition": _Unseen(unseen)} if seen and unseen else {}
+
+
+def _whole(event: Opened, occurrence: Occurrence) -> dict[str, Any]:
+    typed = Typed.of("", event.item.content, occurrence, UTC)
+    return values_of(typed, (*_FIELDS, "when", "attendees", "attachments"))
+
+
+def _day(occurrence: Occurrence) -> str:
+    return translate(date_text(wall_clock(occurrence.start), "yMMMd"))
 
 
 def _values(event: Opened) -> Iterator[tuple[Occurrence, str, Any]]:
@@ -85,6 +110,15 @@ def _values(event: Opened) -> Iterator[tuple[Occurrence, str, Any]]:
 def _label(field: Shown) -> Shown:
     label = tr("{field}, in other events of the series", field=field.label)
     return Shown(label, partial(_text_of, field))
+
+
+def _repetition_text(field: Shown, value: Any) -> str:
+    if not isinstance(value, _Unseen):
+        return field.text_of(value)
+    lines = [translate(tr("As before. Your repetition would remove these changed events:"))]
+    for day, each in value.values:
+        lines += [day, each["title"]]
+    return "\n".join(lines)
 
 
 def _text_of(field: Shown, value: Any) -> str:
