@@ -209,7 +209,7 @@ def start_frontend(
         outside=outside,
         renderer=renderer,
         dns=dns,
-        statics=statics or Statics(static_dir(), may_join=False),
+        statics=statics or web_server.Statics(static_dir(), may_join=False),
     )
     listening = reactor.listenTCP(port, server.site, interface="127.0.0.1")
     return Frontend(
