@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import argparse
+import errno
 import io
+import os
 import re
 import shlex
 import sys
@@ -195,6 +197,8 @@ def _fail(error: object, code: int) -> int:
     if isinstance(error, Exception):
         error = error.text if isinstance(error, CallFailed) else explained(error)
     print(f"penncloud: {error}", file=sys.stderr)
+    if container.is_inside() and str(error).endswith(os.strerror(errno.ENOENT)):
+        print(container.HOW_TO_COPY, file=sys.stderr)
     return code
 
 

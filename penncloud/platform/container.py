@@ -8,6 +8,10 @@ from typing import Final
 
 DATA: Final = Path("/srv/penncloud-data")
 HOW_TO_START: Final = "Start it on the host: docker compose up --detach"
+HOW_TO_COPY: Final = (
+    "The container does not see the host's files. Run `docker compose cp FILE cloud:/srv`,"
+    " and give only the file's name."
+)
 # The image sets it to "cloud". In a container for one command, container/start changes it to "command".
 VARIABLE: Final = "PENNCLOUD_CONTAINER"
 

@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from penncloud.platform import container
 from penncloud.platform.disks.plain_files import NO_SPACE
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.i18n import tr
@@ -102,6 +103,11 @@ def _owner_advice(path: Path) -> str:
                 return (
                     f"{cause}, probably after a command as that user. As root, run {_chown(root)}"
                 )
+        if container.is_inside():
+            return (
+                f"{cause}, and the container runs as the user {user}. Give that user access on the"
+                " host; a file needs the mode 644 before `docker compose cp`"
+            )
         advice = f"{cause}, and this process runs as {_name_of(user)}. Run it as that user"
         if (found := _IN_DATA_DIRECTORY.fullmatch(str(path))) and Path(found[1]) in visible:
             return f"{advice}, or take the directory over: as root, run {_chown(Path(found[1]))}"

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
+from penncloud.platform import container
 from penncloud.platform.i18n import message_of, tr, trn
 from penncloud.services.cloud import find_row_kind
 from penncloud.services.cluster.admin import (
@@ -232,6 +233,7 @@ class AddMachinePages(AdminPages):
             found=found,
             obstacle=obstacle,
             made=made,
+            is_container=container.is_inside(),
         )
 
     async def invite(self, request: WebRequest) -> bytes:

@@ -1,8 +1,10 @@
 """Inviting machines through the API and the admin console."""
 
 import html
+import os
 import re
 
+from penncloud.platform import container
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.client.directory import CoordinatorClient
 from penncloud.store.coordinator import admission_messages as messages
@@ -57,3 +59,12 @@ class MachineInvitationTests(ApiCase):
         self.assertEqual(messages.parse_token(command).pin, bytes(32))
         self.assertIn("--data /var/lib/penncloud", page)
         self.assertNotIn(command, (await browser.get("/admin/add-machine")).text)
+
+    async def test_page_in_a_container(self):
+        self.patch(os, "environ", os.environ | {container.VARIABLE: "cloud"})
+        browser = self.frontend.browser()
+        await browser.log_in("admin")
+        self.use_coordinators()
+        page = (await browser.post("/admin/add-machine", {"password": "right"})).text
+        self.assertIn("docker compose up", page)
+        self.assertNotIn("systemd", page)

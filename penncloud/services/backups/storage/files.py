@@ -11,11 +11,13 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, Protocol
 
-from penncloud.platform.disks.disk_problems import mount_advice
+from penncloud.platform import container
+from penncloud.platform.disks.disk_problems import mount_advice, mount_point
 from penncloud.platform.disks.file_owners import give_all_to_owner
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.plan import WRITABLE_PLACES
 
 FOLDERS: Final = ("backups", "layers", "packs")
@@ -204,6 +206,10 @@ class Directory:
 
     def advice(self) -> list[str]:
         advice = mount_advice(self._root)
+        if container.is_inside() and mount_point(self._root) == Path("/"):
+            advice = tr(
+                "it is deleted with the container, for example at an upgrade. Use /mnt/backup"
+            )
         return [f"{self._root}: {advice}"] if advice else []
 
     def close(self) -> None:
@@ -232,6 +238,11 @@ def _is_below(path: Path, places: tuple[str, ...]) -> bool:
 def _how_to_allow(directory: Path, error_number: int | None, service: str) -> str:
     """Return the end of the message about a directory that is not writable."""
     if error_number in (errno.EACCES, errno.EPERM):
+        if container.is_inside():
+            return (
+                ". In a container, use /mnt/backup. Name the host's directory in PENNCLOUD_BACKUPS in"
+                f" .env, and run `chown {os.geteuid()} DIRECTORY` on the host"
+            )
         owner = f"-o {os.geteuid()} -g {os.getegid()}"
         return f". As root, run `install -d -m 700 {owner} {shlex.quote(str(directory))}`"
     if error_number == errno.EROFS and service and not _is_below(directory, WRITABLE_PLACES):
