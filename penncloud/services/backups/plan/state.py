@@ -31,6 +31,9 @@ KEEPS_VERSIONS: Final = tr(
     "rule. Make sure that it has one that deletes noncurrent versions, for example after "
     "30 days, and expired delete markers."
 )
+ENDS_WITH_CONTAINER: Final = tr(
+    "The directory is deleted with the container, for example at an upgrade. Use /mnt/backup."
+)
 EXPIRES_OBJECTS: Final = tr(
     "A lifecycle rule of the bucket will delete current objects. That destroys new "
     "backups too, because they share files with old ones. Let the rule delete only "
@@ -199,7 +202,8 @@ def _recognized(text: str) -> str:
     """Agents of all releases report these texts in English."""
     if text.startswith(LACKING):
         return tr("the backups lack {secrets}", secrets=text.removeprefix(LACKING))
-    return next((x for x in (KEPT_AS_BEFORE, KEEPS_VERSIONS, EXPIRES_OBJECTS) if x == text), text)
+    known = KEPT_AS_BEFORE, KEEPS_VERSIONS, EXPIRES_OBJECTS, ENDS_WITH_CONTAINER
+    return next((x for x in known if x == text), text)
 
 
 def machine_is_gone(plan: Plan) -> Finding:

@@ -17,8 +17,8 @@ from penncloud.platform.disks.file_owners import give_all_to_owner
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
-from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.plan import WRITABLE_PLACES
+from penncloud.services.backups.plan.state import ENDS_WITH_CONTAINER
 
 FOLDERS: Final = ("backups", "layers", "packs")
 LOCK: Final = "LOCK"
@@ -205,11 +205,9 @@ class Directory:
             )
 
     def advice(self) -> list[str]:
-        advice = mount_advice(self._root)
         if container.is_inside() and mount_point(self._root) == Path("/"):
-            advice = tr(
-                "it is deleted with the container, for example at an upgrade. Use /mnt/backup"
-            )
+            return [ENDS_WITH_CONTAINER]
+        advice = mount_advice(self._root)
         return [f"{self._root}: {advice}"] if advice else []
 
     def close(self) -> None:
