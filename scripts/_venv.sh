@@ -111,3 +111,6 @@ ensure_npm() {
         cp package-lock.json node_modules/.installed
     )
 }
+
+# minify: renews the minified scripts and styles. Without that, pages get the sources after a change. Needs ensure_npm.
+minify() { node "$root/static/minify.cjs"; }

@@ -12,7 +12,7 @@ _INSTALLERS = """
 root=$PWD venv=$PWD
 say() { echo "$*"; }; find_python() { :; }; ensure_pip() { :; }; ensure_venv() { :; }; ensure_npm() { :; }
 apt_install() { echo "installs $*"; }
-conda_install() { :; }
+conda_install() { :; }; minify() { :; }
 """
 _PYTHON = """#!/bin/sh
 [ "$2" != tests.running ] || shift 5
