@@ -155,6 +155,10 @@ class UpgradeTests(DockerTestCase):
         self.put(host.address, "note.txt", "of 0.6")
         host.penncloud("backup backups")
 
+        (host.clone / "compose.yaml").write_text(old.replace(OLD_IMAGE, IMAGE))
+        host.up()
+        self.assertEqual(self.get(host.address, "note.txt"), "of 0.6")
+
         shutil.copy(ROOT / "compose.yaml", host.clone)
         host.configure(PENNCLOUD_NETWORK="")
         host.up()
