@@ -38,7 +38,7 @@
 
 // Tells the user if a script or a style is missing. The network has failed, or the server has another release by now.
 {
-  const show = () => document.querySelector("[data-load-failed]")?.removeAttribute("hidden");
+  const show = () => document.querySelector("[data-not-loaded]")?.removeAttribute("hidden");
   const report = () => (document.readyState === "loading" ? addEventListener("DOMContentLoaded", show) : show());
   addEventListener("error", ({ target }) => target.matches?.("script[src^='/static/'], link[rel=stylesheet][href^='/static/']") && report(), true);
   addEventListener("library-missing", report);
