@@ -221,7 +221,21 @@ class FileTests(PurgeCase):
         self.assert_gone()
 
 
-class FormTests(PurgeCase):
+class TrashCase(PurgeCase):
+    def assert_gone(self):
+        """A purge empties the trash. Without one, the time counts from "Delete forever"."""
+        deleted = self.servers.snapshot()
+        self.assertEqual((self.purge(), self.traces()), ({}, []))
+        self.use(deleted)
+        self.wait()
+        for name in (OWNER, EDITOR):
+            for trash in filter(None, (each.trash() for each in self.cloud.features)):
+                for item in self.do(trash.items(name, 10, None)):
+                    self.do(trash.remove(name, item.key))
+        super().assert_gone()
+
+
+class FormTests(TrashCase):
     def add_answered_form(self, title):
         questions = [{"id": x, "kind": x, "title": x} for x in ("text", "file")]
         body = json.dumps({"design": {"title": title, "questions": questions}})
@@ -316,19 +330,7 @@ class ChatTests(PurgeCase):
         self.assertEqual(self.traces(), [])
 
 
-class CalendarAndContactTests(PurgeCase):
-    def assert_gone(self):
-        """A purge empties the trash. Without one, the time counts from "Delete forever"."""
-        deleted = self.servers.snapshot()
-        self.assertEqual((self.purge(), self.traces()), ({}, []))
-        self.use(deleted)
-        self.wait()
-        for name in (OWNER, EDITOR):
-            for trash in filter(None, (each.trash() for each in self.cloud.features)):
-                for item in self.do(trash.items(name, 10, None)):
-                    self.do(trash.remove(name, item.key))
-        super().assert_gone()
-
+class CalendarAndContactTests(TrashCase):
     def test_deleted_meeting(self):
         people = f"ORGANIZER:mailto:{OWNER}@penncloud", f"ATTENDEE:mailto:{EDITOR}@penncloud"
         self.send(f"PUT /calendars/$me/default/a.ics {event('a', *people, title=MARKER)}")
