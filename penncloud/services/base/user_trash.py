@@ -1,4 +1,4 @@
-"""The bins of all features as one trash of a user."""
+"""Lists, restores and removes a user's deleted items across all features."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Listed:
 
 @define
 class Outcome:
-    """What restoring has done. `rest` is the position at which it has to be continued."""
+    """The result of restoring. If items remain, the next request starts at `rest`."""
 
     restored: list[Restored] = field(factory=list)
     refusals: list[PennCloudError] = field(factory=list)

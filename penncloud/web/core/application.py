@@ -410,7 +410,7 @@ class Application(Klein):
         return self._complete(request, page)
 
     def _ask(self, request: WebRequest, question: ConflictQuestion) -> bytes:
-        # A script that wants a page as the answer has its token in the header.
+        # Scripts get the dialog even if they accept HTML. Only they send the token in a header.
         if request.wants_page and request.getHeader("x-csrf-token") is None:
             return self._context.page(request, "conflict.html", question=question)
         dialog = self._context.part("conflict_dialog.html", question=question)

@@ -439,7 +439,7 @@ class Channels:
         )
 
     async def claim_name(self, name: str, channel_id: str) -> None:
-        """Let a name lead to a channel. Raises ChannelNameTaken."""
+        """Reserve a name for a channel. Raises ChannelNameTaken."""
         if name == GENERAL_NAME:
             raise _taken(name)
         try:

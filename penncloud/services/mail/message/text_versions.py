@@ -62,7 +62,7 @@ class Paragraph(NamedTuple):
 
     @property
     def digest(self) -> str:
-        """That of the words and images, followed by that of the formats."""
+        """A digest of the words and images, followed by a digest of the formats."""
         images = sum(tag.startswith("start img ") for _, tag in self.look.formats)
         return _digest((self.look.words, images)) + _digest(self.look.formats)
 
@@ -84,7 +84,7 @@ def digests_of(paragraphs: Sequence[Paragraph]) -> list[str]:
 
 
 class _Changes:
-    """What a version has made of the seen paragraphs, by their positions."""
+    """The paragraphs that a version has kept, replaced or added, by position in the seen text."""
 
     def __init__(self, seen: Sequence[str], version: list[Paragraph], compared: slice) -> None:
         self.kept: dict[int, Paragraph] = {}
