@@ -2,6 +2,8 @@
 
 (() => {
   const NOT_TRANSLATED = 'script, style, noscript, code, pre, kbd, time, datalist, .avatar, .emoji-list button, [translate="no"]';
+  // The manual is in English, and so are the titles of its pages.
+  const MANUAL = '.manual [lang="en"], head:has(+ .manual) > title';
   const ATTRIBUTES = ["title", "aria-label", "placeholder", "alt", "label"];
   // Lines with users' text, which are shortened on purpose
   const SHORTENED = ".one-line:not(nav *), .result-place, .ec-event";
@@ -39,7 +41,7 @@
       const texts = [...ATTRIBUTES.map((name) => element.getAttribute(name)), ...generated.filter((each) => each.startsWith('"'))];
       found.push(...texts.filter(Boolean).map((text) => [markRemover()(text), element]));
     }
-    return found.filter(([text, element]) => /\p{L}{2}/u.test(text) && !element.closest(NOT_TRANSLATED))
+    return found.filter(([text, element]) => /\p{L}{2}/u.test(text) && !element.closest(`${NOT_TRANSLATED}, ${MANUAL}`))
       .map(([text, element]) => [text, placeOf(element)]);
   }
 
