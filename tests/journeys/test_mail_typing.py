@@ -61,7 +61,8 @@ class TypingJourney(MailCase):
         tab.wait_for_url("**/mail/**")
         page.goto(origin + "/mail")
         tab.get_by_label("Subject").fill("Closed")
-        tab.close(run_before_unload=True)
+        with tab.expect_event("close"):
+            tab.close(run_before_unload=True)
         page.goto(origin + "/mail/drafts")
         expect(self.line(page, "Closed")).to_be_visible()
         expect(page.locator(".message-list .subject")).to_have_count(1)

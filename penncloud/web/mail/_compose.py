@@ -51,6 +51,7 @@ from penncloud.web.mail._saved_drafts import BeingSent, DraftGone, SavedDrafts, 
 
 # Time in which sending a message can be undone.
 UNDO_S: Final = 10.0
+_MAX_SAVE_ATTEMPTS: Final = 5
 _FOLDER_ID: Final = re.compile(r"[\w-]+")
 _PROBLEMS: Final = (*REFUSALS, ReplacedMeanwhile)
 _NOTICES: Final = {
@@ -338,7 +339,9 @@ class ComposePages(MessagePages):
         """
         return await self._save(request, *await self._read(request))
 
-    async def _save(self, request: WebRequest, form: DraftForm, typed: Draft) -> bytes:
+    async def _save(
+        self, request: WebRequest, form: DraftForm, typed: Draft, attempt: int = 1
+    ) -> bytes:
         draft = typed
         drafts, url = self._drafts(request), place_of(request).url
         stored: list[StoredAttachment] = []
@@ -361,6 +364,10 @@ class ComposePages(MessagePages):
                 await self._save(request, form, new)
             return await self._error_response(request, draft, stored, error)
         except _PROBLEMS as error:
+            # A closed page cannot repeat a save that another one has overtaken.
+            can_repeat = typed.is_leaving and not form.has_read_files
+            if can_repeat and isinstance(error, ReplacedMeanwhile) and attempt < _MAX_SAVE_ATTEMPTS:
+                return await self._save(request, form, typed, attempt + 1)
             return await self._error_response(request, draft, stored, error)
         if request.wants_page:
             query = f"?merged={_notice_key(merged)}" if merged else ""
@@ -505,7 +512,12 @@ class ComposePages(MessagePages):
             saved = max(version.uids, default=None)
         else:
             saved = await self._find_draft(request, draft.token)
-        return await self._composer.stored_attachments(self._mailbox(request), draft, saved)
+        try:
+            return await self._composer.stored_attachments(self._mailbox(request), draft, saved)
+        except InvalidMessage as error:
+            if version and await self._find_draft(request, draft.token) != saved:
+                raise ReplacedMeanwhile from error
+            raise
 
     async def _attachments(self, message: ParsedMessage) -> list[StoredAttachment]:
         return await self._context.environment.run_in_thread(stored_attachments, message)

@@ -115,6 +115,11 @@ class DraftForm:
         self._events: list[PartEvent] = []
         self._files = 0
 
+    @property
+    def has_read_files(self) -> bool:
+        """Files can be read only once."""
+        return self._files > 0
+
     async def read_fields(self) -> Draft:
         """Return the fields, which come before the files."""
         draft, remaining_bytes, count = Draft(), MAX_FIELDS_BYTES, 0

@@ -3,10 +3,11 @@
 import json
 import re
 
-from penncloud.services.mail.mailbox.editor import ReplacedMeanwhile
+from penncloud.services.mail.mailbox.editor import Editor, ReplacedMeanwhile
 from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.store.table import Unavailable
 from penncloud.web.mail import _saved_drafts
+from penncloud.web.mail._outgoing import Composer
 from tests.edits.races import before_next_call
 from tests.web.mail.test_mail import MailCase, multipart
 
@@ -106,6 +107,19 @@ class MergingTests(MailCase):
         for _ in range(2):
             await computer.post(text="Hi\nten", shows_merged="")
             await self.assert_stored(text="Hi\nten\nsix")
+
+    async def test_last_words_are_stored_also_if_another_save_overtakes_them(self):
+        computer, phone = await self.begin()
+        before_next_call(self, Editor, "replace", lambda: phone.leave(text="Hi\nsix"))
+        await computer.leave(subject="Hike")
+        await self.assert_stored(subject="Hike", text="Hi\nsix")
+
+    async def test_last_words_find_the_files_of_a_draft_that_is_replaced_meanwhile(self):
+        computer, phone = await self.begin(file="map.txt")
+        before_next_call(self, Composer, "stored_attachments", lambda: phone.leave(text="Ho"))
+        await computer.leave(subject="Hike")
+        await self.assert_stored(subject="Hike", text="Ho")
+        self.assertEqual(len((await self.open()).keep), 1)
 
     async def test_own_save_is_no_conflict_after_a_lost_response_or_a_reload(self):
         computer, _ = await self.begin()
