@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -77,6 +77,8 @@ RESET_LINK_S: Final = 24 * 3600.0
 # Instead of a hash. Not empty, for which version 0.3 would compare with the hash of a known text.
 _NO_PASSWORD: Final = "!"
 _INVITED: Final = "!invited"
+# Followed by `ldap_id` and `ldap_stamp`. Version 0.6 would drop a field of their own.
+_LDAP: Final = "!ldap "
 # Every name is also the local part of a mail address, a dot-atom (RFC 5322, section 3.2.3).
 _NAME: Final = re.compile(r"(?!.*\.\.)[a-z](?:[a-z0-9._-]{0,30}[a-z0-9_-])?")
 # Sessions, app passwords and API tokens each, deleted in one mutation, which may have 256 sub-operations.
@@ -102,6 +104,10 @@ class AccountChanged(PennCloudError):
 
 class AccountLeaving(PennCloudError):
     """The account is being deleted, so it cannot be changed."""
+
+
+class ManagedByDirectory(PennCloudError):
+    """The change would bypass the LDAP directory from which the account comes."""
 
 
 class InvalidLink(PennCloudError):
@@ -172,6 +178,7 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str = ""
     version: int = 0
     tag: str = ""  # see `Identity`
+    is_disabled_by_ldap: bool = False  # and by nobody else, so the directory can enable it again
 
     @property
     def identity(self) -> Identity:
@@ -194,6 +201,31 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def has_password(self) -> bool:
         return self.password_hash not in (_NO_PASSWORD, _INVITED)
+
+    @property
+    def has_local_password(self) -> bool:
+        """Whether the cloud itself checks the password, and not an LDAP directory."""
+        return self.has_password and not self.ldap_id
+
+    @property
+    def ldap_id(self) -> str:
+        """The lasting id of the person in an LDAP directory, or ""."""
+        return self.password_hash.split(" ")[1] if self.password_hash.startswith(_LDAP) else ""
+
+    @property
+    def ldap_stamp(self) -> str:
+        """A text that changes with the password in the directory."""
+        return self.password_hash.split(" ")[2] if self.ldap_id else ""
+
+    def check_password_is_local(self) -> None:
+        """Raise ManagedByDirectory if no password can be set here."""
+        if self.ldap_id:
+            raise ManagedByDirectory(
+                tr(
+                    "The password of {name} can only be changed in the organisation's directory.",
+                    name=self.name,
+                )
+            )
 
     @property
     def is_linked(self) -> bool:
@@ -405,6 +437,45 @@ class Accounts:
         )
         return await self._add(name, tag, account)
 
+    async def create_from_ldap(self, name: str, ldap_id: str, stamp: str) -> Account:
+        """Create an account whose password an LDAP directory checks. Raises BadName, NameTaken."""
+        tag = await self.check_name(name)
+        account = Account(f"{_LDAP}{ldap_id} {stamp}", self._environment.now())
+        return await self._add(name, tag, account)
+
+    async def link_to_ldap(
+        self, account: Account, ldap_id: str, stamp: str, *, end_sessions: bool
+    ) -> Account:
+        """Replace the password by that in the directory, or note its change there. Raises AccountChanged."""
+        return await self._change(
+            account.name,
+            account.version,
+            [PASSWORD_SET.put(self._environment.now())] if end_sessions else [],
+            end_sessions=end_sessions,
+            password_hash=f"{_LDAP}{ldap_id} {stamp}",
+            default_password=False,
+        )
+
+    async def unlink_from_ldap(self, account: Account) -> Account:
+        """Make an account local, without a password. A disabled one stays so. Raises AccountChanged."""
+        return await self._change(
+            account.name,
+            account.version,
+            end_sessions=True,
+            password_hash=_NO_PASSWORD,
+            is_disabled_by_ldap=False,
+        )
+
+    async def set_enabled_by_ldap(self, account: Account, enabled: bool) -> Account:
+        """Like `set_enabled`, for the directory. Raises AccountChanged."""
+        return await self._change(
+            account.name,
+            account.version,
+            end_sessions=not enabled,
+            disabled=not enabled,
+            is_disabled_by_ldap=not enabled,
+        )
+
     async def _add(self, name: str, tag: str, account: Account) -> Account:
         account = msgspec.structs.replace(account, tag=tag)
         await self._index.mark(USER_NAMES[name])
@@ -465,7 +536,7 @@ class Accounts:
         use `Authenticator` for passwords that come from the network.
         """
         account = await self.get(name)
-        stored = account.password_hash if account and account.has_password else None
+        stored = account.password_hash if account and account.has_local_password else None
         matches = await self.passwords.verify(stored, password, client=client, account=name)
         return account if account and matches and not account.disabled else None
 
@@ -524,6 +595,7 @@ class Accounts:
     ) -> None:
         """Like `create_reset_token`, with a token of the caller."""
         account, now = await self._changeable(name), self._environment.now()
+        account.check_password_is_local()
         if sent_to not in ("", account.recovery_address):
             raise AccountChanged(tr("The recovery address has been changed in the meantime."))
         authority = await authority_of(self._table, creator, now)
@@ -601,6 +673,7 @@ class Accounts:
             [each.put(self._environment.now()) for each in times],
             reset_token=reset_token,
             revocation=revocation,
+            check=Account.check_password_is_local,
             end_sessions=True,
             password_hash=password_hash,
             default_password=False,
@@ -639,8 +712,18 @@ class Accounts:
         return await self._row(name).get(LAST_LOGIN, 0.0)
 
     async def set_enabled(self, name: str, enabled: bool) -> Account:
-        """Allow or forbid logging in; forbidding ends all sessions and API tokens. Raises NoSuchAccount."""
-        return await self._change(name, None, end_sessions=not enabled, disabled=not enabled)
+        """Allow or forbid logging in; forbidding ends all sessions and API tokens.
+
+        Raises NoSuchAccount, ManagedByDirectory.
+        """
+        return await self._change(
+            name,
+            None,
+            check=_check_not_disabled_by_ldap if enabled else None,
+            end_sessions=not enabled,
+            disabled=not enabled,
+            is_disabled_by_ldap=False,
+        )
 
     @retry_on_conflict
     async def lock(self, name: str, heir: str) -> None:
@@ -732,18 +815,21 @@ class Accounts:
         reset_token: str = "",
         revocation: Revocation | None = None,
         base: Base = NO_BASE,
+        check: Callable[[Account], None] | None = None,
         **changes: str | bool | int | ProviderLink | None,
     ) -> Account:
         """Change fields of an account, and execute `more` operations in the same mutation.
 
         Raise AccountChanged if the account does not have the given version, and InvalidLink if a given
-        `reset_token` is not valid.
+        `reset_token` is not valid. `check` can refuse the change by raising an error.
         """
         account = await self._changeable(name)
         if version not in (None, account.version):
             raise AccountChanged(
                 tr("The account has been changed in the meantime. Please try again.")
             )
+        if check is not None:
+            check(account)
         kept = revocation.applied_to(account) if revocation else account
         changed = msgspec.structs.replace(kept, **base.merge(changes, values_of(kept, changes)))
         operations: list[SubOperation] = [account.if_unchanged, changed.put, *more]
@@ -793,6 +879,13 @@ class Accounts:
 
     def _row(self, name: str) -> Row:
         return USER_ROWS.open(self._table, name)
+
+
+def _check_not_disabled_by_ldap(account: Account) -> None:
+    if account.disabled and account.is_disabled_by_ldap:
+        raise ManagedByDirectory(
+            tr("{name} is disabled or missing in the organisation's directory.", name=account.name)
+        )
 
 
 def _hash_token(token: str) -> str:

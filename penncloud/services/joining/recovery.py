@@ -16,7 +16,7 @@ from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import BadAddress, parse_address
-from penncloud.services.identity.accounts import Account, AccountChanged
+from penncloud.services.identity.accounts import Account, AccountChanged, ManagedByDirectory
 from penncloud.services.identity.administration import reset_link
 from penncloud.services.identity.user_names import plain_signs
 from penncloud.services.mail.feature import MailFeature
@@ -60,7 +60,9 @@ class Recovery:
         """Send a link to the recovery address, if there is one. Raises TooManyAttempts."""
         await self._common.authenticator.count_recovery(name, client_address)
         account = await self._common.accounts.get(name)
-        if account is not None and account.recovery_address and not account.disabled:
+        if account is None or account.disabled or account.ldap_id:
+            return
+        if account.recovery_address:
             # The caller does not wait, because its time would show that there is an address.
             sending = self._send_link(name, account.recovery_address, cloud_url.rstrip("/"))
             Deferred.fromCoroutine(sending).addErrback(
@@ -70,7 +72,7 @@ class Recovery:
     async def _send_link(self, name: str, address: str, cloud_url: str) -> None:
         try:
             token = await self._common.accounts.create_reset_token(name, SYSTEM, sent_to=address)
-        except AccountChanged:
+        except (AccountChanged, ManagedByDirectory):
             return
         paragraphs = (
             tr("Hello {name},", name=name),
