@@ -6,7 +6,7 @@ import re
 
 from playwright.sync_api import expect
 
-from tests.journeys.browser import wait_for
+from tests.journeys.browser import PHONE, wait_for
 from tests.journeys.mail_case import MailCase
 from tests.journeys.scriptless import (
     signed_up,
@@ -51,7 +51,7 @@ class NotificationJourney(MailCase):
         # The alerts come in the order in which a tab learns of them.
         wait_for(page, lambda: alerts, "the alert for the mail")
         yusuf.post_chat("@yara freezer alarm!", "a" * 32)
-        expect(page).to_have_title("(2) Notifications · PennCloud")
+        expect(page).to_have_title("(1) Notifications · PennCloud")
         expect(other.locator(".apps [data-count=chat]")).to_have_text("1")
         wait_for(page, lambda: len(alerts) >= 2, "alerts")
         self.check_page(yara)
@@ -69,5 +69,11 @@ class NotificationJourney(MailCase):
         page.get_by_role("button", name="Clear: yusuf").click()
         expect(other.locator(".bell [data-count]")).to_be_hidden()
         expect(page.get_by_text("Nothing new")).to_be_visible()
-        other.goto(self.origin(yara) + "/mail/inbox/1")
         expect(page).to_have_title("Notifications · PennCloud")
+        other.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        mail = other.get_by_role("navigation", name="Quick access").get_by_role("link", name="Mail")
+        expect(mail.locator("[data-count]")).to_have_text("1")
+        mail.click()
+        expect(other).to_have_title(re.compile(r"^\(1\) Inbox"))
+        other.goto(self.origin(yara) + "/mail/inbox/1")
+        expect(page.locator(".apps [data-count=mail]")).to_be_hidden()

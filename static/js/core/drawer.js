@@ -1,6 +1,9 @@
-// The parts and the sidebar, which are a drawer on a narrow screen.
+// The parts and the sidebar, which are a drawer on a narrow screen, and the bar at its bottom.
 
 import { restoreScroll, saveScroll } from "./navigation.js";
+
+// A browser's own bars take less, when they appear.
+const MIN_KEYBOARD_PX = 150;
 
 const drawer = document.getElementById("drawer");
 const sidebar = () => drawer?.querySelector(".sidebar");
@@ -36,3 +39,24 @@ addEventListener("click", (event) => {
     event.stopImmediatePropagation();
   }
 }, true);
+
+// The keyboard on the screen hides the bar. The focus alone does not: it stays when the keyboard is closed, and if the bar came back
+// at its loss, "Send" would move away under the finger.
+const FIELDS = "input, textarea, [contenteditable], iframe";
+let withoutKeyboard = { width: 0, height: 0 };
+
+function followKeyboard() {
+  const { height, scale } = /** @type {VisualViewport} */ (visualViewport);
+  const size = { width: innerWidth, height: height * scale };
+  const isShorter = size.width === withoutKeyboard.width && withoutKeyboard.height - size.height > MIN_KEYBOARD_PX;
+  const isOpen = isShorter && Boolean(document.activeElement?.matches(FIELDS));
+  document.documentElement.toggleAttribute("data-keyboard", isOpen);
+  if (size.width !== withoutKeyboard.width || size.height > withoutKeyboard.height) {
+    withoutKeyboard = size;
+  }
+}
+
+if (globalThis.visualViewport && matchMedia("(pointer: coarse)").matches) {
+  requestAnimationFrame(followKeyboard);
+  visualViewport?.addEventListener("resize", followKeyboard);
+}

@@ -26,7 +26,7 @@ export function followPlaces() {
     return;
   }
   rememberPlace();
-  document.querySelector(".apps")?.addEventListener("click", (event) => {
+  const follow = (event) => {
     const part = event.target.closest("a:not([aria-current])")?.getAttribute("href");
     const place = part && localStorage.getItem(PREFIX + part);
     if (place && isPlainClick(event)) {
@@ -34,5 +34,6 @@ export function followPlaces() {
       sessionStorage.setItem(RETURNING, part);
       leaveTo(location.origin + place);
     }
-  });
+  };
+  document.querySelectorAll(".apps, .bottom-bar").forEach((links) => links.addEventListener("click", follow));
 }

@@ -14,7 +14,7 @@ const MAX_SHOWN = 99;
 const ownTitles = new Map();
 const requested = new Set(); // keys whose clearing was requested since the last event
 let state = null;
-let total = 0;
+let titleCount = 0;
 
 /** Clear notifications on all devices. `keys` are separated by spaces. */
 export function markRead(keys) {
@@ -25,7 +25,7 @@ const countText = (count) => (count > MAX_SHOWN ? `${MAX_SHOWN}+` : `${count}`);
 
 function showTitle() {
   const own = ownTitles.get(document.title) ?? document.title;
-  const title = total ? `(${countText(total)}) ${own}` : own;
+  const title = titleCount ? `(${countText(titleCount)}) ${own}` : own;
   ownTitles.set(title, own);
   if (title !== document.title) {
     document.title = title;
@@ -33,13 +33,15 @@ function showTitle() {
 }
 
 function showCounts(counts) {
-  for (const badge of document.querySelectorAll(":is(.bar, .apps) [data-count]")) {
+  for (const badge of document.querySelectorAll(":is(.bar, .apps, .bottom-bar) [data-count]")) {
     const count = counts[badge.dataset.count] ?? 0;
     badge.textContent = countText(count);
     badge.hidden = count === 0;
     badge.parentElement.ariaDescription = count ? trn("{count} new", "{count} new", count) : null;
   }
-  total = counts.total ?? 0;
+  // The title has the count of the present part, or outside the parts that of the bell.
+  const part = document.querySelector(".apps [aria-current] [data-count]")?.dataset.count;
+  titleCount = counts[part ?? "notifications"] ?? 0;
   showTitle();
 }
 
@@ -64,12 +66,12 @@ function clearShown() {
 function show(received) {
   state = received;
   requested.clear();
-  // New mail is in the title, where nothing else tells of it. In the bar it has its own count, so the bell leaves it out.
+  // Mail has its own count, so the bell leaves it out.
   const keys = Object.keys(state.urls);
-  const counts = { ...state.counts, notifications: keys.filter((key) => !key.startsWith("mail/")).length, total: keys.length };
+  const counts = { ...state.counts, notifications: keys.filter((key) => !key.startsWith("mail/")).length };
   sessionStorage.setItem(KEY, JSON.stringify(counts));
   showCounts(counts);
-  navigator.setAppBadge?.(total).catch(() => {});
+  navigator.setAppBadge?.(keys.length).catch(() => {});
   clearShown();
   announce(state);
   document.dispatchEvent(new CustomEvent("news", { detail: Object.keys(state.urls) }));
