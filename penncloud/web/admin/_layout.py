@@ -7,7 +7,7 @@ from typing import Any, ClassVar, Final
 
 from attrs import frozen
 
-from penncloud.platform.i18n import Listed, as_sentence, message_of, tr
+from penncloud.platform.i18n import Listed, as_sentence, message_of, tr, trc
 from penncloud.services.base.causes import translate_cause
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
@@ -16,18 +16,34 @@ from penncloud.web.core.sections import Section, current_section
 CSV: Final = "text/csv; charset=utf-8"
 # The console does not open again with a question.
 _QUESTIONS: Final = ("confirm", "delete_owner")
+_PATHS: Final = {"overview": "/admin", "parts": "/admin/settings?section=parts"}
 
 
 @frozen
 class _Tab:
     key: str
     title: str
-    icon: str
     part: str = ""  # without which it is hidden
 
     @property
     def path(self) -> str:
-        return "/admin" if self.key == "overview" else f"/admin/{self.key}"
+        return _PATHS.get(self.key, f"/admin/{self.key}")
+
+
+@frozen
+class _Entry:
+    """A link of the sidebar. It leads to its first tab."""
+
+    title: str
+    icon: str
+    tabs: Sequence[_Tab]
+
+    @staticmethod
+    def single(key: str, title: str, icon: str, part: str = "") -> _Entry:
+        return _Entry(title, icon, [_Tab(key, title, part)])
+
+    def has_tab(self, key: str) -> bool:
+        return any(each.key == key for each in self.tabs)
 
 
 def without_backticks(error: Exception) -> str:
@@ -36,36 +52,45 @@ def without_backticks(error: Exception) -> str:
     return translate_cause(as_sentence(cause)).replace("`", "")
 
 
-def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Tab]]:
-    """Return the links of the sidebar by their heading."""
-    tablets = [_Tab("tablets", tr("Tablets"), "grid")] if has_tablets else []
+def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Entry]]:
+    """Return the links of the sidebar by their heading. A new page is a tab of one of them."""
+    users = [
+        _Tab("users", tr("Users")),
+        _Tab("guests", tr("Guests")),
+        _Tab("addresses", tr("Addresses")),
+    ]
+    settings = [
+        _Tab("settings", tr("General")),
+        _Tab("parts", trc("of the product", "Parts")),
+        _Tab("appearance", tr("Appearance")),
+    ]
+    mail = [
+        _Tab("mail-queue", tr("Mail queue")),
+        _Tab("mail-reports", tr("Mail reports")),
+        _Tab("dns", "DNS"),
+    ]
+    tablets = [_Tab("tablets", tr("Tablets"))] if has_tablets else []
+    servers = [
+        _Tab("servers", tr("Servers")),
+        *tablets,
+        _Tab("cells", tr("Raw data")),
+        _Tab("jobs", tr("Jobs")),
+    ]
     return {
-        "": [_Tab("overview", tr("Overview"), "chart")],
+        "": [_Entry.single("overview", tr("Overview"), "chart")],
         tr("People"): [
-            _Tab("users", tr("Users"), "account"),
-            _Tab("groups", tr("Groups"), "people"),
-            _Tab("guests", tr("Guests"), "globe"),
-            _Tab("addresses", tr("Addresses"), "mail"),
-            _Tab("rooms", tr("Rooms"), "calendar", part="calendars"),
-            _Tab("links", tr("Links"), "link"),
-            _Tab("moves", tr("Move in"), "download"),
+            _Entry(tr("Users"), "account", users),
+            _Entry.single("groups", tr("Groups"), "people"),
+            _Entry.single("rooms", tr("Rooms"), "calendar", part="calendars"),
+            _Entry.single("links", tr("Links"), "link"),
+            _Entry.single("moves", tr("Move in"), "download"),
         ],
         tr("Cloud"): [
-            _Tab("settings", tr("Settings"), "settings"),
-            _Tab("appearance", tr("Appearance"), "picture"),
-            _Tab("backups", tr("Backups"), "archive"),
-            _Tab("dns", "DNS", "globe"),
-        ],
-        tr("Activity"): [
-            _Tab("mail-queue", tr("Mail queue"), "send"),
-            _Tab("mail-reports", tr("Mail reports"), "chart"),
-            _Tab("jobs", tr("Jobs"), "clock"),
-            _Tab("audit", tr("Audit log"), "history"),
-        ],
-        tr("System"): [
-            _Tab("servers", tr("Servers"), "server"),
-            *tablets,
-            _Tab("cells", tr("Raw data"), "table"),
+            _Entry(tr("Settings"), "settings", settings),
+            _Entry(tr("Mail and DNS"), "send", mail),
+            _Entry.single("backups", tr("Backups"), "archive"),
+            _Entry(tr("Servers"), "server", servers),
+            _Entry.single("audit", tr("Audit log"), "history"),
         ],
     }
 

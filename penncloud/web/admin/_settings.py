@@ -42,7 +42,6 @@ class SettingsPages(AdminPages):
     sections = (
         Section("general", tr("General")),
         Section("parts", trc("of the product", "Parts"), ("parts",)),
-        Section("configuration", tr("Configuration")),
     )
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
@@ -68,7 +67,7 @@ class SettingsPages(AdminPages):
             report=report,
             modes=_MODES,
             base_for=partial(base_to_show, values_of(stored, _FIELDS), request.form()),
-            sections=[each for each in self.sections if report or each.key != "configuration"],
+            asks_for_configuration=request.query.text("section", "") == "configuration",
             parts=self._cloud.parts.all,
             parts_base=Base.of(self._cloud.parts.states),
             default_language=stored.language or ENGLISH,
