@@ -11,10 +11,12 @@ from penncloud.web.account import _groups
 from penncloud.web.account._first_steps import MAX_FILE_BYTES, FirstStepPages, OldMailPage
 from penncloud.web.account._oidc import ProviderPages
 from penncloud.web.account._pages import AccountPages, RecoveryPages
+from penncloud.web.account._settings import AccountSettings
 from penncloud.web.account._tokens import TokenPage
 from penncloud.web.account._two_factor import LoginPages, SettingsPages
 from penncloud.web.core.application import FORM_BYTES, Application, ErrorStatuses
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.settings import DATA, DEVICES, ENTRIES
 
 
 def mount(app: Application, context: WebContext) -> None:
@@ -28,13 +30,6 @@ def mount(app: Application, context: WebContext) -> None:
     post("/logout", guests=True)(pages.log_out)
     get("/signup", access="public")(pages.sign_up_form)
     post("/signup", access="public")(pages.sign_up)
-    get("/account")(pages.account)
-    get("/account/export", guests=True)(pages.export)
-    post("/account/password")(pages.change_password)
-    post("/account/recovery")(pages.set_recovery_address)
-    post("/account/sessions/end")(pages.end_session)
-    post("/account/app-passwords")(pages.create_app_password)
-    post("/account/app-passwords/delete")(pages.delete_app_password)
 
     provider = ProviderPages(context)
     refusals: ErrorStatuses = {LinkRefused: 409, UpgradePending: 409}
@@ -51,14 +46,31 @@ def mount(app: Application, context: WebContext) -> None:
     get("/reset", access="public")(recovery.reset_form)
     post("/reset", access="public")(recovery.reset)
 
-    tokens = TokenPage(context)
-    get("/account/tokens")(tokens.show)
-    post("/account/tokens")(tokens.create)
-    post("/account/tokens/revoke")(tokens.revoke)
-
+    _mount_settings(app, context)
     _groups.mount(app, context)
     _mount_two_factor(app, context)
     _mount_first_steps(app, context)
+
+
+def _mount_settings(app: Application, context: WebContext) -> None:
+    get, post = app.route, partial(app.route, methods=["POST"])
+    context.templates.globals["settings_entries"] = ENTRIES
+
+    pages = AccountSettings(context)
+    pages.add_sections()
+    get("/account")(pages.show)
+    get("/account/export", guests=True)(pages.export)
+    post("/account/password")(pages.change_password)
+    post("/account/recovery")(pages.set_recovery_address)
+    post("/account/sessions/end")(pages.end_session)
+    post("/account/app-passwords")(pages.create_app_password)
+    post("/account/app-passwords/delete")(pages.delete_app_password)
+
+    tokens = TokenPage(context)
+    context.settings_sections.add(DEVICES, "account/tokens.html", tokens.read_values, position=60)
+    get("/account/tokens")(tokens.show)
+    post("/account/tokens")(tokens.create)
+    post("/account/tokens/revoke")(tokens.revoke)
 
 
 def _mount_first_steps(app: Application, context: WebContext) -> None:
@@ -67,6 +79,7 @@ def _mount_first_steps(app: Application, context: WebContext) -> None:
     pages, old_mail = FirstStepPages(context), OldMailPage(context)
     post("/account/checklists/hide")(pages.hide)
     get("/account/phone")(pages.phone)
+    context.settings_sections.add(DATA, "account/old_mail.html", old_mail.read_values, position=30)
     get("/account/old-mail")(old_mail.show)
     limit = MAX_FILE_BYTES + FORM_BYTES
     post("/account/old-mail", streamed=True, csrf_in_body=True, max_body_bytes=limit)(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 from tempfile import TemporaryFile
-from typing import IO, Final
+from typing import IO, Any, Final
 from urllib.parse import urlsplit
 
 from penncloud.platform.addresses import is_loopback
@@ -35,11 +35,13 @@ class OldMailPage(Pages):
         super().__init__(context)
         self._importing: set[str] = set()
 
-    def show(self, request: WebRequest, problem: str = "", **result: object) -> bytes:
-        values = {"counts": None, "problems": (), "folder": ""} | result
-        return self._context.page(
-            request, "account/old_mail.html", problem, 400, max_bytes=MAX_FILE_BYTES, **values
+    async def show(self, request: WebRequest, problem: str = "", **result: Any) -> bytes:
+        return await self._context.settings_page(
+            request, "account/old_mail.html", problem, **result
         )
+
+    async def read_values(self, request: WebRequest) -> dict[str, Any]:
+        return {"counts": None, "folder": "", "max_bytes": MAX_FILE_BYTES}
 
     async def upload(self, request: WebRequest) -> bytes:
         user = request.login.name
@@ -58,7 +60,7 @@ class OldMailPage(Pages):
         try:
             await importer.run(UploadedMail(file, folder))
         except SourceError as error:
-            return self.show(
+            return await self.show(
                 request,
                 tr("“{name}” cannot be imported: {reason}.", name=file.name, reason=error),
                 folder=folder,
@@ -68,9 +70,9 @@ class OldMailPage(Pages):
                 "{reason} Import the file again to add the remaining messages.",
                 reason=sentence(error),
             )
-            return self.show(request, problem, folder=folder)
+            return await self.show(request, problem, folder=folder)
         problems = [*ledger.failures, *ledger.notes]
-        return self.show(request, counts=ledger.total, problems=problems, folder=folder)
+        return await self.show(request, counts=ledger.total, problems=problems, folder=folder)
 
     async def _receive(self, request: WebRequest, spool: IO[bytes]) -> tuple[File, str]:
         """Return the file and the folder of the form. The CSRF token has to precede the file."""

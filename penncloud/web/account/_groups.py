@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.identity.accounts import BadName, NoSuchAccount
 from penncloud.services.identity.administration import OwnGroups
@@ -12,10 +14,12 @@ from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.group_members import DONE, members_page
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.settings import PROFILE
 
 
 def mount(app: Application, context: WebContext) -> None:
     pages = _GroupPages(context)
+    context.settings_sections.add(PROFILE, "account/groups.html", pages.read_values, position=20)
     errors: ErrorStatuses = {NoSuchGroup: 404, NotAllowed: 403}
     app.route("/account/groups")(pages.groups)
     app.route("/account/groups/<name>", errors=errors)(pages.show)
@@ -25,8 +29,10 @@ def mount(app: Application, context: WebContext) -> None:
 
 class _GroupPages(Pages):
     async def groups(self, request: WebRequest) -> bytes:
-        groups = await self._own(request).all()
-        return self._context.page(request, "account/groups.html", groups=groups)
+        return await self._context.settings_page(request, "account/groups.html")
+
+    async def read_values(self, request: WebRequest) -> dict[str, Any]:
+        return {"groups": await self._own(request).all()}
 
     async def show(self, request: WebRequest, name: str, problem: str = "") -> bytes:
         group = await self._own(request).get(name)

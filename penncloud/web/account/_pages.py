@@ -1,4 +1,4 @@
-"""Accounts in the browser: sign-up, login, changed and forgotten passwords, sessions and app passwords."""
+"""Accounts in the browser: sign-up, login and forgotten passwords."""
 
 from __future__ import annotations
 
@@ -6,50 +6,20 @@ import math
 from typing import Final
 
 from penncloud.platform.i18n import message_of, tr
-from penncloud.platform.i18n.locales import names_of
 from penncloud.rpc.registration import SERVING_TARGET
-from penncloud.services.base.edits import Base
 from penncloud.services.base.throttle import TooManyAttempts
-from penncloud.services.identity.accounts import AccountChanged, BadName, InvalidLink, NameTaken
+from penncloud.services.identity.accounts import BadName, InvalidLink, NameTaken
 from penncloud.services.identity.credentials import ResetLink
 from penncloud.services.identity.invitations import InvalidInvitation
-from penncloud.services.identity.logins.app_passwords import TooManyPasswords
-from penncloud.services.identity.logins.device_labels import device_label
-from penncloud.services.identity.oidc.provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.services.identity.regions import region_label
-from penncloud.services.joining.recovery import BadRecoveryAddress
 from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.account._login import LoginSteps
-from penncloud.web.core.application import json_response, see_other, send_download
-from penncloud.web.core.edits import ask_on_conflict, read_base
+from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
-from penncloud.web.core.sections import Section, current_section
 from penncloud.web.core.security import local_path
 
 _PROBE_DEADLINE_S: Final = 2.0
-# Confirmations on the account page.
-_DONE: Final = {
-    "password-changed": tr("Password changed. All other devices have been logged out."),
-    "revoked": tr(
-        "Password changed. All other access to your account has ended, except second factors."
-    ),
-    "app-password-deleted": tr("App password deleted."),
-    "linked": tr("Your account is linked."),
-    "logged-out": tr("Logged out."),
-    "recovery": tr("Recovery address saved."),
-}
-_SECTIONS: Final = (
-    Section("account", tr("Account")),
-    Section(
-        "security",
-        tr("Security"),
-        ("password", "password-changed", "revoked", "recovery", "linked"),
-    ),
-    Section("apps", tr("Apps"), ("app-passwords", "app-password-deleted")),
-    Section("devices", tr("Devices"), ("logged-out",)),
-)
 
 
 class AccountPages(LoginSteps):
@@ -151,99 +121,6 @@ class AccountPages(LoginSteps):
             )
             return await self._sign_up_page(request, invitation, name, text)
         return await self._continue_login(request, account)
-
-    async def account(
-        self, request: WebRequest, problem: str = "", new_app_password: str = ""
-    ) -> bytes:
-        name = request.login.name
-        account = await self._cloud.accounts.get(name)
-        assert account is not None
-        person = request.login.person
-        return self._context.page(
-            request,
-            "account/account.html",
-            section=current_section(request, _SECTIONS),
-            account=account,
-            recovery_base=Base.of({"address": account.recovery_address}),
-            provider=self._provider_name,
-            issuer=plain_issuer(self._context.config.oidc_issuer),
-            problem=problem,
-            done=_DONE.get(request.query.text("done", ""), ""),
-            revokes=bool(problem and request.form().text("revoke", "")),
-            new_app_password=new_app_password,
-            device_label=device_label,
-            language_name=person.language and names_of(person.language)[0],
-            region_name=person.region and region_label(person.region),
-            sessions=await self._cloud.sessions.all(name),
-            app_passwords=await self._cloud.authenticator.app_passwords.all(name),
-            usage=await self._cloud.quotas.usage(name),
-            chat_bytes=await self._chat_bytes(name),
-            min_characters=MIN_CHARACTERS,
-        )
-
-    async def export(self, request: WebRequest) -> None:
-        """Send all data of the account."""
-        name = request.login.name
-        pieces = self._cloud.exports.zip(name, actor=name)
-        await send_download(request, f"penncloud-{name}.zip", "application/zip", pieces)
-
-    async def create_app_password(self, request: WebRequest) -> bytes:
-        """Show a new app password. It is not shown again."""
-        label = request.form().text("label", "").strip() or "App"
-        try:
-            password = await self._cloud.ways_in.create_app_password(
-                request.login.name, label, request.login
-            )
-        except TooManyPasswords as error:
-            return await self.account(request, message_of(error))
-        return await self.account(request, new_app_password=password)
-
-    async def delete_app_password(self, request: WebRequest) -> bytes:
-        await self._cloud.authenticator.app_passwords.revoke(
-            request.login.name, request.form().text("id")
-        )
-        return see_other(request, "/account?done=app-password-deleted")
-
-    async def end_session(self, request: WebRequest) -> bytes:
-        """End a session of the user, or all others."""
-        session_id, sessions = request.form().text("id"), self._cloud.sessions
-        if session_id == "others":
-            await sessions.end_others(request.login)
-        else:
-            await sessions.end_by_id(request.login.name, session_id)
-        return see_other(request, "/account?done=logged-out")
-
-    async def set_recovery_address(self, request: WebRequest) -> bytes:
-        """Set or remove the recovery address, which gives access to the account. So it needs the password."""
-        form, name = request.form(), request.login.name
-        typed = form.text("address", "").strip()
-        account = await self._verify_password(request, name, form.text("password", ""))
-        if account is None:
-            return await self.account(request, tr("The current password is incorrect."))
-        secrets = {"password": tr("Current password")}
-        try:
-            with ask_on_conflict({"address": tr("Recovery address")}, form, secrets=secrets):
-                await self._joining.recovery.set_address(account, typed, read_base(form))
-        except (AccountChanged, BadRecoveryAddress) as error:
-            return await self.account(request, message_of(error))
-        return see_other(request, "/account?done=recovery")
-
-    async def change_password(self, request: WebRequest) -> bytes:
-        form = request.form()
-        login = request.login
-        new = form.text("new", "")
-        if new != form.text("again", ""):
-            return await self.account(request, tr("The new passwords don't match."))
-        account = await self._verify_password(request, login.name, form.text("old", ""))
-        if account is None:
-            return await self.account(request, tr("The current password is incorrect."))
-        revokes = bool(form.text("revoke", ""))
-        try:
-            account = await self._cloud.revocations.change_password(account, new, revokes=revokes)
-        except (AccountChanged, BadPassword) as error:
-            return await self.account(request, message_of(error))
-        await self._begin_session(request, account)
-        return see_other(request, f"/account?done={'revoked' if revokes else 'password-changed'}")
 
     async def _sign_up_page(
         self, request: WebRequest, invitation: str, name: str = "", problem: str = ""

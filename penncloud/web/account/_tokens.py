@@ -1,9 +1,9 @@
-"""The page on which users create and revoke their API tokens."""
+"""The section of the settings in which users create and revoke their API tokens."""
 
 from __future__ import annotations
 
 import contextlib
-from typing import Final
+from typing import Any, Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.throttle import TooManyAttempts
@@ -40,24 +40,32 @@ class TokenPage(LoginSteps):
     async def show(
         self, request: WebRequest, problem: str = "", status: int = 400, new_token: str = ""
     ) -> bytes:
-        context, tokens = self._context, self._cloud.api_tokens
-        scopes = [each for each in tokens.scopes if each != ADMIN_SCOPE or request.login.is_admin]
-        account = await self._own_account(request)
-        return context.page(
+        return await self._context.settings_page(
             request,
             "account/tokens.html",
             problem,
             status,
-            tokens=await tokens.all(request.login.name),
-            scopes={each: self._explain(each) for each in scopes if self._cloud.parts.is_on(each)},
             entered=request.form() if problem else Form({}),
-            now=context.environment.now(),
             new_token=new_token,
-            has_password=account.has_password,
-            provider=self._provider_name if account.is_linked else "",
-            is_confirmed=await self._has_passed_provider(request),
             done=tr("Token revoked.") if request.query.text("done", "") else "",
         )
+
+    async def read_values(self, request: WebRequest) -> dict[str, Any]:
+        tokens = self._cloud.api_tokens
+        scopes = [each for each in tokens.scopes if each != ADMIN_SCOPE or request.login.is_admin]
+        account = await self._own_account(request)
+        return {
+            "tokens": await tokens.all(request.login.name),
+            "scopes": {
+                each: self._explain(each) for each in scopes if self._cloud.parts.is_on(each)
+            },
+            "entered": Form({}),
+            "now": self._context.environment.now(),
+            "new_token": "",
+            "has_password": account.has_password,
+            "provider": self._provider_name if account.is_linked else "",
+            "is_confirmed": await self._has_passed_provider(request),
+        }
 
     async def create(self, request: WebRequest) -> bytes:
         """Show a new token. It outlasts the session, so it needs the password or the provider again."""

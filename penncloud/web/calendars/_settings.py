@@ -37,6 +37,7 @@ from penncloud.web.core.context import Pages
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.settings import CALENDAR
 
 
 def _hours_text(hours: tuple[time, time]) -> str:
@@ -44,6 +45,7 @@ def _hours_text(hours: tuple[time, time]) -> str:
     return tr("{start} to {end}", start=start, end=end)
 
 
+_PREFERENCES: Final = "calendars/preferences.html"
 _LABELS: Final[dict[str, str | Shown]] = {
     "title": tr("Name"),
     "color": Shown(tr("Color"), lambda color: COLORS.get(color, tr("As set in an app"))),
@@ -181,12 +183,13 @@ class SettingsPages(Pages):
 
 class PreferencePages(Pages):
     def mount(self, app: Application) -> None:
+        self._context.settings_sections.add(CALENDAR, _PREFERENCES, self._read, position=10)
         app.route("/calendar/preferences")(self.show)
         app.route("/calendar/preferences", methods=["POST"])(self.save)
 
     async def show(self, request: WebRequest) -> bytes:
-        chosen = await preferences_of(self._cloud.calendars, request.login.name)
-        return await self._page(request, chosen, Base.of(chosen.edited_values))
+        done = tr("Saved.") if request.query.text("saved", "") else ""
+        return await self._context.settings_page(request, _PREFERENCES, done=done)
 
     async def save(self, request: WebRequest) -> bytes:
         form = request.form()
@@ -201,22 +204,14 @@ class PreferencePages(Pages):
             with ask_on_conflict(_LABELS, form):
                 await set_preferences(self._cloud.calendars, request.login.name, chosen, base)
         except BadCollection as error:
-            return await self._page(request, chosen, base, sentence(error))
+            return await self._context.settings_page(
+                request, _PREFERENCES, sentence(error), chosen=chosen, base=base
+            )
         return see_other(request, "/calendar/preferences?saved=1")
 
-    async def _page(
-        self, request: WebRequest, chosen: Preferences, base: Base, problem: str = ""
-    ) -> bytes:
-        done = tr("Saved.") if request.query.text("saved", "") else ""
-        return self._context.page(
-            request,
-            "calendars/preferences.html",
-            problem,
-            sidebar=await read_sidebar(self._context, request),
-            chosen=chosen,
-            base=base,
-            done=done,
-        )
+    async def _read(self, request: WebRequest) -> dict[str, Any]:
+        chosen = await preferences_of(self._cloud.calendars, request.login.name)
+        return {"chosen": chosen, "base": Base.of(chosen.edited_values)}
 
 
 def _clock(text: str) -> time:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Any, Final
 from urllib.parse import SplitResult
 
@@ -17,6 +17,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import reader_locale
 from penncloud.platform.i18n.catalogues import ENGLISH, catalogue_of
 from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.services.base.concurrency import gather
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.admin import Administration
 from penncloud.services.cluster.cell_browser import CellBrowser
@@ -32,6 +33,7 @@ from penncloud.web.core.home_cards import HomeCards
 from penncloud.web.core.languages import locale_of, note_browser
 from penncloud.web.core.rendering import create_templates, in_language
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.settings import Entry, SettingsSection, SettingsSections
 
 # Pieces that `long_page` renders in one step. Jinja yields about two for each row of a table.
 _PIECES_PER_STEP: Final = 16
@@ -135,6 +137,7 @@ class WebContext:
     endpoints: list[Endpoint] = field(factory=list)  # of the JSON API
     link_previews: LinkPreviews = field(init=False)
     home_cards: HomeCards = field(init=False)
+    settings_sections: SettingsSections = field(init=False)
     _templates: dict[str, Templates] = field(init=False)
 
     def __attrs_post_init__(self) -> None:
@@ -144,6 +147,7 @@ class WebContext:
         self.navigation = Navigation(icons.shapes, self.gates)
         self.link_previews = LinkPreviews(self.gates)
         self.home_cards = HomeCards(self.gates)
+        self.settings_sections = SettingsSections(self.gates)
 
     @property
     def templates(self) -> Templates:
@@ -201,6 +205,44 @@ class WebContext:
         common = self._begin_page(request, template, problem)
         html = self.templates.get_template(template).render(common | values)
         return self.join_statics(html.encode())
+
+    async def settings_page(
+        self,
+        request: WebRequest,
+        template: str,
+        problem: str = "",
+        problem_status: int = 400,
+        *,
+        done: str = "",
+        hidden_entries: Sequence[Entry] = (),
+        **values: Any,
+    ) -> bytes:
+        """Render the entry of the settings that has the section `template`, and open it there.
+
+        Only that section gets `problem` and `values`, which take precedence over those that it reads.
+        `done` confirms an action. An anchor in the address can open one of the `hidden_entries`.
+        """
+
+        async def render(section: SettingsSection) -> tuple[SettingsSection, Markup]:
+            known = {**common, **await section.read_values(request)}
+            if section.template == template:
+                known.update(values, problem=problem)
+            return section, self.part(section.template, **known)
+
+        common = self._begin_page(request, template, "")
+        entries = [self.settings_sections.entry_of(template), *hidden_entries]
+        shown = [each for entry in entries for each in self.settings_sections.shown_in(entry)]
+        return self.page(
+            request,
+            "account/settings.html",
+            problem,
+            problem_status,
+            entries=entries,
+            sections=await gather(map(render, shown)),
+            asked=template,
+            done=done,
+            help_url=common["help_url"],
+        )
 
     def part(self, template: str, **values: Any) -> Markup:
         """Render a part of a page. It can use only `values`, so it can be kept for other requests."""

@@ -3,8 +3,8 @@
     with context.gates.of("lists"):
         app.route("/lists/<name>")(pages.show)
 
-This applies to the routes, endpoints, topics, link previews, navigation entries and cards of the home page
-that are added in the block. The server mounts the package of each feature in such a block.
+This applies to the routes, endpoints, topics, link previews, navigation entries, cards of the home page and
+sections of the settings that are added in the block. The server mounts each feature in such a block.
 """
 
 from __future__ import annotations

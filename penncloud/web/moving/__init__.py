@@ -11,6 +11,7 @@ from penncloud.services.moving.plans.people_lists import MAX_LIST_BYTES
 from penncloud.services.moving.plans.systems import BadMove
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.settings import DATA
 from penncloud.web.moving._forms import FormPages
 from penncloud.web.moving._progress import ProgressPages
 
@@ -27,6 +28,8 @@ def _mount(app: Application, context: WebContext, *, is_own: bool) -> None:
     get = partial(app.route, access="user" if is_own else "admin", errors=_ERRORS)
     post = partial(get, methods=["POST"])
     root = pages.root
+    if is_own:
+        context.settings_sections.add(DATA, "moving/section.html", pages.read_list, position=20)
 
     get(root)(pages.index)
     for url in (f"{root}/new", f"{root}/<move_id>/change"):

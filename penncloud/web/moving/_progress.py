@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Final
+from typing import Any, Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import as_sentence, tr
@@ -23,9 +23,14 @@ _QUESTIONS: Final = ("switch-all", "finish", "cancel", "delete")
 
 class ProgressPages(MovePages):
     async def index(self, request: WebRequest) -> bytes:
+        if self._is_own:
+            return await self._context.settings_page(request, "moving/section.html")
+        return self._page(request, "index", **await self.read_list(request))
+
+    async def read_list(self, request: WebRequest) -> dict[str, Any]:
         moves = self._moves(request)
         results = await moves.results() if self._is_own else []
-        return self._page(request, "index", moves=await moves.all(), results=results)
+        return {"moves": await moves.all(), "results": results, "root": self.root}
 
     async def show(
         self, request: WebRequest, move_id: str, error: PennCloudError | None = None

@@ -19,6 +19,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Body, Name, Refusal
 from penncloud.web.core.home_cards import HomeCard, Visit
+from penncloud.web.core.settings import NOTIFICATIONS
 from penncloud.web.notifications._live import NewsTopic
 from penncloud.web.notifications._pages import NotificationPages, list_values
 
@@ -63,6 +64,9 @@ def mount(app: Application, context: WebContext) -> None:
     context.home_cards.add(_home_card(context))
     api.mount(app, context)
     pages = NotificationPages(context)
+    sections = context.settings_sections
+    sections.add(NOTIFICATIONS, "notifications/alerts.html", position=20)
+    sections.add(NOTIFICATIONS, "notifications/settings.html", pages.read_settings, position=30)
     app.route("/notifications", guests=True)(pages.show)
     app.route("/notifications/list", guests=True)(pages.fragment)
     app.route("/notifications/state", guests=True)(pages.state)

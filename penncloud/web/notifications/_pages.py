@@ -18,11 +18,9 @@ from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.sections import Section, current_section
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.notifications._live import state_of
 
-_SECTIONS: Final = Section("general", tr("General")), Section("kinds", tr("Kinds"))
 _LEVELS: Final = {
     "alert": tr("Alert me"),
     "silent": tr("Only list and count"),
@@ -107,21 +105,30 @@ class NotificationPages(Pages):
     ) -> bytes:
         if request.login.is_guest:
             return see_other(request, "/guest/account")
+        done = tr("Saved.") if request.query.text("saved", "") else ""
+        entered: dict[str, Any] = {"settings": typed} if typed else {}
+        return await self._context.settings_page(
+            request, "notifications/settings.html", problem, done=done, **entered
+        )
+
+    async def read_settings(self, request: WebRequest) -> dict[str, Any]:
         user = request.login.name
         stored, account = await both(
             self._feature.choices.get(user), get_account(self._cloud.table, user)
         )
-        return self._context.page(
-            request,
-            "notifications/settings.html",
-            problem,
-            sections=_SECTIONS,
-            section=current_section(request, _SECTIONS),
-            settings=typed or stored,
-            base=base_to_show(edited_values(stored, stored.levels), request.form(), "missed_mail"),
-            levels=_LEVELS,
-            zone=str(time_zone(request)),
-            kinds=self._cloud.notifications.shown_kinds,
-            recovery_address=account.recovery_address,
-            done=tr("Saved.") if request.query.text("saved", "") else "",
-        )
+        kinds = self._cloud.notifications.shown_kinds
+        return {
+            "settings": stored,
+            "base": base_to_show(
+                edited_values(stored, stored.levels), request.form(), "missed_mail"
+            ),
+            "levels": _LEVELS,
+            "zone": str(time_zone(request)),
+            "kinds": kinds,
+            "kinds_by_level": {
+                level: [each.label for each in kinds if stored.level(each.name) == level]
+                for level in _LEVELS
+            },
+            "shows_kinds": request.query.text("section", "") == "kinds",
+            "recovery_address": account.recovery_address,
+        }

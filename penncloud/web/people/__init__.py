@@ -12,6 +12,7 @@ from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.settings import PROFILE
 from penncloud.web.people import _api, _presence
 from penncloud.web.people._field import FieldRoutes
 from penncloud.web.people._profile import ProfilePages
@@ -27,6 +28,7 @@ def mount(app: Application, context: WebContext) -> None:
         app.route(f"/people/{kind}/chips", methods=["POST"])(field.chips)
 
     pages = ProfilePages(context)
+    context.settings_sections.add(PROFILE, "people/profile_form.html", pages.read_own, position=10)
     get = partial(app.route, errors={NoSuchAccount: 404, AccountLeaving: 409})
     post = partial(get, methods=["POST"], csrf_in_body=True, max_body_bytes=_MAX_FORM_BYTES)
     get("/people/<name>/photo", guests=True)(pages.photo)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -44,8 +44,10 @@ class ProfilePages(Pages):
     """Without `name`, a route is for the user's own profile."""
 
     async def show(self, request: WebRequest, name: str = "") -> bytes:
-        person = await self._person(request, name)
-        return self._page(request, person, person, Base.of(values_of(person, _FIELDS)))
+        return await self._page(request, name, _form_values(await self._person(request, name)))
+
+    async def read_own(self, request: WebRequest) -> dict[str, Any]:
+        return _form_values(request.login.person)
 
     async def change(self, request: WebRequest, name: str = "") -> bytes:
         """Save the fields that the form has, or none of them."""
@@ -72,7 +74,8 @@ class ProfilePages(Pages):
                 photo = await make_photo(self._context.renderer, actor, picture)
                 changes = replace(changes, photo=photo)
         except BadProfile as error:
-            return self._page(request, person, typed, base, sentence(error))
+            values = _form_values(person) | {"typed": typed, "base": base}
+            return await self._page(request, name, values, sentence(error))
         with ask_on_conflict(_FIELDS, form, has_file=bool(picture)):
             await self._cloud.user_admin.change_profile(actor, person.name, changes, base)
         path = f"/admin/users/{person.name}/profile" if name else "/account/profile"
@@ -117,20 +120,25 @@ class ProfilePages(Pages):
         account = await get_account(self._cloud.table, self._user_name(name))
         return await self._cloud.people.get(account.name)
 
-    def _page(
-        self, request: WebRequest, person: Person, typed: Person, base: Base, problem: str = ""
+    async def _page(
+        self, request: WebRequest, name: str, values: dict[str, Any], problem: str = ""
     ) -> bytes:
-        return self._context.page(
-            request,
-            "people/profile.html",
-            problem,
-            who=person,
-            typed=typed,
-            base=base,
-            languages={each: names_of(each)[0] for each in languages()},
-            regions={each: region_label(each) for each in (*REGIONS, person.region) if each},
-            zones=city_zones(),
-            done=tr("Profile saved.") if request.query.text("saved", "") else "",
-            max_name_chars=MAX_FULL_NAME_CHARS,
-            max_bytes=MAX_PICTURE_BYTES,
+        done = tr("Profile saved.") if request.query.text("saved", "") else ""
+        if name:
+            return self._context.page(request, "people/profile.html", problem, done=done, **values)
+        return await self._context.settings_page(
+            request, "people/profile_form.html", problem, done=done, **values
         )
+
+
+def _form_values(person: Person) -> dict[str, Any]:
+    return {
+        "who": person,
+        "typed": person,
+        "base": Base.of(values_of(person, _FIELDS)),
+        "languages": {each: names_of(each)[0] for each in languages()},
+        "regions": {each: region_label(each) for each in (*REGIONS, person.region) if each},
+        "zones": city_zones(),
+        "max_name_chars": MAX_FULL_NAME_CHARS,
+        "max_bytes": MAX_PICTURE_BYTES,
+    }

@@ -1,9 +1,9 @@
-"""The devices that get push messages: their page in the account, and their endpoints in the API."""
+"""The devices that get push messages: their section of the settings, and their endpoints in the API."""
 
 from __future__ import annotations
 
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.identity.logins.device_labels import device_label
@@ -16,6 +16,7 @@ from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Name, Page, Paging, Refusal
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.settings import NOTIFICATIONS
 
 _DONE: Final = {
     "removed": tr("The device gets no more push messages."),
@@ -52,18 +53,19 @@ def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     post = partial(app.route, methods=["POST"], errors={BadSubscription: 400, NoSuchDevice: 404})
 
+    async def read_devices(request: WebRequest) -> dict[str, Any]:
+        return {
+            "devices": await push.devices.listed(request.login.name),
+            "device_label": device_label,
+            "own_id": device_id(request.login.id),
+        }
+
+    context.settings_sections.add(NOTIFICATIONS, "push/devices.html", read_devices, position=10)
+
     @app.route("/account/push")
     async def show(request: WebRequest, problem: str = "") -> bytes:
-        return context.page(
-            request,
-            "push/devices.html",
-            problem,
-            409,
-            done=_DONE.get(request.query.text("done", ""), ""),
-            devices=await push.devices.listed(request.login.name),
-            device_label=device_label,
-            own_id=device_id(request.login.id),
-        )
+        done = _DONE.get(request.query.text("done", ""), "")
+        return await context.settings_page(request, "push/devices.html", problem, 409, done=done)
 
     @app.route("/account/push/state")
     async def state(request: WebRequest) -> bytes:

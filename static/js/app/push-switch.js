@@ -2,6 +2,7 @@
 
 import { RequestFailed } from "../core/http.js";
 import { tr } from "../core/i18n.js";
+import { updateLiveParts } from "../core/live-parts.js";
 import { pushState, subscribeToPush, unsubscribeFromPush } from "./push.js";
 
 const root = /** @type {HTMLElement} */ (document.querySelector("[data-push]"));
@@ -30,11 +31,8 @@ async function toggle() {
   } else if ((await Notification.requestPermission()) === "granted") { // Safari asks only directly after a click.
     await subscribeToPush();
   }
-  if (document.querySelector("[data-push-devices]")) {
-    location.replace("/account/push");
-  } else {
-    await showState();
-  }
+  await updateLiveParts("/account/push");
+  await showState();
 }
 
 button.addEventListener("click", () => toggle().catch(showProblem).then(() => button.focus()));

@@ -1,5 +1,6 @@
-// Lets the navigation and the heading name the section that an anchor, such as /account#password, has opened.
+// Pages of settings: shows the section that the address or a sent form is about.
 
+/** Let the navigation and the heading name the section that an anchor, such as /account#password, has opened. */
 function markSection() {
   const target = document.getElementById(location.hash.slice(1));
   const section = target?.closest(".page-section") ?? document.querySelector(".page-section.current");
@@ -8,9 +9,13 @@ function markSection() {
   link?.setAttribute("aria-current", "page");
   const heading = document.querySelector("[data-section-title]");
   if (link && heading) {
+    document.title = document.title.replace(heading.textContent ?? "", link.textContent ?? "");
     heading.textContent = link.textContent;
   }
 }
 
 addEventListener("hashchange", markSection);
 markSection();
+if (!location.hash && /** @type {PerformanceNavigationTiming} */ (performance.getEntriesByType("navigation")[0])?.type === "navigate") {
+  [...document.querySelectorAll("[data-asked]")].at(-1)?.scrollIntoView();
+}
