@@ -30,6 +30,8 @@ class SectionTests(ApiCase):
             "/account/old-mail": "Your data",
             "/account/moves": "Your data",
             "/account/moves/new?from=imap": "Your data",
+            "/mail/settings": "Mail",
+            "/mail/settings/filter": "Mail",
             "/calendar/preferences": "Calendar",
             "/admin/guests": "Users",
             "/admin/appearance": "Settings",

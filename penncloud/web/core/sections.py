@@ -14,11 +14,15 @@ from penncloud.web.core.request import WebRequest
 
 @frozen
 class Section:
-    """`actions` lead back to the section: the last part of a form's path, or its argument `done`."""
+    """`actions` lead back to the section: the last part of a form's path, or its argument `done`.
+
+    If it `is_unscripted`, only a browser without scripts shows its tab.
+    """
 
     key: str
     title: str
     actions: tuple[str, ...] = ()
+    is_unscripted: bool = False
 
 
 def current_section(request: WebRequest, sections: Sequence[Section]) -> Section:

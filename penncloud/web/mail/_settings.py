@@ -40,13 +40,17 @@ from penncloud.web.mail._signatures import save_signature
 _MAX_TEXT_CHARS: Final = 10_000
 _DAY_S: Final = 86400
 _SECTIONS: Final = (
-    Section("general", tr("General")),
     Section("signature", tr("Signature"), ("signature",)),
-    Section("folders", tr("Folders"), ("folders",)),
-    Section("labels", tr("Labels"), ("labels",)),
+    Section("folders", tr("Folders"), ("folders",), is_unscripted=True),
+    Section("labels", tr("Labels"), ("labels",), is_unscripted=True),
     Section("filters", tr("Filters"), ("filters", "junk")),
     Section("forwarding", tr("Forwarding"), ("forwarding",)),
     Section("vacation", tr("Vacation reply"), ("vacation",)),
+)
+_OWN_SECTIONS: Final = (Section("general", trc("settings of mail", "Reading")), *_SECTIONS)
+_SHARED_SECTIONS: Final = (
+    Section("general", tr("Name")),
+    *(each for each in _SECTIONS if each.key != "forwarding"),
 )
 
 
@@ -79,9 +83,7 @@ class SettingsPages(MailPages):
         """Show the settings with one section open. After a problem, the `entered` forms keep the input."""
         mailbox = self._editable(request)
         settings, signatures = await read_with_signatures(mailbox)
-        sections = [
-            x for x in _SECTIONS if x.key != "forwarding" or not place_of(request).is_shared
-        ]
+        sections = _SHARED_SECTIONS if place_of(request).is_shared else _OWN_SECTIONS
         vacation = settings.vacation
         today = self._context.environment.now()
         return self._context.page(
@@ -89,7 +91,7 @@ class SettingsPages(MailPages):
             "mail/settings.html",
             **await self._frame(request),
             **values,
-            view_id="settings",
+            done=tr("Saved.") if request.query.text("saved", "") else "",
             sections=sections,
             section=current_section(request, sections),
             settings=settings,
@@ -97,6 +99,7 @@ class SettingsPages(MailPages):
             min_junk=MIN_JUNK,
             min_good=MIN_GOOD,
             entered=entered,
+            is_vacation_entered=entered_vacation is not None,
             is_away=vacation is not None and vacation.includes(today),
             has_vacation=vacation is not None and today < vacation.until,
             vacation=entered_vacation or _VacationForm.of(vacation, today, time_zone(request)),
@@ -137,7 +140,7 @@ class SettingsPages(MailPages):
         """Switch the reading pane on if the field `show` is not empty, or off."""
         mailbox = self._editable(request)
         await mailbox.folder_list.set_reading_pane(is_shown=bool(request.form().text("show", "")))
-        return see_other(request, "/mail/settings")
+        return to_settings(request)
 
     async def change_signature(self, request: WebRequest) -> bytes:
         form = request.form()
@@ -260,4 +263,6 @@ def _day(text: str) -> date | None:
 
 
 def to_settings(request: WebRequest, section: str = "") -> bytes:
-    return see_other(request, f"{place_of(request).url}/settings{section and '#'}{section}")
+    """Redirect to a section. After the button `save`, the page confirms the change."""
+    query = "?saved=1" if request.form().text("save", "") else ""
+    return see_other(request, f"{place_of(request).url}/settings{query}{section and '#'}{section}")

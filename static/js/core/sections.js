@@ -19,3 +19,8 @@ markSection();
 if (!location.hash && /** @type {PerformanceNavigationTiming} */ (performance.getEntriesByType("navigation")[0])?.type === "navigate") {
   [...document.querySelectorAll("[data-asked]")].at(-1)?.scrollIntoView();
 }
+
+// While the main switch of a form is off, its other fields are hidden, and can stay empty.
+for (const field of /** @type {NodeListOf<HTMLInputElement>} */ (document.querySelectorAll("[data-main-switch]"))) {
+  field.form?.addEventListener("click", () => field.form?.toggleAttribute("novalidate", !field.checked));
+}
