@@ -2,7 +2,9 @@
 
 import { region, tr } from "./i18n.js";
 
-const DAY_MS = 24 * 3600 * 1000;
+const MINUTE_MS = 60_000;
+const HALF_DAY_MS = 12 * 3600 * 1000;
+const MAX_KEPT_TEXTS = 500;
 const YEAR_S = 365 * 24 * 3600;
 const WITHOUT_ZONE = /^\d{4}-\d\d-\d\d(T[\d:]+)?$/;
 
@@ -20,10 +22,22 @@ function chosenZone() {
 
 const timeZone = chosenZone();
 
-/** Creating a format is slow, and a page uses few of them. */
+/** Creating a format is slow, and a page uses few of them. A list asks for the same times again and again. */
 function format(options) {
   let created;
-  return { format: (date) => (created ??= new Intl.DateTimeFormat(region, { timeZone, ...options })).format(date) };
+  const texts = new Map();
+  return {
+    format(date) {
+      if (texts.size > MAX_KEPT_TEXTS) {
+        texts.clear();
+      }
+      if (!texts.has(Number(date))) {
+        created ??= new Intl.DateTimeFormat(region, { timeZone, ...options });
+        texts.set(Number(date), created.format(date));
+      }
+      return texts.get(Number(date));
+    },
+  };
 }
 
 const short = format({ hour: "numeric", minute: "2-digit" });
@@ -43,30 +57,32 @@ const styles = {
   exact: full,
 };
 
+const thisMinute = () => Math.floor(Date.now() / MINUTE_MS) * MINUTE_MS;
+
+/** Return "Today" or "Yesterday" for a text of `dateOnly`, if it is one of them. A day can have 23 or 25 hours. */
+function recentDay(text) {
+  const now = thisMinute();
+  const [today, yesterday] = new Set([0, 1, 2, 3].map((halves) => dateOnly.format(now - halves * HALF_DAY_MS)));
+  return { [today]: tr("Today"), [yesterday]: tr("Yesterday") }[text];
+}
+
 /** Return the time of today, or the date, with its time unless `isShort`. */
 function timeText(date, isShort) {
-  const now = new Date();
+  const now = thisMinute();
   if (dateOnly.format(date) === dateOnly.format(now)) {
     return short.format(date);
   }
   const isThisYear = yearOnly.format(date) === yearOnly.format(now);
   if (isShort) {
-    return (isThisYear ? dayOnly : dateOnly).format(date);
+    return recentDay(dateOnly.format(date)) ?? (isThisYear ? dayOnly : dateOnly).format(date);
   }
   return isThisYear ? day.format(date) : withYear.format(date);
 }
 
 /** Return the date as a heading, such as tr("Today") or "Monday, 3 May". */
 export function dayText(date) {
-  const now = new Date();
-  const text = dateOnly.format(date);
-  if (text === dateOnly.format(now)) {
-    return tr("Today");
-  }
-  if (text === dateOnly.format(now - DAY_MS)) {
-    return tr("Yesterday");
-  }
-  return (yearOnly.format(date) === yearOnly.format(now) ? longDay : longDate).format(date);
+  const isThisYear = yearOnly.format(date) === yearOnly.format(thisMinute());
+  return recentDay(dateOnly.format(date)) ?? (isThisYear ? longDay : longDate).format(date);
 }
 
 /** Show a Date in a <time> element. `data-short`: without the time, unless it is today. `data-style`: see `styles`. */
@@ -83,7 +99,11 @@ function showClock(element) {
   const inUtc = (options) => new Intl.DateTimeFormat(region, { timeZone: "UTC", ...options }).format(date);
   const isThisYear = inUtc({ year: "numeric" }) === yearOnly.format(new Date());
   const ofDay = isThisYear ? { day: "numeric", month: "short" } : { dateStyle: "medium" };
-  element.textContent = inUtc(element.dataset.style === "clock" ? { hour: "numeric", minute: "2-digit" } : ofDay);
+  if (element.dataset.style === "clock") {
+    element.textContent = inUtc({ hour: "numeric", minute: "2-digit" });
+  } else {
+    element.textContent = recentDay(inUtc({ dateStyle: "medium" })) ?? inUtc(ofDay);
+  }
 }
 
 /** Show a time of day that is on somebody's own clock, such as <time datetime="14:05">. */
