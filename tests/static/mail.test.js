@@ -451,3 +451,19 @@ test("the recipients of a reply can be changed", async (t) => {
   await tab.says("Message sent");
   assert.match(to, new RegExp(tab.user.name));
 });
+
+test("the list is loaded again only after a change, and then without the rows that it has", async (t) => {
+  const tab = await openInbox(t, ["One", "Two"]);
+  const sentRows = [];
+  tab.route(/\/mail$/, async ({ url, headers }, send) => {
+    if (new Headers(headers).has("x-fragment")) {
+      const text = await (await tab.user.fetch(url, { headers })).text();
+      sentRows.push(text.split('class="message-row').length - 1);
+    }
+    return send();
+  });
+  await tab.reload();
+  await deliver(tab.user, ["Three"]);
+  await hasRows(tab, "Three", "Two", "One");
+  assert.deepEqual(sentRows, [1]);
+});

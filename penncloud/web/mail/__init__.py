@@ -8,14 +8,12 @@ from functools import partial
 from penncloud.platform.i18n import tr
 from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.identity.quotas import QuotaExceeded
-from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.folders import DRAFTS, BadFolder
 from penncloud.services.mail.sending.drafts import AlreadySent
 from penncloud.services.mail.sending.outbox import TooLarge
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.topics import RowHint
 from penncloud.web.mail import (
     _apps,
     _conversations_api,
@@ -37,7 +35,7 @@ from penncloud.web.mail._later import LaterPages
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._messages import following_moves
 from penncloud.web.mail._organizing import OrganizingPages
-from penncloud.web.mail._places import MailboxTopic, Places, folder_path, place_of
+from penncloud.web.mail._places import MailboxTopic, OwnMailboxTopic, Places, folder_path, place_of
 from penncloud.web.mail._recipients import ATTENDEES, RecipientPages, read_recipients
 from penncloud.web.mail._rules import RulePages
 from penncloud.web.mail._search import SearchPages
@@ -50,7 +48,7 @@ __all__ = ["ATTENDEES", "Correspondents", "folder_path", "mount", "read_recipien
 def mount(app: Application, context: WebContext) -> None:
     context.home_cards.add(home_card(context))
     context.navigation.add(tr("Mail"), "/mail", icon="mail")
-    context.events.add("mail", RowHint(lambda session: MAILBOX_ROWS.row(session.name)))
+    context.events.add("mail", OwnMailboxTopic(context.cloud.table))
     context.events.add("mailbox", MailboxTopic(context.cloud))
     add_filters(context)
     _apps.mount(app, context)

@@ -29,7 +29,7 @@ from penncloud.services.mail.mailbox.folders import TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox.labels import BadLabel
 from penncloud.services.mail.mailbox.marks import marked
 from penncloud.services.mail.sharing.exchange import MailFolder
-from penncloud.web.core.application import see_other
+from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
@@ -110,7 +110,7 @@ class ChangePages(MailPages):
         return see_other(request, place_of(request).folder_path(TRASH))
 
     async def mark(self, request: WebRequest, folder_id: str) -> bytes:
-        """Mark messages as read, unread, starred or not starred."""
+        """Mark messages as read, unread, starred or not starred. With `answer=none`, no list follows."""
         form = request.form()
         flag, is_set = MARKS.get(form.text("as", ""), ("", False))
         if not flag:
@@ -121,6 +121,8 @@ class ChangePages(MailPages):
         await self._editable(request).editor.change_flags(
             folder_id, uids, lambda old: marked(old, flag, is_set=is_set)
         )
+        if form.text("answer", "") == "none":
+            return json_response(request, {})
         return see_other(request, place_of(request).folder_path(folder_id))
 
     async def change(self, request: WebRequest) -> bytes:

@@ -50,7 +50,9 @@ class MailPages(Pages):
         own = shared.own(user)
         own_overview = await shown_overview(own.mailbox) if place.is_shared else overview
         shown = {user: ShownMailbox(Place(own), sorted_folders(own_overview))}
+        stamps = {user: own_overview.stamp}
         for each in await shared.of(user, own_overview):
+            stamps[each.access.owner] = each.overview.stamp
             shown[each.access.owner] = ShownMailbox(
                 Place(each.access), sorted_folders(each.overview)
             )
@@ -61,6 +63,7 @@ class MailPages(Pages):
             "place": place,
             "mail_url": place.url,
             "mailboxes": list(shown.values()),
+            "stamps": stamps | {place.owner: overview.stamp},
             "folders": shown[place.owner].folders,
             "labels": labels,
             "sidebar_links": sidebar_of(place, shown, labels, self._context.cluster.domain),
@@ -93,7 +96,13 @@ class MailPages(Pages):
         """Render a page with results or a message. On wide screens, it shows both."""
         frame = await self._frame(request, overview)
         frame["has_reading_pane"] = frame["is_pane_on"]
+        frame["known_rows"] = known_rows(request)
         return self._context.page(request, template, **frame | values)
+
+
+def known_rows(request: WebRequest) -> frozenset[str]:
+    """Return the digests of the rows that js/mail/known-rows.js does not need again."""
+    return frozenset((request.getHeader("x-known-rows") or "").split())
 
 
 def go_to(request: WebRequest, path: str) -> bytes:

@@ -42,6 +42,7 @@ from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._invitations import review_event
+from penncloud.web.mail._layout import known_rows
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, moved_address
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._printing import Printout, printed_messages
@@ -106,7 +107,7 @@ class _Rows:
     """A page of a list, with the HTML of its rows. `older` begins the next page."""
 
     count: int
-    html: str
+    html: Sequence[str]
     older: str
     are_grouped: bool
 
@@ -150,6 +151,7 @@ class MailboxPages(MessagePages):
             "mail/list.html",
             **listed | {"place": place},
             before=before,
+            known_rows=known_rows(request),
             moved_span=span if re.fullmatch("[0-9]+-[0-9]+", span) else "",
             sent=sent,
             can_undo=bool(sent)
@@ -401,7 +403,7 @@ class MailboxPages(MessagePages):
 def _list_bytes(values: dict[str, Any]) -> int:
     folders = [each for shown in values["mailboxes"] for each in shown.folders]
     return (
-        getsizeof(values["rows"].html)
+        sum(map(getsizeof, values["rows"].html))
         + _FOLDER_BYTES * len(values["labels"])
         + sum(_FOLDER_BYTES + getsizeof(x.unseen_deleted) for x in folders)
     )

@@ -1,6 +1,7 @@
 """Finds the mailbox of a request: the user's below `/mail`, and that of a group below `/mail/@GROUP`.
 
-The topic `mailbox:GROUP` reports the changes in the mailbox of a group.
+The topics `mail` and `mailbox:GROUP` report their changes. Each event, and the beginning of its cursor, has
+the `overview_stamp`. A page that shows another one loads its list again.
 """
 
 from __future__ import annotations
@@ -18,13 +19,14 @@ from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.rows import GROUP_ROW, group_version
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, OVERVIEW
 from penncloud.services.mail.mailbox.folders import INBOX
+from penncloud.services.mail.mailbox.mailbox import overview_stamp
 from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.services.mail.sharing.shared_mailboxes import MailboxAccess, NoSuchMailbox
 from penncloud.store.table import Table
 from penncloud.web.core.application import Application, ErrorStatuses
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.topics import Batch, Event, Feed
+from penncloud.web.core.topics import Batch, Event, Feed, FullyStampedFeed
 
 _Handler = Callable[..., Awaitable[bytes | None]]
 
@@ -117,7 +119,7 @@ class Places:
 class MailboxTopic:
     """The topic `mailbox:GROUP`: changes in the mailbox of a group.
 
-    Its events only tell the page to reload. A stream without a current cursor begins with one.
+    A stream without a current cursor begins with an event.
     """
 
     _cloud: Cloud
@@ -142,8 +144,36 @@ class _MailboxFeed:
         return MAILBOX_ROWS.row(self._group), GROUP_ROW.row()
 
     async def read(self, cursor: str, version: int) -> Batch:
-        folders = MAILBOX_ROWS.open(self._table, self._group).scan(OVERVIEW, max_value=0)
-        changed = max([each.version async for each in folders], default=0)
-        stamp = str(await group_version(self._table, self._group) or "deleted")
-        current = f"{changed}-{stamp}"
-        return Batch([] if current == cursor else [Event(current, {})], stamp=stamp)
+        folders = await _read_stamp(self._table, self._group)
+        group = str(await group_version(self._table, self._group) or "deleted")
+        event = Event(f"{folders}-{group}", {"stamp": folders, "group": group})
+        return Batch([] if event.cursor == cursor else [event], stamp=group)
+
+
+@frozen
+class OwnMailboxTopic:
+    """The topic `mail`: changes in the user's own mailbox. Each stream begins with an event."""
+
+    _table: Table
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        return None if parameter else _OwnFeed(session.name, self._table)
+
+
+@frozen
+class _OwnFeed(FullyStampedFeed):
+    _user: str
+    _table: Table = field(eq=False)
+
+    @property
+    def rows(self) -> Sequence[bytes]:
+        return (MAILBOX_ROWS.row(self._user),)
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        stamp = await _read_stamp(self._table, self._user)
+        return Batch([Event(stamp, {"version": version, "stamp": stamp})])
+
+
+async def _read_stamp(table: Table, owner: str) -> str:
+    cells = MAILBOX_ROWS.open(table, owner).scan(OVERVIEW, max_value=0)
+    return overview_stamp([each.version async for each in cells])

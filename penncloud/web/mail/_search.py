@@ -29,6 +29,7 @@ class SearchPages(MailPages):
         text = request.query.text("q", "")
         before = parse_position(request.query.text("before", ""))
         mailbox = self._mailbox(request)
+        overview = await shown_overview(mailbox)  # Its stamp must not be newer than the results.
         result: SearchResult | None = None
         problem = ""
         notes: Sequence[str] = ()
@@ -47,7 +48,7 @@ class SearchPages(MailPages):
         return await self._panes(
             request,
             "mail/search.html",
-            await self._with_labels_of(request, await shown_overview(mailbox), messages),
+            await self._with_labels_of(request, overview, messages),
             query=text,
             problem=problem,
             problem_status=200,

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import hashlib
+import re
+from collections.abc import Container, Iterable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from markupsafe import Markup
 
@@ -23,11 +25,15 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.files import has_thumbnail
 from penncloud.web.mail._correspondents import Correspondents
 
+_DIGEST: Final = re.compile(r' data-digest="(\w+)"')
+_INDENTATION: Final = re.compile(r"\n +")
+
 
 def add_filters(context: WebContext) -> None:
     templates, cluster = context.templates, context.cluster
     templates.filters.update(
         claimed_local_sender=partial(claimed_local_sender, domains=cluster.domains),
+        joined_rows=_joined_rows,
         folder_name=folder_label,
         editable_name=editable_name,
         label_view=label_view,
@@ -51,7 +57,7 @@ def add_filters(context: WebContext) -> None:
         senders = conversation and [known.sender(x.entry) for x in conversation.participants]
         deeds = known.done_by(each)
         template: Any = context.templates.get_template("mail/row.html").module
-        return str(
+        return _with_digest(
             template.message_row(each, mail_url, people, deeds, conversation, senders, labels)
         )
 
@@ -60,8 +66,8 @@ def add_filters(context: WebContext) -> None:
         mail_url: str,
         known: Correspondents,
         labels: Sequence[Label] = (),
-    ) -> Markup:
-        found = [
+    ) -> list[str]:
+        return [
             cached(
                 row,
                 x,
@@ -71,7 +77,6 @@ def add_filters(context: WebContext) -> None:
             )
             for x in items
         ]
-        return Markup("\n".join(found))
 
     templates.globals.update(
         edit_base=lambda **values: Base.of(values),
@@ -79,6 +84,22 @@ def add_filters(context: WebContext) -> None:
         max_label_chars=MAX_LABEL_CHARS,
         max_folder_chars=MAX_NAME_CHARS,
     )
+
+
+def _with_digest(row: Markup) -> str:
+    html = _INDENTATION.sub("\n", str(row))
+    digest = hashlib.blake2s(html.encode(), digest_size=6).hexdigest()
+    return html.replace(" data-id=", f' data-digest="{digest}" data-id=', 1)
+
+
+def _joined_rows(rows: Iterable[str], known: Container[str]) -> Markup:
+    """Return the HTML of rows. Those that the browser knows are only named."""
+
+    def shortened(row: str) -> str:
+        digest = _DIGEST.search(row)
+        return f'<li data-known="{digest[1]}"></li>' if digest and digest[1] in known else row
+
+    return Markup("".join(map(shortened, rows) if known else rows))
 
 
 def shown_messages(item: MailboxMessage | Conversation) -> Sequence[MailboxMessage]:

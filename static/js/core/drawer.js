@@ -1,6 +1,6 @@
 // The parts and the sidebar, which are a drawer on a narrow screen, and the bar at its bottom.
 
-import { restoreScroll, saveScroll } from "./navigation.js";
+import { restoreScroll, saveScroll, wasScrolled } from "./navigation.js";
 
 // A browser's own bars take less, when they appear.
 const MIN_KEYBOARD_PX = 150;
@@ -15,7 +15,9 @@ drawer?.addEventListener("click", ({ target }) => /** @type {Element} */ (target
 matchMedia("(width > 56rem)").addEventListener("change", close);
 
 if (sidebar()) {
-  restoreScroll(scrollKey(), sidebar());
+  if (wasScrolled(scrollKey())) {
+    restoreScroll(scrollKey(), sidebar());
+  }
   addEventListener("pagehide", () => sidebar() && saveScroll(scrollKey(), sidebar()));
 }
 

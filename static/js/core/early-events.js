@@ -43,3 +43,6 @@
   addEventListener("error", ({ target }) => target.matches?.("script[src^='/static/'], link[rel=stylesheet][href^='/static/']") && report(), true);
   addEventListener("library-missing", report);
 }
+
+// The first date format of a browser's process takes as long as all modules. Create it while they are being downloaded.
+setTimeout(() => new Intl.DateTimeFormat().format());

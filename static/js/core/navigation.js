@@ -27,7 +27,7 @@ export async function loadPage(url, options = {}) {
 
 /** Like `loadPage`, with only the title and `main`. With `hasSidebar`, it also has the sidebar. */
 export function loadFragment(url, { hasSidebar = false, ...options } = {}) {
-  return loadPage(url, { ...options, headers: { "x-fragment": hasSidebar ? "with-sidebar" : "main" } });
+  return loadPage(url, { ...options, headers: { ...options.headers, "x-fragment": hasSidebar ? "with-sidebar" : "main" } });
 }
 
 /** Return whether a key belongs to a field or a dialog, and so is no shortcut. */
@@ -45,6 +45,9 @@ export function saveScroll(key, element) {
   positions.set(key, element.scrollTop);
   sessionStorage.setItem(SCROLL_POSITIONS, JSON.stringify([...positions].slice(-MAX_SCROLL_POSITIONS)));
 }
+
+/** Return whether a new page has to scroll. Even scrolling to the top would cost it a layout. */
+export const wasScrolled = (key) => scrollPositions().get(key) > 0;
 
 /** Scroll an element to the position that is stored for `key`, or else to its top. */
 export function restoreScroll(key, element) {

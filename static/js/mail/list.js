@@ -6,6 +6,7 @@ import { cloudName } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { leaveTo } from "../core/leaving.js";
 import { loadFragment } from "../core/navigation.js";
+import { KnownRows } from "./known-rows.js";
 import { oneAtATime, plainListUrl } from "./list-logic.js";
 import { all, createProblem, find, focusedIn, folderLink, get, mailUrl, on } from "./page.js";
 import { replaceSidebar } from "./sidebar.js";
@@ -13,7 +14,9 @@ import { replaceSidebar } from "./sidebar.js";
 /** @import { Row } from "./page.js" */
 /**
  * A folder, view or search. `cursor` is the key or the path of the row that had the focus last.
- * @typedef {{ url: string, title: string, cursor: string, reload: () => Promise<void>, kept?: { nodes: Node[], layout: string } }} Listing
+ * `stamps` tell, by owner, which state of each mailbox it shows. If it `isOutdated`, it is loaded whatever they are.
+ * @typedef {{ url: string, title: string, cursor: string, stamps: Record<string, string>, isOutdated: boolean, known: KnownRows,
+ *   reload: () => Promise<void>, kept?: { nodes: Node[], layout: string } }} Listing
  */
 
 const REFRESH_MS = 500; // shortest time between two refreshes
@@ -39,7 +42,11 @@ export const currentRow = () => rowWith(location.pathname) ?? rowWith(find("#mes
 /** Move the focus to a row, or without one to the list. @param {Row} [row] */
 export const focusRow = (row) => (row ? get("a", row) : section).focus({ preventScroll: true });
 
+const stampsOf = (/** @type {Document} */ page) => JSON.parse(get("#mail-list", page).dataset.stamps ?? "{}");
+
 class MessageList {
+  /** @type {Map<string, string>} The stamps that events have told since the last load began, by owner. */
+  #reported = new Map();
   /** @type {Map<string, Listing>} */
   #earlier = new Map();
   #holds = { begun: 0, ended: 0 };
@@ -52,6 +59,8 @@ class MessageList {
   /** @param {string} url */
   constructor(url) {
     this.#shown = this.#createListing(url, document.title, location.pathname);
+    this.#shown.stamps = stampsOf(document);
+    this.#shown.known.remember(section);
     on("focusin", ".message-row", (row) => (this.#shown.cursor = keyOf(row)));
     on("pointerdown", "#list, .mail-folders", (_, { pointerType }) => (this.#press = pointerType === "mouse" ? { hasMissedRefresh: false } : null));
     for (const name of ["pointerup", "drop", "dragend", "contextmenu", "blur"]) {
@@ -72,7 +81,16 @@ class MessageList {
   /** Return the row that had a path, while its new one is not known. @param {string} path */
   outdatedRow = (path) => this.#outdated.find((row) => pathOf(row) === path);
   /** Load the list and the sidebar again. */
-  refresh = () => this.#shown.reload();
+  refresh = () => {
+    this.#shown.isOutdated = true;
+    return this.#shown.reload();
+  };
+
+  /** Load them again unless they show this state of a mailbox. @param {string} owner @param {string} stamp */
+  follow(owner, stamp) {
+    this.#reported.set(owner, stamp);
+    this.#shown.reload();
+  }
 
   /** Note that a list lacks rows, or the new addresses of some. @param {string} url @param {Row[]} moved */
   invalidate(url, moved = []) {
@@ -128,7 +146,7 @@ class MessageList {
   /** @param {string} url @param {string} title */
   #createListing(url, title, cursor = "") {
     /** @type {Listing} */
-    const listing = { url, title, cursor, reload: oneAtATime(() => this.#load(listing)) };
+    const listing = { url, title, cursor, stamps: {}, isOutdated: false, known: new KnownRows(), reload: oneAtATime(() => this.#load(listing)) };
     return listing;
   }
 
@@ -146,11 +164,24 @@ class MessageList {
     document.dispatchEvent(new Event("mail-list"));
   }
 
+  /** The end of a hold loads the list anyway. @param {Listing} listing */
+  #needsLoading(listing) {
+    const isHeld = find("#list") && this.#holds.begun !== this.#holds.ended;
+    const differs = [...this.#reported].some(([owner, stamp]) => !stamp || stamp !== listing.stamps[owner]);
+    return listing === this.#shown && !isHeld && (listing.isOutdated || differs);
+  }
+
   /** After a failure, the next event tries again. @param {Listing} listing @returns {Promise<void>} */
   async #load(listing) {
+    if (!this.#needsLoading(listing)) {
+      return;
+    }
     const { ended } = this.#holds;
+    listing.isOutdated = false;
+    this.#reported.clear();
     try {
-      const page = listing === this.#shown && (await loadFragment(listing.url, { hasSidebar: true }));
+      const page = await loadFragment(listing.url, { hasSidebar: true, headers: listing.known.headers() });
+      listing.known.complete(page);
       const missesChange = find("#list") && this.#holds.begun !== ended;
       if (this.#press) {
         this.#press.hasMissedRefresh = true;
@@ -158,6 +189,7 @@ class MessageList {
         this.#replace(page);
       }
     } catch (error) {
+      listing.isOutdated = true;
       if (listing === this.#shown && this.isBusy()) {
         section.append(find("#list") ? "" : createProblem(/** @type {Error} */ (error).message));
         this.#announce();
@@ -185,6 +217,7 @@ class MessageList {
       replaceRows(form, newForm);
     }
     this.#shown.title = page.title;
+    this.#shown.stamps = stampsOf(page);
     if (!find(".conversation")) {
       document.title = page.title;
     }

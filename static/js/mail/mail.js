@@ -1,6 +1,7 @@
 // The pages with messages: loads their scripts, and keeps the list up to date.
 
 import { subscribe } from "../core/events.js";
+import { userName } from "../core/http.js";
 import { list } from "./list.js";
 import { find, get, mailUrl } from "./page.js";
 import "./shortcuts.js";
@@ -9,7 +10,28 @@ import "./shortcuts.js";
 const MAX_FOLLOWED_GROUPS = 8;
 const CONTINUE_MS = 2000;
 
-subscribe("mail", { onEvent: list.refresh });
+/**
+ * Tell the list each state of a mailbox, also the first, which can be newer than the page.
+ * @param {string} topic @param {string} owner @param {() => void} [onDenied]
+ */
+function follow(topic, owner, onDenied) {
+  let lastGroup = "";
+  /** @param {{ stamp: string, group?: string }} state `group` changes with the members and their rights. */
+  function onEvent({ stamp, group = "" }) {
+    if (lastGroup && group !== lastGroup) {
+      list.refresh();
+    }
+    lastGroup = group;
+    list.follow(owner, stamp);
+  }
+  function onPosition(cursor = "") {
+    const [stamp, group] = cursor.split("-");
+    onEvent({ stamp, group });
+  }
+  subscribe(topic, { onEvent, onPosition, onDenied });
+}
+
+follow("mail", userName);
 
 // No event tells that the index of the search, or of the conversations, has become complete.
 setInterval(() => !document.hidden && find("#list [data-incomplete]") && list.refresh(), CONTINUE_MS);
@@ -24,7 +46,7 @@ function followGroups() {
     if (!followed.has(group)) {
       followed.add(group);
       const onDenied = () => (open.includes(group) ? location.replace("/mail") : followed.delete(group));
-      subscribe(`mailbox:${group}`, { onEvent: list.refresh, onDenied });
+      follow(`mailbox:${group}`, group, onDenied);
     }
   }
 }

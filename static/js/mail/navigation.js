@@ -1,7 +1,7 @@
 // Moves between the folders, searches and messages of a mailbox without loading the page again.
 // The entry of a message in the browser's history names the list from which it was opened.
 
-import { Navigation, loadFragment, restoreScroll, saveScroll } from "../core/navigation.js";
+import { Navigation, loadFragment, restoreScroll, saveScroll, wasScrolled } from "../core/navigation.js";
 import { whileTyping } from "../core/search.js";
 import { turns } from "./choice.js";
 import { plainListUrl, successorOf } from "./list-logic.js";
@@ -28,7 +28,7 @@ const stateOf = (/** @type {Row | undefined} */ row) =>
 
 /** The list and the message, with their scroll positions. Its functions are those that `Navigation` asks for. */
 class View {
-  #isListPlaced = false;
+  #isListPlaced = !openPath() && !wasScrolled(list.url());
   #messageTop = NaN;
   /** @type {{ state?: string, until: number, page: Promise<Document | null> } | null} The next message, while its row stays the same. */
   #prepared = null;

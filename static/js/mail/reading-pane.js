@@ -44,7 +44,7 @@ function markRead(element = find("#message")) {
   }
   const send = async () => {
     while (uids.length) {
-      const body = new URLSearchParams([...uids.splice(0, MAX_MARKED).map((uid) => ["uid", uid]), ["as", "read"]]);
+      const body = new URLSearchParams([...uids.splice(0, MAX_MARKED).map((uid) => ["uid", uid]), ["as", "read"], ["answer", "none"]]);
       await request(`${mailUrl}/${element.dataset.folder}/mark`, { method: "POST", body, isRepeatable: true, keepalive: true });
     }
   };

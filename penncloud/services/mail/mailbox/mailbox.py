@@ -107,7 +107,7 @@ class FolderStatus:
 class Overview:
     """The folders in the order of their creation, and how webmail shows the messages.
 
-    `groups` may have a mailbox for the owner, see `shared_mailboxes`.
+    `groups` may have a mailbox for the owner, see `shared_mailboxes`. For `stamp`, see `overview_stamp`.
     """
 
     folders: list[FolderStatus]
@@ -115,6 +115,7 @@ class Overview:
     shows_conversations: bool
     groups: Sequence[str]
     labels: Sequence[Label] = ()
+    stamp: str = ""
 
 
 @frozen(cache_hash=True)
@@ -266,13 +267,15 @@ class Mailbox(Generic[Checked]):
         if not loaded[FOLDERS]:
             await self.row.open()
             loaded = await self.row.load_all(OVERVIEW)
-        version = max(each.version for each in loaded.within(OVERVIEW))
+        versions = [each.version for each in loaded.within(OVERVIEW)]
+        version = max(versions)
         return Overview(
             [_status(each, loaded, version) for each in loaded[FOLDERS].value or ()],
             has_reading_pane=not loaded[READING_PANE],
             shows_conversations=not loaded[CONVERSATIONS],
             groups=loaded.within(SHARED).keys(),
             labels=loaded[LABELS].value or (),
+            stamp=overview_stamp(versions),
         )
 
     async def inbox_overview(self) -> Overview:
@@ -540,6 +543,14 @@ class Mailbox(Generic[Checked]):
 
 # The type of `MailFeature.mailbox`, which opens the mailbox of an owner for work without a user.
 OpenMailbox = Callable[[str], Mailbox[Manage]]
+
+
+def overview_stamp(versions: Iterable[int]) -> str:
+    """Return a text that changes with any message, folder or label, from the cells in `OVERVIEW`.
+
+    Unlike their highest version, the sum also changes when a cell is deleted.
+    """
+    return str(sum(versions))
 
 
 def find_status(folders: Sequence[FolderStatus], folder_id: str) -> FolderStatus:
