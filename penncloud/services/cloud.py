@@ -22,7 +22,6 @@ from penncloud.services.files.feature import FilesFeature
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.identity.feature import IdentityFeature
-from penncloud.services.identity.logins.api_tokens import ApiTokens
 from penncloud.services.identity.public_links import LinkAdministration, LinkSource
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.leaving.feature import LeavingFeature
@@ -86,4 +85,3 @@ class Cloud(ShortNames):
             if all(map(self.has_feature, declaration.needs)):
                 self.features.append(declaration(self))
         self.link_admin = LinkAdministration(table, self.audit, tuple(self.all_offered(LinkSource)))
-        self.api_tokens = ApiTokens(table, environment, self.audit, self.ways_in, FEATURE_SCOPES)

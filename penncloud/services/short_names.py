@@ -19,6 +19,10 @@ from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.service import Files
 from penncloud.services.files.sharing import Sharing
+from penncloud.services.identity.feature import IdentityFeature
+from penncloud.services.identity.logins.api_tokens import ApiTokens
+from penncloud.services.identity.logins.passkeys import Passkeys
+from penncloud.services.identity.oidc.links import OidcLinks
 from penncloud.services.leaving.deletions import Deletions
 from penncloud.services.leaving.exports import Exports
 from penncloud.services.leaving.feature import LeavingFeature
@@ -28,6 +32,18 @@ from penncloud.services.moving.feature import MovingFeature
 
 class ShortNames(Common):
     """Each is looked up at its first use, and raises LookupError if its feature is not built."""
+
+    @cached_property
+    def passkeys(self) -> Passkeys:
+        return self.feature(IdentityFeature).passkeys
+
+    @cached_property
+    def api_tokens(self) -> ApiTokens:
+        return self.feature(IdentityFeature).api_tokens
+
+    @cached_property
+    def oidc_links(self) -> OidcLinks:
+        return self.feature(IdentityFeature).oidc_links
 
     @cached_property
     def files(self) -> Files:

@@ -17,6 +17,7 @@ from penncloud.services.files.home.places import Place
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.identity.accounts import InvalidLink, NoSuchAccount
 from penncloud.services.identity.invitations import InvalidInvitation
+from penncloud.services.identity.logins.app_passwords import NewAppPassword
 from penncloud.services.identity.logins.requesters import AccessChanged
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.mail.sharing.shared_mailboxes import NoSuchMailbox
@@ -75,7 +76,9 @@ class OwnerTests(RightsCase):
 class WayInTests(RightsCase):
     async def test_request_without_a_login_adds_no_way_in(self):
         for requester in (None, "", Session("bob")):
-            adding = self.cloud.ways_in.create_app_password("bob", "Phone", requester)
+            adding = self.cloud.ways_in.add(
+                self.cloud.authenticator.app_passwords, "bob", NewAppPassword("Phone"), requester
+            )
             await self.refuses(AccessChanged, adding)
 
     async def test_links_of_nobody_or_of_a_missing_account_do_not_work(self):

@@ -166,7 +166,7 @@ def _passwd(arguments: argparse.Namespace) -> int:
     async def change(cloud: Cloud, by: str) -> None:
         admin, name = cloud.user_admin, arguments.name
         if revoked := await admin.set_password(by, name, password, revokes=arguments.revoke):
-            print(*revoked.sentences(name), sep="\n")
+            print(*cloud.revocations.sentences(revoked, name), sep="\n")
         _warn_of(password, name)
 
     return change_cloud(arguments, change, needs_directory=arguments.revoke)
@@ -178,7 +178,7 @@ def _revoke(arguments: argparse.Namespace) -> int:
         if arguments.json:
             print(format_json(**asdict(revoked)))
         else:
-            print(*revoked.sentences(arguments.name), sep="\n")
+            print(*cloud.revocations.sentences(revoked, arguments.name), sep="\n")
 
     return change_cloud(arguments, change, needs_directory=True)
 

@@ -13,6 +13,7 @@ from penncloud.services.cluster.certificates import PublicCertificate, RenewalSt
 from penncloud.services.common import Common
 from penncloud.services.health.server_findings import CERTIFICATE_WARN_S
 from penncloud.services.identity.accounts import ADMIN
+from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.oidc.errors import CHECK_SETTINGS, ProviderError
 from penncloud.services.identity.oidc.provider import Provider
 
@@ -131,7 +132,7 @@ async def check_provider(common: Common, http: Http) -> list[Finding]:
         problems.append(
             (text, tr("create it with `penncloud group create {name}`", name=name), "group")
         )
-    links = await common.oidc_links.all()
+    links = await common.feature(IdentityFeature).oidc_links.all()
     if foreign := [each.user for each in links if each.issuer != provider.issuer]:
         text = tr(
             "accounts that are linked to another issuer: {count}, such as {name}",

@@ -1,4 +1,4 @@
-"""Who the users and groups are, how they log in, and what they may use. `Common` builds these services.
+"""Who the users and groups are, how they log in, and what they may use. `services` and `Common` build them.
 
 - Stored: `rows`, and `credentials` for the secrets in the row of an account.
 - Owners: `accounts`, `passwords`, `groups`; `user_names` reads their names as they are typed.

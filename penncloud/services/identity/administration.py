@@ -36,6 +36,7 @@ from penncloud.services.identity.accounts import (
 from penncloud.services.identity.credentials import LAST_LOGIN
 from penncloud.services.identity.groups import BadGroup, GroupChanges, Groups, NoSuchGroup
 from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.logins.app_passwords import NewAppPassword
 from penncloud.services.identity.logins.authentication import Authenticator
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.revocation import Revocations, Revoked
@@ -289,7 +290,9 @@ class UserAdministration:
 
     async def create_app_password(self, actor: str, name: str, label: str) -> str:
         """Raises NoSuchAccount, TooManyPasswords."""
-        password = await self._ways_in.create_app_password(name, label, SYSTEM)
+        password = await self._ways_in.add(
+            self._authenticator.app_passwords, name, NewAppPassword(label), SYSTEM
+        )
         await self._audit.record(actor, "create app password", name)
         return password
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import cached_property
 from typing import Final, Self
 from urllib.parse import quote
-
-from attrs import define
 
 from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.declarations import (
@@ -27,32 +26,28 @@ from penncloud.services.base.secrets import Secret
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.formats.folding import fold
 from penncloud.services.formats.times import utc_time
-from penncloud.services.identity.accounts import Account, Accounts
+from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.cloud_settings import SETTINGS_ROW
 from penncloud.services.identity.credentials import SESSIONS
-from penncloud.services.identity.grants import GRANT_ROWS, Grants
+from penncloud.services.identity.grants import GRANT_ROWS
 from penncloud.services.identity.groups import (
     FOLLOW_MEMBERS,
     INDEX_MEMBERSHIPS,
     MEMBERSHIP_ROWS,
-    Groups,
     find_group,
     group_members,
     is_same_owner,
 )
-from penncloud.services.identity.invitations import INVITATION_ROW, Invitations
+from penncloud.services.identity.guests.codes import GuestCodes
+from penncloud.services.identity.invitations import INVITATION_ROW
 from penncloud.services.identity.legacy import UnindexedRights
-from penncloud.services.identity.logins.api_tokens import ACCOUNT_SCOPE
+from penncloud.services.identity.logins.api_tokens import ACCOUNT_SCOPE, ApiTokens
 from penncloud.services.identity.logins.app_logins import APP_LOGIN_ROW, delete_app_logins
-from penncloud.services.identity.logins.authentication import Authenticator
-from penncloud.services.identity.logins.revocation import (
-    END_ADMINISTRATION,
-    FINISH_REVOCATION,
-    Revocations,
-)
+from penncloud.services.identity.logins.passkeys import Passkeys
+from penncloud.services.identity.logins.revocation import END_ADMINISTRATION, FINISH_REVOCATION
 from penncloud.services.identity.logins.secrets import LoginSecrets
-from penncloud.services.identity.logins.ways_in import ANNOUNCE, AccessNotifications, WaysIn
-from penncloud.services.identity.oidc.links import LINK_ROWS, forget_link, public_link
+from penncloud.services.identity.logins.ways_in import ANNOUNCE, AccessNotifications
+from penncloud.services.identity.oidc.links import LINK_ROWS, OidcLinks, forget_link, public_link
 from penncloud.services.identity.people import FOLLOW_PROFILE, INDEX_PEOPLE, People
 from penncloud.services.identity.presence import PRESENCE_ROW
 from penncloud.services.identity.profiles import DIRECTORY_ROW, Person, Photo, ProfileChange
@@ -64,15 +59,14 @@ from penncloud.services.identity.rows import (
     find_guest,
     is_guest,
 )
+from penncloud.services.identity.services import IdentityServices
 from penncloud.services.identity.user_names import user_name
-from penncloud.store.table import Table
 
 PERSON: Final = ResultKind("person", tr("People"), "account", scope=ACCOUNT_SCOPE)
 # Further people that a search reads, because some are disabled or lack one of the other words.
 _SPARE: Final = 40
 
 
-@define(eq=False)
 class IdentityFeature(Feature):
     """Accounts, logins, groups and invitations."""
 
@@ -101,87 +95,140 @@ class IdentityFeature(Feature):
         APP_LOGIN_ROW,
     )
 
-    _table: Table
-    _accounts: Accounts
-    _authenticator: Authenticator
-    _groups: Groups
-    _invitations: Invitations
-    _grants: Grants
-    _people: People
-    _revocations: Revocations
-    _ways_in: WaysIn
-    _domains: Sequence[str]
-    _parts: Parts
-    _unindexed: UnindexedRights
+    def __init__(self, services: IdentityServices) -> None:
+        super().__init__(services.table)
+        self._services = services
+        self.guest_codes = GuestCodes(services.table, services.environment)
+
+    @cached_property
+    def passkeys(self) -> Passkeys:
+        services, authenticator = self._services, self._services.authenticator
+        return Passkeys(
+            services.environment, services.accounts, authenticator.tokens, authenticator.two_factor
+        )
+
+    @cached_property
+    def api_tokens(self) -> ApiTokens:
+        services = self._services
+        return ApiTokens(
+            self._table, services.environment, services.audit, services.ways_in, services.features
+        )
+
+    @cached_property
+    def oidc_links(self) -> OidcLinks:
+        services = self._services
+        return OidcLinks(
+            self._table,
+            services.environment,
+            services.accounts,
+            services.groups,
+            services.migrations,
+            services.audit,
+            services.ways_in,
+        )
+
+    @cached_property
+    def _unindexed(self) -> UnindexedRights:
+        services = self._services
+        return UnindexedRights(
+            services.accounts,
+            services.groups,
+            services.grants,
+            services.migrations,
+            services.features,
+        )
+
+    def offers(self) -> Sequence[object]:
+        return self.passkeys, self.api_tokens, self.oidc_links, self.guest_codes
 
     def notification_source(self) -> Source:
-        return AccessNotifications(self._grants.audiences)
+        return AccessNotifications(self._services.grants.audiences)
 
     def secrets(self) -> Sequence[Secret]:
         return LoginSecrets(
-            self._table, self._accounts, self._authenticator, self._invitations, self._ways_in
+            self._table,
+            self._services.accounts,
+            self._services.authenticator,
+            self._services.invitations,
+            self._services.ways_in,
         ).all()
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {
-            FOLLOW_MEMBERS: self._groups.follow,
-            FOLLOW_PROFILE: self._people.follow,
-            ANNOUNCE: self._ways_in.announce_postponed,
-            FINISH_REVOCATION: self._revocations.finish,
-            END_ADMINISTRATION: self._revocations.end_administration,
+            FOLLOW_MEMBERS: self._services.groups.follow,
+            FOLLOW_PROFILE: self._services.people.follow,
+            ANNOUNCE: self._services.ways_in.announce_postponed,
+            FINISH_REVOCATION: self._services.revocations.finish,
+            END_ADMINISTRATION: self._services.revocations.end_administration,
         }
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {INDEX_MEMBERSHIPS: self._unindexed.index, INDEX_PEOPLE: self._people.follow}
+        return {
+            INDEX_MEMBERSHIPS: self._unindexed.index,
+            INDEX_PEOPLE: self._services.people.follow,
+        }
 
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
     ) -> Found:
-        return await _find_people(self._people, self._domains, self._parts, query, limit)
+        return await _find_people(
+            self._services.people,
+            self._services.cluster.domains,
+            self._services.parts,
+            query,
+            limit,
+        )
 
     async def group_changed(self, name: str) -> None:
-        await self._people.follow(name)
+        await self._services.people.follow(name)
 
     async def end_administration(self, user: str) -> Mapping[str, int]:
-        return {"invitations": await self._invitations.delete_of(user)}
+        return {"invitations": await self._services.invitations.delete_of(user)}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
-        account = await self._accounts.get(owner)
+        account = await self._services.accounts.get(owner)
         if account is not None:
             yield json_file("account.json", await self._exported_fields(account))
         elif guest := await find_guest(self._table, owner):
             fields = {
                 "address": guest.address,
                 "created": utc_time(guest.created),
-                "profile": await self._people.get(owner),
+                "profile": await self._services.people.get(owner),
                 "sessions": await USER_ROWS.open(self._table, owner).values(SESSIONS),
             }
             yield json_file("guest.json", fields)
-        if photo := await self._people.photo(owner, is_large=True):
+        if photo := await self._services.people.photo(owner, is_large=True):
             yield small_file("photo.jpg", photo.content)
 
     async def restore(self, saved: Self, restoration: Restoration) -> None:
         """Fill the empty fields in the profile of an account that was created again."""
         owner = restoration.owner
         if restoration.folder or not (
-            restoration.is_new_owner and await self._accounts.exists(owner)
+            restoration.is_new_owner and await self._services.accounts.exists(owner)
         ):
             return
-        old, present = await saved._people.get(owner), await self._people.get(owner)
+        old, present = (
+            await saved._services.people.get(owner),
+            await self._services.people.get(owner),
+        )
         texts = values_of(old, ("full_name", "time_zone", "language", "region"))
         lacking = {
             name: text for name, text in texts.items() if text and not getattr(present, name)
         }
-        small, large = [await saved._people.photo(owner, is_large=each) for each in (False, True)]
+        small, large = [
+            await saved._services.people.photo(owner, is_large=each) for each in (False, True)
+        ]
         if small and large and not present.photo:
             lacking["photo"] = Photo(small.content, large.content)
         if lacking:
-            await self._people.change(owner, ProfileChange(**lacking))
+            await self._services.people.change(owner, ProfileChange(**lacking))
             restoration.add("profile")
 
     async def not_restored(self, saved: Self, owner: str) -> Sequence[str]:
         names = list(await super().not_restored(saved, owner))
-        if groups := set(await saved._groups.of(owner)) - set(await self._groups.of(owner)):
+        if groups := set(await saved._services.groups.of(owner)) - set(
+            await self._services.groups.of(owner)
+        ):
             names.append(f"memberships in groups: {', '.join(sorted(groups))}")
         old_members = set(await group_members(saved._table, owner))
         if members := old_members - set(await group_members(self._table, owner)):
@@ -195,30 +242,30 @@ class IdentityFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         if is_guest(owner):  # The removal of a guest deletes the row itself, as its last step.
-            await self._grants.delete(owner)
+            await self._services.grants.delete(owner)
             return
-        await self._groups.forget(owner)
-        await self._invitations.delete_of(owner)
+        await self._services.groups.forget(owner)
+        await self._services.invitations.delete_of(owner)
         await delete_app_logins(self._table, owner)
         await forget_link(self._table, owner)
-        await self._authenticator.forget_failures(owner)
+        await self._services.authenticator.forget_failures(owner)
         is_group = await find_group(self._table, owner) is not None
         if is_group:
-            await self._groups.delete(owner)
+            await self._services.groups.delete(owner)
         # Members' mounts are found through the grants to their group.
-        await self._groups.follow(owner)
+        await self._services.groups.follow(owner)
         if is_group:
-            await self._grants.delete(owner)
+            await self._services.grants.delete(owner)
         else:
             await self._unindexed.delete_grants(owner)
-        await self._accounts.delete(owner)
-        await self._people.follow(owner)
+        await self._services.accounts.delete(owner)
+        await self._services.people.follow(owner)
 
     async def _exported_fields(self, account: Account) -> Mapping[str, object]:
         """Return chosen fields, because the row also has secrets and their hashes."""
         name = account.name
-        last_login = await self._accounts.last_login(name)
-        person = await self._people.get(name)
+        last_login = await self._services.accounts.last_login(name)
+        person = await self._services.people.get(name)
         return {
             "name": name,
             "full_name": person.full_name,
@@ -233,10 +280,10 @@ class IdentityFeature(Feature):
             "recovery_address": account.recovery_address,
             "two_factor": account.two_factor,
             "oidc_link": public_link(account),
-            "groups": await self._groups.of(name),
+            "groups": await self._services.groups.of(name),
             "app_passwords": [
                 {"label": each.label, "created": utc_time(each.created)}
-                for each in await self._authenticator.app_passwords.all(name)
+                for each in await self._services.authenticator.app_passwords.all(name)
             ],
         }
 

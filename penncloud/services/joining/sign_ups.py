@@ -8,6 +8,7 @@ from attrs import frozen
 
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.oidc.claims import Identity
 from penncloud.services.identity.profiles import BadProfile
@@ -53,7 +54,9 @@ class SignUps:
     ) -> Account:
         """Create an account with the person's full name, see `OidcLinks.create_account`."""
         common = self._common
-        account = await common.oidc_links.create_account(name, issuer, person, days)
+        account = await common.feature(IdentityFeature).oidc_links.create_account(
+            name, issuer, person, days
+        )
         with suppress(BadProfile):
             await common.people.update(name, full_name=person.full_name)
         await common.authenticator.logins.signed_up(name, client_address, "sign up with provider")

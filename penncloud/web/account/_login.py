@@ -9,6 +9,7 @@ from penncloud.platform.i18n import tr, trc
 from penncloud.services.identity.accounts import Account, get_account
 from penncloud.services.identity.logins.device_labels import describe_device
 from penncloud.services.identity.logins.two_factor import PENDING_LOGIN_S
+from penncloud.services.identity.logins.ways import Credentials, Proof
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
@@ -55,6 +56,21 @@ class LoginSteps(Pages):
             can_sign_up=self._cloud.settings.seems_open,
             has_guests=self._cloud.settings.seems_to_have_guests,
         )
+
+    async def _log_in_with(
+        self, request: WebRequest, credentials: Credentials[Proof], target: str
+    ) -> bytes | None:
+        """Log in with any way, and open `target`. Return None if the credentials open no account.
+
+        Raises TooManyAttempts, LoginRefused.
+        """
+        device = request.cookie(DEVICE_COOKIE)
+        proof = await self._cloud.authenticator.check(credentials, request.login_address, device)
+        if proof is None:
+            return None
+        if proof.has_second_factor:
+            return await self._finish_login(request, proof.account, target)
+        return await self._continue_login(request, proof.account, target)
 
     async def _verify_password(
         self, request: WebRequest, name: str, password: str

@@ -14,7 +14,7 @@ from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import NameTaken
 from penncloud.services.identity.oidc.claims import Claims, Identity, label_of
 from penncloud.services.identity.oidc.errors import CHECK_SETTINGS, ProviderError, refusal
-from penncloud.services.identity.oidc.links import LinkRefused
+from penncloud.services.identity.oidc.links import LinkRefused, PassedProvider
 from penncloud.services.identity.oidc.provider import Attempt, Provider
 from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import see_other
@@ -157,7 +157,12 @@ class ProviderPages(LoginSteps):
     async def _enter(self, request: WebRequest, person: Identity, target: str) -> bytes:
         """Log in the account of a person, or offer a new one. Raises _Refused."""
         issuer = self._provider.issuer
-        account = await self._links.log_in(issuer, person, self._days)
+        response = await self._log_in_with(
+            request, PassedProvider(issuer, person, self._days), target
+        )
+        if response is not None:
+            return response
+        account = await self._links.find(issuer, person.subject)
         was_revoked = account is None and await self._links.was_revoked(issuer, person.subject)
         is_new = account is None and not was_revoked
         if (

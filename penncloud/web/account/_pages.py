@@ -11,6 +11,7 @@ from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import BadName, InvalidLink, NameTaken
 from penncloud.services.identity.credentials import ResetLink
 from penncloud.services.identity.invitations import InvalidInvitation
+from penncloud.services.identity.logins.typed_passwords import TypedPassword
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.account._login import LoginSteps
@@ -49,16 +50,18 @@ class AccountPages(LoginSteps):
         form = request.form()
         name = self._user_name(form.text("name", ""))
         target = local_path(form.text("next", "/"))
+        meant = await self._cloud.authenticator.account_name(name)
+        credentials = TypedPassword(meant, form.text("password", ""))
         try:
-            account = await self._verify_password(request, name, form.text("password", ""))
+            response = await self._log_in_with(request, credentials, target)
         except TooManyAttempts as error:
             request.setHeader("retry-after", str(math.ceil(error.wait_s)))
             return self._login_page(request, target, wait_text(error), 429, name)
-        if account is None:
+        if response is None:
             return self._login_page(
                 request, target, tr("Incorrect username or password."), name=name
             )
-        return await self._continue_login(request, account, target)
+        return response
 
     async def log_out(self, request: WebRequest) -> bytes:
         await self._cloud.sessions.end(request.login)

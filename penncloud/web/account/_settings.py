@@ -7,7 +7,7 @@ from typing import Any, Final
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.edits import Base
 from penncloud.services.identity.accounts import AccountChanged
-from penncloud.services.identity.logins.app_passwords import TooManyPasswords
+from penncloud.services.identity.logins.app_passwords import NewAppPassword, TooManyPasswords
 from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.identity.oidc.provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
@@ -79,8 +79,11 @@ class AccountSettings(LoginSteps):
         """Show a new app password. It is not shown again."""
         label = request.form().text("label", "").strip() or "App"
         try:
-            password = await self._cloud.ways_in.create_app_password(
-                request.login.name, label, request.login
+            password = await self._cloud.ways_in.add(
+                self._cloud.authenticator.app_passwords,
+                request.login.name,
+                NewAppPassword(label),
+                request.login,
             )
         except TooManyPasswords as error:
             return await self._context.settings_page(request, _APP_PASSWORDS, message_of(error))

@@ -9,7 +9,7 @@ from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.logins.device_labels import describe_device, device_label
-from penncloud.services.identity.logins.passkeys import InvalidPasskey
+from penncloud.services.identity.logins.passkeys import InvalidPasskey, NewPasskey, PasskeyResponse
 from penncloud.services.identity.logins.two_factor import TRUSTED_DEVICE_S, TwoFactor, WrongCode
 from penncloud.web.account._login import DEVICE_COOKIE, LoginSteps, trusted_cookie
 from penncloud.web.core.application import see_other
@@ -70,13 +70,16 @@ class LoginPages(LoginSteps):
     async def log_in_with_passkey(self, request: WebRequest) -> bytes:
         form = request.form()
         target = local_path(form.text("next", "/"))
+        credentials = PasskeyResponse(form.text("credential"), _origin(request), request.csrf)
         try:
-            account = await self._cloud.passkeys.log_in(
-                form.text("credential"), _origin(request), request.csrf
-            )
+            response = await self._log_in_with(request, credentials, target)
         except InvalidPasskey as error:
             return self._login_page(request, target, message_of(error))
-        return await self._finish_login(request, account, target)
+        if response is None:
+            return self._login_page(
+                request, target, tr("The passkey was not accepted. Please try again.")
+            )
+        return response
 
     async def _code_page(
         self,
@@ -155,10 +158,12 @@ class SettingsPages(LoginSteps):
     async def create_passkey(self, request: WebRequest) -> bytes:
         await self._require_confirmation(request)
         form = request.form()
+        login = request.login
+        new = NewPasskey(
+            form.text("label", ""), form.text("credential"), _origin(request), login.csrf
+        )
         try:
-            codes = await self._cloud.ways_in.create_passkey(
-                request.login, form.text("label", ""), form.text("credential"), _origin(request)
-            )
+            codes = await self._cloud.ways_in.add(self._cloud.passkeys, login.name, new, login)
         except InvalidPasskey as error:
             return await self._settings_page(request, problem=message_of(error))
         return self._added(request, "passkey", codes)

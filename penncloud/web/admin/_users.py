@@ -179,7 +179,8 @@ class UserPages(AdminPages):
                 case "reset-two-factor":
                     await admin.turn_off_two_factor(actor, name)
                 case "revoke":
-                    report = (await admin.revoke(actor, name)).sentences(name)
+                    revoked = await admin.revoke(actor, name)
+                    report = self._cloud.revocations.sentences(revoked, name)
                     return await self.user(request, name, done=Listed.of(report, " "))
                 case _:
                     raise WebError(404, tr("There is no page at this address."))

@@ -26,7 +26,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.text.msgspec_texts import in_words
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, Rights
+from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, BearerToken, Rights
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.user_names import user_name
 from penncloud.web.core.application import FORM_BYTES, Application, json_response, send_download
@@ -173,7 +173,7 @@ async def _log_in(app: Application, cloud: Cloud, scope: str, request: WebReques
     """Check the token (RFC 6750) or password of a request before its body is received. Raises WebError."""
     scheme, _, token = (request.getHeader("authorization") or "").partition(" ")
     if scheme.lower() == "bearer":
-        rights = await cloud.api_tokens.verify(token.strip())
+        rights = await cloud.authenticator.check(BearerToken(token.strip()), request.login_address)
         if rights is None:
             raise WebError(401, "This token is wrong, has expired or was revoked.", _CHALLENGE)
     elif request.basic_credentials is None:

@@ -9,6 +9,7 @@ from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.locales import names_of
 from penncloud.services.base.edits import Base, values_of
+from penncloud.services.identity.guests.codes import GuestCode
 from penncloud.services.identity.guests.guests import CannotInvite
 from penncloud.services.identity.logins.device_labels import describe_device
 from penncloud.services.identity.profiles import (
@@ -70,7 +71,9 @@ class GuestLogin(Pages):
         address, code = form.text("address"), form.text("code")
         target = local_path(form.text("next", "/"))
         guest = await cloud.guests.find(address)
-        if guest is None or not await cloud.guests.has_code(guest.name, code):
+        credentials = GuestCode(guest.name if guest else "", code)
+        proof = await cloud.authenticator.check(credentials, request.client_address)
+        if guest is None or proof is None:
             if guest and request.session and request.session.name == guest.name:
                 return see_other(request, target)
             problem = tr("This code is wrong, has expired or was already used.")

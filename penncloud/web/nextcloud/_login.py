@@ -12,7 +12,12 @@ from urllib.parse import urlencode
 
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.identity.logins.app_logins import AppLogins, InvalidLogin
-from penncloud.services.identity.logins.app_passwords import TooManyPasswords
+from penncloud.services.identity.logins.app_passwords import (
+    NewAppPassword,
+    SentAppPassword,
+    TooManyPasswords,
+)
+from penncloud.services.identity.logins.ways import Client
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
@@ -116,7 +121,9 @@ class LoginPages:
         name = request.login.name
         app = app_name(request.getHeader("user-agent") or "")
         try:
-            password = await self._ways_in.create_app_password(name, app, request.login)
+            password = await self._ways_in.add(
+                self._app_passwords, name, NewAppPassword(app), request.login
+            )
         except TooManyPasswords as error:
             return self._page(request, problem=message_of(error))
         server = request.base_url
@@ -126,13 +133,14 @@ class LoginPages:
         """Give an app password to a client that has logged in with the password of the account."""
         _, password = request.basic_credentials or ("", "")
         name, address = request.login.name, request.client_address
-        _, is_app_password, _ = await self._app_passwords.verify(name, password, address)
-        if is_app_password:
+        if await self._app_passwords.check(SentAppPassword(name, password), Client(address)):
             raise WebError(403, "This client already has an app password.")  # not translated
         app = app_name(request.getHeader("user-agent") or "")
         try:
             return {
-                "apppassword": await self._ways_in.create_app_password(name, app, request.login)
+                "apppassword": await self._ways_in.add(
+                    self._app_passwords, name, NewAppPassword(app), request.login
+                )
             }
         except TooManyPasswords as error:
             raise WebError(403, str(error)) from error

@@ -23,7 +23,7 @@ OTHER_GUEST = Thing("other_guest", ADMIN, {READ: USERS})
 def build(world):
     body = '{"address": "other@outside.test", "full_name": "$secret"}'
     name = world.make(OTHER_GUEST, f"POST /api/v1/guests {body}").json["name"]
-    code = world.servers.wait(world.servers.cloud.guests._new_code(name, CODE_S))
+    code = world.servers.wait(world.servers.cloud.guests.codes.create(name, CODE_S))
     world.define(OTHER_GUEST, other=name, guest_code=code)
 
 

@@ -4,6 +4,7 @@ import pyotp
 
 from penncloud.services.base.notifications import NOTIFICATIONS
 from penncloud.services.base.rights import SYSTEM
+from penncloud.services.identity.logins.app_passwords import NewAppPassword
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.services.mail.settings.rules import FilterCondition, MailFilter
 from penncloud.store.table import Unavailable
@@ -38,7 +39,11 @@ class OutageTests(RightsCase):
         session = await cloud.sessions.start(await self.accounts.get("bob"))
         code = pyotp.TOTP(secret).at(int(cloud.environment.now()))
         self.lose(NOTIFICATIONS.row("bob"))
-        self.assertTrue(await cloud.ways_in.create_app_password("bob", "a", session))
+        self.assertTrue(
+            await cloud.ways_in.add(
+                cloud.authenticator.app_passwords, "bob", NewAppPassword("a"), session
+            )
+        )
         self.assertTrue(
             await cloud.api_tokens.create("bob", "b", ["files"], actor="bob", requester=SYSTEM)
         )

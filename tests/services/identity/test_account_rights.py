@@ -3,7 +3,7 @@
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.identity.accounts import RESET_LINK_S, InvalidLink
 from penncloud.services.identity.invitations import InvalidInvitation
-from penncloud.services.identity.logins.api_tokens import TokenRefused
+from penncloud.services.identity.logins.api_tokens import BearerToken, TokenRefused
 from penncloud.services.identity.logins.app_logins import AppLogins, InvalidLogin
 from penncloud.services.identity.logins.requesters import AccessChanged
 from penncloud.services.identity.oidc.claims import Identity
@@ -28,7 +28,9 @@ class AccountRightTests(RightsCase):
             "bob", "Script", ["admin", "files"], actor="bob", requester=SYSTEM
         )
         await self.accounts.set_administrator("bob", False)
-        self.assertEqual((await self.cloud.api_tokens.verify(token)).scopes, ["files"])
+        self.assertEqual(
+            (await self.cloud.authenticator.check(BearerToken(token), "::1")).scopes, ["files"]
+        )
 
     async def test_no_session_starts_after_the_access_from_a_provider_has_ended(self):
         self.assertIsNone(await self.cloud.sessions.start(await self.let_lapse("bob")))
@@ -88,7 +90,7 @@ class AccountRightTests(RightsCase):
         )
         invitation = await self.cloud.invitations.create("admin")
         await self.world.table.put(USER_ROWS.row("admin"), b"revoking", b"true")
-        self.assertIsNone(await self.cloud.api_tokens.verify(token))
+        self.assertIsNone(await self.cloud.authenticator.check(BearerToken(token), "::1"))
         self.assertIsNone(await self.cloud.authenticator.log_in_program("admin", password, "::1"))
         await self.refuses(InvalidInvitation, self.cloud.invitations.check(invitation))
 

@@ -12,6 +12,7 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.machine_invitations import MachineInvitations
 from penncloud.services.identity.accounts import AccountChanged
+from penncloud.services.identity.logins.app_passwords import NewAppPassword
 from penncloud.services.identity.logins.requesters import AccessChanged
 from penncloud.services.identity.passwords import MAX_BYTES
 from penncloud.services.mail.settings.rules import FilterCondition, MailFilter
@@ -266,7 +267,9 @@ class InterruptionTests(RevocationCase):
     async def test_app_password_that_is_added_during_a_revocation_ends(self):
         async def add():
             with contextlib.suppress(AccessChanged):
-                await self.cloud.ways_in.create_app_password("ada", "late", session)
+                await self.cloud.ways_in.add(
+                    self.cloud.authenticator.app_passwords, "ada", NewAppPassword("late"), session
+                )
 
         for calls in range(6):
             session = await self.cloud.sessions.start(await self.cloud.accounts.get("ada"))
@@ -290,7 +293,11 @@ class InterruptionTests(RevocationCase):
         await self.revoke()
         account = await self.cloud.accounts.get("ada")
         await self.cloud.accounts.set_quota("ada", 10**9)
-        self.assertTrue(await self.cloud.ways_in.create_app_password("ada", "phone", account))
+        self.assertTrue(
+            await self.cloud.ways_in.add(
+                self.cloud.authenticator.app_passwords, "ada", NewAppPassword("phone"), account
+            )
+        )
 
 
 class FormerAdministratorTests(RevocationCase):

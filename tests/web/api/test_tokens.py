@@ -1,7 +1,7 @@
 """Who can use the API: tokens, scopes and passwords."""
 
 from penncloud.services.base.rights import SYSTEM
-from penncloud.services.identity.logins.api_tokens import MAX_TOKENS, TokenRefused
+from penncloud.services.identity.logins.api_tokens import MAX_TOKENS, BearerToken, TokenRefused
 from penncloud.store.table import DeleteCell, PutCell, StorageFull, Unavailable
 from tests.harness.memory_table import WRITES
 from tests.web.api.case import DAY_S, PASSWORD, ApiCase, basic
@@ -116,7 +116,7 @@ class RevocationTests(ApiCase):
         self.ids[label] = token.id
 
     async def rights(self, label):
-        return await self.tokens.verify(self.secrets[label])
+        return await self.cloud.authenticator.check(BearerToken(self.secrets[label]), "::1")
 
     async def revoke(self):
         await self.tokens.revoke("ada", self.ids["leaked"], actor="ada")

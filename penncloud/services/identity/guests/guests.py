@@ -16,28 +16,24 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.connections.connection_table import client_key
-from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, tr, trc
 from penncloud.platform.i18n.locales import NEUTRAL, reader_locale
-from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
-from penncloud.services.base.declarations import Feature, Reached
+from penncloud.services.base.declarations import Reached
 from penncloud.services.base.mail_causes import MailCause
-from penncloud.services.base.migrations import VERSION_OF_0_6, Migrations
-from penncloud.services.base.notifications import Notification, Notifications
-from penncloud.services.base.parts import Parts
-from penncloud.services.base.random_codes import hash_random_code, new_random_code
+from penncloud.services.base.migrations import VERSION_OF_0_6
+from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import UNKNOWN, name_of
 from penncloud.services.base.rights import SYSTEM, Actor
-from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
+from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.formats.addresses import BadAddress, ascii_domain, comparable, parse_address
 from penncloud.services.identity.accounts import find_account, find_identity
-from penncloud.services.identity.cloud_settings import CloudSettings, find_admitted_guest
-from penncloud.services.identity.credentials import GUEST_CODES
-from penncloud.services.identity.logins.sessions import Session, Sessions
+from penncloud.services.identity.cloud_settings import find_admitted_guest
+from penncloud.services.identity.guests.codes import GuestCode, GuestCodes
+from penncloud.services.identity.logins.sessions import Session
+from penncloud.services.identity.logins.ways import Client
 from penncloud.services.identity.logins.ways_in import AccessNotifications
-from penncloud.services.identity.people import Locales, People
 from penncloud.services.identity.profiles import PROFILE, BadProfile, Person, check_full_name
 from penncloud.services.identity.rows import (
     GUEST,
@@ -48,9 +44,8 @@ from penncloud.services.identity.rows import (
     find_guest,
     new_guest_name,
 )
-from penncloud.services.identity.stranger_mail import StrangerMail
+from penncloud.services.identity.services import IdentityServices
 from penncloud.services.identity.user_names import bare_address, user_name
-from penncloud.store.table import Table
 
 LOGIN_PATH: Final = "/guest/login"
 _DAY_S: Final = 86_400.0
@@ -61,7 +56,6 @@ NEW_GUESTS: Final = Limit("new-guests", 100, _DAY_S)
 MAILS_OF_INVITER: Final = Limit("guest-mails", 300, _DAY_S)
 MAILS_TO_GUEST: Final = Limit("mails-to-guest", 20, _DAY_S)
 CODE_REQUESTS: Final = Limit("guest-codes", 100, 3600.0)
-_MAX_CODES: Final = 30
 _MAX_ADDRESS_BYTES: Final = 254  # RFC 5321 4.5.3.1.3
 _MAX_TITLE_CHARS: Final = 100
 _AT_ONCE: Final = 16
@@ -76,26 +70,13 @@ class CannotInvite(PennCloudError):
 class Guests:
     """All guests. Addresses can be as people type them. Every method raises Unavailable."""
 
-    _table: Table
-    _environment: Environment
-    _domains: Sequence[str]
-    _site: str
-    _features: Sequence[Feature]
-    _settings: CloudSettings
-    _parts: Parts
-    _migrations: Migrations
-    _people: People
-    _locales: Locales
-    _sessions: Sessions
-    _throttle: Throttle
-    _stranger_mail: StrangerMail
-    _audit: AuditLog
-    _notifications: Notifications
+    _services: IdentityServices
+    codes: GuestCodes
     _send: Callable[[str, str, str, MailCause], Awaitable[None]]  # address, subject, text and cause
 
     async def get(self, name: str) -> Guest | None:
         """Return the guest with a name, even if the access has ended."""
-        return await find_guest(self._table, name)
+        return await find_guest(self._services.table, name)
 
     async def find(self, address: str) -> Guest | None:
         """Like `get`, by the address."""
@@ -103,11 +84,13 @@ class Guests:
             column = GUEST_NAMES[comparable(self.outside_address(address))]
         except CannotInvite:
             return None
-        return await self.get(await GUEST_INDEX_ROW.open(self._table).get(column, ""))
+        return await self.get(await GUEST_INDEX_ROW.open(self._services.table).get(column, ""))
 
     async def admitted(self, name: str) -> Guest | None:
         """Return a guest who may log in at present."""
-        return await find_admitted_guest(self._table, name, self._environment.now())
+        return await find_admitted_guest(
+            self._services.table, name, self._services.environment.now()
+        )
 
     async def addresses(self, names: Iterable[str]) -> dict[str, str]:
         """Return the addresses of the guests among some names. Show them only to users."""
@@ -116,22 +99,24 @@ class Guests:
 
     async def reached(self, name: str) -> list[Reached]:
         found = await gather(
-            each.reached(name) for each in self._features if self._parts.is_on(each.name)
+            each.reached(name)
+            for each in self._services.features
+            if self._services.parts.is_on(each.name)
         )
         return [each for items in found for each in items]
 
     async def may_invite(self, inviter: Actor) -> bool:
         """Return whether somebody may add guests. All users may share with those that exist."""
-        mode = (await self._settings.stored()).guests
+        mode = (await self._services.settings.stored()).guests
         if mode == "off" or inviter is SYSTEM:
             return mode != "off"
-        account = await find_account(self._table, inviter)
+        account = await find_account(self._services.table, inviter)
         return bool(account and not account.disabled and (mode == "users" or account.is_admin))
 
     async def check(self, inviter: Actor, address: str) -> Guest | None:
         """Raise the CannotInvite of `invite` without writing. Return the guest if there is one already."""
         address = self.outside_address(address)
-        if (await self._settings.stored()).guests == "off":
+        if (await self._services.settings.stored()).guests == "off":
             raise CannotInvite(
                 tr(
                     "{address} is outside this cloud, and guests are turned off. An administrator "
@@ -139,14 +124,14 @@ class Guests:
                     address=address,
                 )
             )
-        if inviter is not SYSTEM and await find_account(self._table, inviter) is None:
+        if inviter is not SYSTEM and await find_account(self._services.table, inviter) is None:
             raise CannotInvite(tr("Guests cannot invite others."))
         guest = await self.find(address)
         if guest is None and not await self.may_invite(inviter):
             raise CannotInvite(
                 tr("Only an administrator can add {address} as a guest.", address=address)
             )
-        if guest is not None and guest.has_ended(self._environment.now()):
+        if guest is not None and guest.has_ended(self._services.environment.now()):
             raise CannotInvite(
                 tr(
                     "The access of {address} has ended. Please ask an administrator.",
@@ -162,15 +147,15 @@ class Guests:
         """
         guest = await self.check(inviter, address)
         if guest is None:
-            await self._migrations.require_upgrade(
+            await self._services.migrations.require_upgrade(
                 trc("what older servers would ignore", "guests"), VERSION_OF_0_6
             )
             if inviter is not SYSTEM:
                 await self._count_new(inviter)
             guest = await self._create(inviter, self.outside_address(address), full_name)
             if inviter is not SYSTEM:
-                await self._audit.record(inviter, "add guest", guest.address)
-        await self._people.follow(guest.name)
+                await self._services.audit.record(inviter, "add guest", guest.address)
+        await self._services.people.follow(guest.name)
         return guest
 
     async def tell(
@@ -189,21 +174,21 @@ class Guests:
         """
         if (guest := await self.admitted(name)) is None:
             return False
-        sender = signature = self._settings.appearance.name
-        cause = MailCause(url="/admin/guests", locale=await self._locales.of(name))
+        sender = signature = self._services.settings.appearance.name
+        cause = MailCause(url="/admin/guests", locale=await self._services.locales.of(name))
         if inviter is not SYSTEM:
             try:
-                await self._throttle.take(MAILS_TO_GUEST, f"{inviter}/{name}")
-                await self._throttle.take(MAILS_OF_INVITER, inviter)
+                await self._services.throttle.take(MAILS_TO_GUEST, f"{inviter}/{name}")
+                await self._services.throttle.take(MAILS_OF_INVITER, inviter)
             except TooManyAttempts:
                 await self._report_unsent(inviter, guest, path)
                 return False
-            sender = (await self._people.get(inviter)).label
-            signature = f"{sender} ({inviter}@{self._domains[0]})"
-            locale = await self._locales.of(name, inviter=inviter)
+            sender = (await self._services.people.get(inviter)).label
+            signature = f"{sender} ({inviter}@{self._services.cluster.domains[0]})"
+            locale = await self._services.locales.of(name, inviter=inviter)
             cause = MailCause((inviter,), path, inviter, locale)
         title = " ".join(title.split())[:_MAX_TITLE_CHARS]
-        code, url = await self._new_code(name, INVITATION_S), self._login_url(site)
+        code, url = await self.codes.create(name, INVITATION_S), self._login_url(site)
         await self._mail(
             guest,
             cause,
@@ -225,7 +210,7 @@ class Guests:
         Raises CannotInvite, TooManyAttempts.
         """
         address = self.outside_address(typed)
-        await self._throttle.take(CODE_REQUESTS, client_key(client_address))
+        await self._services.throttle.take(CODE_REQUESTS, client_key(client_address))
         # The caller does not wait, because its time would show that there is a guest.
         Deferred.fromCoroutine(self._send_code(address, client_address)).addErrback(
             lambda failure: _log.failure("cannot send a code to a guest", failure)
@@ -234,7 +219,7 @@ class Guests:
 
     async def _report_unsent(self, inviter: str, guest: Guest, path: str) -> None:
         """Notify the inviter, once a day for each guest."""
-        day = int(self._environment.now() // _DAY_S)
+        day = int(self._services.environment.now() // _DAY_S)
         notification = Notification(
             f"{AccessNotifications.name}/unsent{guest.name}-{day}",
             "access",
@@ -242,21 +227,23 @@ class Guests:
             tr("You have reached the daily limit of such mails. The guest has access anyway."),
             f"{path}#top",  # Otherwise the page on which the user shares would clear it.
         )
-        await self._notifications.add(inviter, notification)
+        await self._services.notifications.add(inviter, notification)
 
     async def _send_code(self, address: str, client_address: str) -> None:
         guest = await self.find(address)
         if guest is None or await self.admitted(guest.name) is None:
             return
         try:
-            await self._stranger_mail.admit("guests", guest.name, guest.address, client_address)
+            await self._services.stranger_mail.admit(
+                "guests", guest.name, guest.address, client_address
+            )
         except TooManyAttempts:
             return
-        code = await self._new_code(guest.name, CODE_S)
+        code = await self.codes.create(guest.name, CODE_S)
         await self._mail(
             guest,
             await self._cause_of_code(guest),
-            tr("Log in to {cloud}", cloud=self._settings.appearance.name),
+            tr("Log in to {cloud}", cloud=self._services.settings.appearance.name),
             tr("Open this link to log in as a guest:"),
             f"{self._login_url()}?{urlencode({'guest': guest.name, 'code': code})}",
             tr("Or enter this code: {code}", code=code),
@@ -265,35 +252,27 @@ class Guests:
 
     async def _cause_of_code(self, guest: Guest) -> MailCause:
         """The inviter answers for a guest. The mail has the language of the page that has asked for it."""
-        account = await find_account(self._table, name_of(guest.inviter))
+        account = await find_account(self._services.table, name_of(guest.inviter))
         is_present = account and account.identity == guest.inviter and not account.disabled
         inviter = name_of(guest.inviter) if is_present else ""
-        person, locale = await self._people.get(guest.name), reader_locale.get()
+        person, locale = await self._services.people.get(guest.name), reader_locale.get()
         if person.language or locale == NEUTRAL:
-            locale = await self._locales.of(person, inviter=inviter)
+            locale = await self._services.locales.of(person, inviter=inviter)
         return MailCause((inviter,) if inviter else (), "/", inviter, locale, is_recurring=True)
 
     async def has_code(self, name: str, code: str) -> bool:
         """Return whether `log_in` would succeed, without using the code up."""
-        if await self.admitted(name) is None:
-            return False
-        codes = await USER_ROWS.open(self._table, name).get(GUEST_CODES, {})
-        return codes.get(hash_random_code(code), 0.0) > self._environment.now()
+        return await self.codes.check(GuestCode(name, code), Client("")) is not None
 
     @retry_on_conflict
     async def log_in(
         self, name: str, code: str, *, device: str = "", address: str = ""
     ) -> Session | None:
         """Exchange a code for a session in one mutation. Return None if the code is not valid."""
-        if await self.admitted(name) is None:
+        proof = await self._services.authenticator.check(GuestCode(name, code), address)
+        if proof is None:
             return None
-        codes = await USER_ROWS.open(self._table, name).read(GUEST_CODES)
-        others = dict(codes.value_or({}))
-        if others.pop(hash_random_code(code), 0.0) <= self._environment.now():
-            return None
-        return await self._sessions.start_guest(
-            name, codes.replace(others or None), device, address
-        )
+        return await self._services.sessions.start_guest(name, proof.use_up, device, address)
 
     def outside_address(self, typed: str) -> str:
         """Return an address in the form in which it is stored. Raises CannotInvite."""
@@ -302,7 +281,7 @@ class Guests:
         with suppress(BadAddress):
             domain = ascii_domain(parse_address(text).domain)
             is_valid = "." in domain and not domain.startswith("[") and text.isprintable()
-        if "@" in text[1:] and "@" not in user_name(text, self._domains):
+        if "@" in text[1:] and "@" not in user_name(text, self._services.cluster.domains):
             raise CannotInvite(
                 tr("{address} belongs to this cloud, so it cannot be a guest.", address=text[:100])
             )
@@ -312,7 +291,7 @@ class Guests:
 
     async def _count_new(self, inviter: str) -> None:
         try:
-            await self._throttle.take(NEW_GUESTS, inviter)
+            await self._services.throttle.take(NEW_GUESTS, inviter)
         except TooManyAttempts as error:
             raise CannotInvite(
                 tr("You can add at most {limit} guests a day.", limit=NEW_GUESTS.events)
@@ -320,38 +299,26 @@ class Guests:
 
     @retry_on_conflict
     async def _create(self, inviter: Actor, address: str, full_name: str) -> Guest:
-        name = await GUEST_INDEX_ROW.open(self._table).update(
+        name = await GUEST_INDEX_ROW.open(self._services.table).update(
             GUEST_NAMES[comparable(address)],
-            lambda old: old or new_guest_name(self._environment.entropy),
+            lambda old: old or new_guest_name(self._services.environment.entropy),
         )
         assert name is not None
         if existing := await self.get(name):
             return existing
-        by = UNKNOWN if inviter is SYSTEM else await find_identity(self._table, inviter)
-        guest = Guest(address, self._environment.now(), by, name=name)
+        by = UNKNOWN if inviter is SYSTEM else await find_identity(self._services.table, inviter)
+        guest = Guest(address, self._services.environment.now(), by, name=name)
         profile = Person(full_name=_first_usable(full_name, address.rpartition("@")[0]))
         if inviter is not SYSTEM:  # It applies until the guest's own browser has told its zone.
-            known = await self._people.get(inviter)
+            known = await self._services.people.get(inviter)
             profile = replace(profile, browser_zone=known.time_zone or known.browser_zone)
-        await USER_ROWS.open(self._table, name).mutate(
+        await USER_ROWS.open(self._services.table, name).mutate(
             [GUEST.if_missing(), GUEST.put(guest), PROFILE.put(profile)]
         )
         return guest
 
-    @retry_on_conflict
-    async def _new_code(self, name: str, valid_s: float) -> str:
-        code, now = new_random_code(self._environment.entropy), self._environment.now()
-        row = USER_ROWS.open(self._table, name)
-        guest, codes = await row.read_many((GUEST, GUEST_CODES))
-        valid = sorted((end, key) for key, end in codes.value_or({}).items() if end > now)
-        kept = {key: end for end, key in valid[1 - _MAX_CODES :]}
-        kept[hash_random_code(code)] = now + valid_s
-        if guest:
-            await row.mutate([guest.if_unchanged(), *codes.replace(kept)])
-        return code
-
     def _login_url(self, site: str = "") -> str:
-        return (site or self._site).rstrip("/") + LOGIN_PATH
+        return (site or self._services.http.lb_url).rstrip("/") + LOGIN_PATH
 
     async def _mail(self, guest: Guest, cause: MailCause, subject: str, *paragraphs: str) -> None:
         await self._send(guest.address, subject, Listed.of(paragraphs, "\n\n"), cause)

@@ -17,24 +17,21 @@ import contextlib
 import hmac
 from collections.abc import Collection, Sequence
 from datetime import datetime
+from functools import cached_property
 from typing import Final
 
 import msgspec
-from attrs import frozen
+from attrs import field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr, translate, trc, trn
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.declarations import Feature
+from penncloud.services.base.secrets import Secret
 from penncloud.services.formats.times import utc_time
-from penncloud.services.identity.accounts import (
-    ACCOUNT,
-    Account,
-    account_in,
-    get_account,
-    is_valid_name,
-)
+from penncloud.services.identity.accounts import ACCOUNT, account_in, get_account, is_valid_name
 from penncloud.services.identity.credentials import (
     API_TOKENS,
     REVOKING,
@@ -43,6 +40,15 @@ from penncloud.services.identity.credentials import (
     hash_token,
 )
 from penncloud.services.identity.logins.requesters import Requester, account_for
+from penncloud.services.identity.logins.ways import (
+    Added,
+    Checker,
+    Client,
+    Credentials,
+    Issuer,
+    Proof,
+    Theft,
+)
 from penncloud.services.identity.logins.ways_in import WaysIn
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Conflict, StorageFull, Table
@@ -91,20 +97,34 @@ class ApiToken(msgspec.Struct, frozen=True):
 
 
 @frozen
-class Rights:
+class Rights(Proof):
     """What a client may do for `account`, until the Unix time `expires`. A password has no `token_id`."""
 
-    account: Account
     scopes: Collection[str]
     expires: float | None = None
     token_id: str = ""
 
 
-class ApiTokens:
-    """The tokens of all accounts. `features` are the names of those with a scope.
+@frozen
+class BearerToken(Credentials[Rights]):
+    token: str = field(repr=False)
 
-    `actor` is the name for the audit log. Every method raises Unavailable.
-    """
+    @property
+    def user(self) -> str:
+        return self.token.removeprefix(_BEGINNING).rpartition("_")[0]
+
+
+class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
+    """The tokens of all accounts. `actor` is the name for the audit log. Every method raises Unavailable."""
+
+    name = "tokens"
+    label = trc("ended", "tokens")
+    page = "/account/tokens"
+    credentials = BearerToken
+    logged_as = "API token"
+    is_guessable = False
+    is_for_programs = True
+    notices_revocation = True
 
     def __init__(
         self,
@@ -112,15 +132,23 @@ class ApiTokens:
         environment: Environment,
         audit: AuditLog,
         ways_in: WaysIn,
-        features: Sequence[str],
+        features: Sequence[Feature],
     ) -> None:
         self._table = table
         self._environment = environment
         self._audit = audit
         self._ways_in = ways_in
-        # The rights of a program that sends a password, which proves no second factor.
-        self.password_scopes = (ACCOUNT_SCOPE, *features, GROUPS_SCOPE)
-        self.scopes = (*self.password_scopes, FORWARDING_SCOPE, TOKENS_SCOPE, ADMIN_SCOPE)
+        self._features = features
+
+    @cached_property
+    def password_scopes(self) -> Sequence[str]:
+        """The rights of a program that sends a password, which proves no second factor."""
+        features = (each.name for each in self._features if each.has_pages)
+        return (ACCOUNT_SCOPE, *features, GROUPS_SCOPE)
+
+    @cached_property
+    def scopes(self) -> Sequence[str]:
+        return (*self.password_scopes, FORWARDING_SCOPE, TOKENS_SCOPE, ADMIN_SCOPE)
 
     async def create(
         self,
@@ -138,7 +166,7 @@ class ApiTokens:
         Raises NoSuchAccount, AccessChanged, TokenRefused.
         """
         creator = requester if isinstance(requester, Rights) else None
-        self._check(scopes, days, creator)
+        self._check_request(scopes, days, creator)
         now = self._environment.now()
         ends = [None if days is None else now + days * _DAY_S, creator.expires if creator else None]
         token = f"{_BEGINNING}{name}_{self._environment.entropy(24).hex()}"
@@ -151,16 +179,29 @@ class ApiTokens:
             creator=creator.token_id if creator else "",
         )
         login = requester.account if isinstance(requester, Rights) else requester
-        await self._store(name, record, login)
-        created = _describe(record)
+        created = await self._ways_in.add(self, name, record, login)
         if ADMIN_SCOPE in scopes or actor != name:
             await self._audit.record(actor, "create API token", _audit_text(name, created))
-        await self._ways_in.announce(
-            name, tr("New API token “{label}”", label=created.label), "/account/tokens"
-        )
         return token, created
 
-    def _check(self, scopes: Collection[str], days: int | None, creator: Rights | None) -> None:
+    async def issue(self, user: str, details: StoredToken, requester: Requester) -> Added[ApiToken]:
+        await self._store(user, details, requester)
+        title = tr("New API token “{label}”", label=details.label)
+        return Added(details.id, _describe(details), title)
+
+    async def held(self, user: str) -> Sequence[str]:
+        return await USER_ROWS.open(self._table, user).keys(API_TOKENS)
+
+    async def end(self, user: str, id_: str) -> None:
+        await USER_ROWS.open(self._table, user).delete(API_TOKENS[id_])
+
+    def secrets(self, theft: Theft) -> Sequence[Secret]:
+        """Tokens are random, and only their hashes are stored."""
+        return ()
+
+    def _check_request(
+        self, scopes: Collection[str], days: int | None, creator: Rights | None
+    ) -> None:
         choices = ", ".join(self.scopes)
         if not scopes:
             raise TokenRefused(tr("choose at least one scope: {choices}", choices=choices))
@@ -239,9 +280,9 @@ class ApiTokens:
             if ADMIN_SCOPE in token.scopes or actor != name:
                 await self._audit.record(actor, "revoke API token", _audit_text(name, token))
 
-    async def verify(self, token: str) -> Rights | None:
+    async def check(self, credentials: BearerToken, client: Client) -> Rights | None:
         """Return the present rights of a token, or None if it is not valid."""
-        name, digest = token.removeprefix(_BEGINNING).rpartition("_")[0], hash_token(token)
+        name, digest = credentials.user, hash_token(credentials.token)
         if not is_valid_name(name):
             return None
         row = USER_ROWS.open(self._table, name)

@@ -22,7 +22,11 @@ from penncloud.services.base.random_codes import new_random_code
 from penncloud.services.base.records import TEXT, RowKind
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.formats import base64url
-from penncloud.services.identity.logins.app_passwords import MAX_LABEL_CHARACTERS
+from penncloud.services.identity.logins.app_passwords import (
+    MAX_LABEL_CHARACTERS,
+    AppPasswords,
+    NewAppPassword,
+)
 from penncloud.services.identity.logins.requesters import Requester
 from penncloud.services.identity.logins.ways_in import WaysIn
 from penncloud.store.table import Conflict, Table
@@ -60,6 +64,7 @@ class AppLogins:
         self._entropy = environment.entropy
         self._tokens = tokens
         self._ways_in = ways_in
+        self._app_passwords = AppPasswords(table, environment)
         self._granted = IdempotencyMarks(self._row, _GRANTED, environment.now)
 
     async def start(self, app: str) -> AppLogin:
@@ -83,7 +88,7 @@ class AppLogins:
             raise InvalidLogin(tr("This app has already been connected."))
         # The app gets the password as soon as there is a mark, so the password must exist before.
         password = await self._password(login_id)
-        await self._ways_in.create_app_password(user, app, requester, password)
+        await self._ways_in.add(self._app_passwords, user, NewAppPassword(app, password), requester)
         try:
             await self._row.mutate(self._granted.put(login_id, user))
         except Conflict as conflict:

@@ -7,17 +7,20 @@ have 80 random bits, so a SHA-256 is enough to protect them, and checking one ta
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 import msgspec
-from attrs import frozen
+from attrs import field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.services.base.records import Row, Slot
+from penncloud.services.base.secrets import Held, Secret
 from penncloud.services.identity.accounts import ACCOUNT, Account, account_in, is_valid_name
 from penncloud.services.identity.credentials import (
     APP_PASSWORDS,
@@ -26,6 +29,15 @@ from penncloud.services.identity.credentials import (
     StoredAppPassword,
 )
 from penncloud.services.identity.logins.requesters import Requester, account_for
+from penncloud.services.identity.logins.ways import (
+    Added,
+    Checker,
+    Client,
+    Credentials,
+    Issuer,
+    Proof,
+    Theft,
+)
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Conflict, StorageFull, Table
 
@@ -58,12 +70,69 @@ class AppPassword:
     address: str
 
 
-class AppPasswords:
+@frozen
+class SentAppPassword(Credentials[Proof]):
+    name: str
+    password: str = field(repr=False)
+
+    @property
+    def user(self) -> str:
+        return self.name
+
+
+@frozen
+class NewAppPassword:
+    """See `AppPasswords.create`."""
+
+    label: str
+    password: str = field(default="", repr=False)
+
+
+class AppPasswords(Checker[SentAppPassword], Issuer[NewAppPassword, str]):
     """The app passwords of all accounts. Every method raises Unavailable."""
+
+    name = "app_passwords"
+    label = trc("ended", "app passwords")
+    page = "/account#app-passwords"
+    credentials = SentAppPassword
+    logged_as = "app password"
+    is_guessable = False
+    is_for_programs = True
+    notices_revocation = True
 
     def __init__(self, table: Table, environment: Environment) -> None:
         self._table = table
         self._environment = environment
+
+    async def check(self, credentials: SentAppPassword, client: Client) -> Proof | None:
+        found = await self.verify(credentials.name, credentials.password, client.address)
+        return Proof(found.account) if found.account and found.is_app_password else None
+
+    async def issue(self, user: str, details: NewAppPassword, requester: Requester) -> Added[str]:
+        password = await self.create(user, details.label, details.password, requester=requester)
+        title = tr("New app password “{label}”", label=details.label)
+        return Added(hash_random_code(password), password, title)
+
+    async def held(self, user: str) -> Sequence[str]:
+        return await self._row(user).keys(APP_PASSWORDS)
+
+    async def end(self, user: str, id_: str) -> None:
+        await self.revoke(user, id_)
+
+    def secrets(self, theft: Theft) -> Sequence[Secret]:
+        """Those of `app_logins` follow from the signing key, and look like the others."""
+
+        async def end(held: Held) -> None:
+            if record := await self._row(held.holder).get(APP_PASSWORDS[held.value]):
+                title = tr("App password deleted: {name}", name=record.label)
+                await theft.tell(held.holder, title, self.page)
+                await self.end(held.holder, held.value)
+
+        find = partial(self._held_by, theft.users)
+        effect = (
+            "App passwords are deleted. Mail programs and sync apps that use one need a new one."
+        )
+        return [Secret("app-passwords", tr("app passwords"), find, end, effect)]
 
     @retry_on_conflict
     async def create(

@@ -1,4 +1,4 @@
-"""Authentication of users by password and verification code, with limits on guessing, for all protocols.
+"""The portal through which all `ways` to log in are checked, with limits on guessing, for all protocols.
 
 Failed attempts are counted for the whole cluster:
 
@@ -26,17 +26,17 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+import math
 import re
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import cached_property, partial
+from typing import Any, Final, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from attrs import evolve, field, frozen
 from twisted.internet.defer import DeferredLock
 from twisted.internet.defer import TimeoutError as DeferredTimeout
-from twisted.logger import Logger
 
-from penncloud.platform.addresses import is_loopback
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.environment import Environment
@@ -45,13 +45,22 @@ from penncloud.services.base.random_codes import is_random_code
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
 from penncloud.services.formats import base64url
-from penncloud.services.identity.accounts import Account, Accounts, is_valid_name
+from penncloud.services.identity.accounts import Account, Accounts, find_unrevoked, is_valid_name
 from penncloud.services.identity.credentials import PASSWORD_SET, PASSWORD_SET_BY_ADMINISTRATOR
 from penncloud.services.identity.logins.app_passwords import AppPasswords, Verified
 from penncloud.services.identity.logins.known_clients import RENEWAL_S, KnownClients, Recognition
 from penncloud.services.identity.logins.login_log import LoginLog
 from penncloud.services.identity.logins.login_watches import LoginWatches
 from penncloud.services.identity.logins.two_factor import TwoFactor
+from penncloud.services.identity.logins.typed_passwords import TypedPassword, TypedPasswords
+from penncloud.services.identity.logins.ways import (
+    Checker,
+    Client,
+    Credentials,
+    LoginRefused,
+    Proof,
+    Way,
+)
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Table, Unavailable
 
@@ -83,6 +92,7 @@ _PART: Final = "[A-Za-z0-9_-]{22}"
 _TOKEN: Final = re.compile(rf"{_PART}(?:\.{_PART}){{1,{_MAX_PROOFS}}}")
 
 _T = TypeVar("_T")
+_P = TypeVar("_P", bound=Proof)
 _Counter = tuple[Limit, str]
 
 
@@ -103,6 +113,15 @@ class _Accepted:
 
     mac: bytes
     at: float  # Unix seconds
+    valid_s: float
+
+
+@frozen
+class _Rejected:
+    """When a program has sent a wrong password."""
+
+    at: float  # Unix seconds
+    valid_s: float
 
 
 @frozen
@@ -119,14 +138,21 @@ class ConnectionLogin:
 
 
 class Authenticator:
-    """Verifies passwords and verification codes, and limits the number of failed attempts, for all protocols.
+    """Checks credentials and verification codes, and limits the number of failed attempts, for all protocols.
 
-    Every method raises Unavailable when the store does not answer in time.
+    `offered` returns the ways of the features. Every method raises Unavailable when the store does not
+    answer in time.
     """
 
-    log = Logger()
-
-    def __init__(self, table: Table, environment: Environment, accounts: Accounts) -> None:
+    def __init__(
+        self,
+        table: Table,
+        environment: Environment,
+        accounts: Accounts,
+        offered: Callable[[], Iterable[Way]] = tuple,
+    ) -> None:
+        self._offered = offered
+        self._passwords = TypedPasswords(accounts, offered)
         self.login_watches = LoginWatches(table)
         self._table = table
         self._clock = environment.reactor
@@ -144,11 +170,57 @@ class Authenticator:
         self._accepted: Cache[tuple[str, str], _Accepted] = Cache(
             "checked_passwords", _CHECKED_BYTES
         )
-        self._rejected: Cache[tuple[str, bytes], bool] = Cache("wrong_passwords", _CHECKED_BYTES)
+        self._rejected: Cache[tuple[str, bytes], _Rejected] = Cache(
+            "wrong_passwords", _CHECKED_BYTES
+        )
         self._checked_key = environment.entropy(32)
         self._turns = FairQueue(
             _CONCURRENT_LOGINS, MAX_WAITING_LOGINS, MAX_WAITING_LOGINS_PER_CLIENT
         )
+
+    @cached_property
+    def ways(self) -> Sequence[Way]:
+        """All ways to log in. Do not use it before all features are built."""
+        return (self._passwords, self.app_passwords, *self._offered())
+
+    @cached_property
+    def _checkers(self) -> dict[type[Credentials[Any]], Checker[Any]]:
+        return {each.credentials: each for each in self.ways if isinstance(each, Checker)}
+
+    async def check(
+        self, credentials: Credentials[_P], address: str, device: str = ""
+    ) -> _P | None:
+        """Return the proof if the credentials open an enabled account, else None.
+
+        A browser also gets it for an account that has lapsed, to be told why no session starts. The other
+        arguments are those of `log_in`. Raises its errors, and LoginRefused.
+        """
+        way, name = self._checkers[type(credentials)], credentials.user
+        try:
+            if way.is_guessable:
+                proof = await self._ask_within_limits(way, credentials, address, device)
+            else:
+                proof = await self._ask(way, credentials, Client(address))
+        except LoginRefused:
+            self.logins.failed(name or "", address, way.logged_as)
+            raise
+        if proof is None and name is not None:
+            self.logins.failed(name, address, way.logged_as)
+        if proof is not None and way.is_for_programs:
+            await self.logins.program_logged_in(proof.account.name, address, way.logged_as)
+        return cast("_P | None", proof)
+
+    async def _ask(
+        self, way: Checker[Any], credentials: Credentials[Any], client: Client
+    ) -> Proof | None:
+        proof = await way.check(credentials, client)
+        if proof is None or proof.account.disabled:
+            return None
+        if way.is_for_programs and proof.account.has_lapsed(self._now()):
+            return None
+        if way.survives_revocation or way.notices_revocation:
+            return proof
+        return proof if await find_unrevoked(self._table, proof.account.name) else None
 
     async def log_in(
         self, name: str, password: str, address: str, device: str = ""
@@ -161,6 +233,19 @@ class Authenticator:
         `address` is the client's network address, `device` its token from `device_token` or "".
         Raises TooManyAttempts, and QueueFull when the client has too many logins in progress.
         """
+        proof = await self.check(TypedPassword(name, password), address, device)
+        return proof.account if proof else None
+
+    async def account_name(self, typed: str) -> str:
+        """Return the name of the account that somebody means, who may have another name in a directory."""
+        if await self._accounts.exists(typed):
+            return typed
+        return await self._passwords.account_name(typed) or typed
+
+    async def _ask_within_limits(
+        self, way: Checker[Any], credentials: Credentials[Any], address: str, device: str
+    ) -> Proof | None:
+        name = credentials.user or ""
         known = await self._known.recognize(name, address, device.partition(".")[0])
         credit = None
         if await self._is_known_browser(device, name, known):
@@ -175,24 +260,8 @@ class Authenticator:
                     account_loans=(_ACCOUNT_LOANS, known.account),
                     address_loans=(_ADDRESS_LOANS, client),
                 )
-
-        async def verify() -> Account | None:
-            account = await self._accounts.verify(name, password, client=client)
-            if account is not None and account.default_password and not is_loopback(address):
-                # The load balancer may have a public address although the frontend has none.
-                self.log.warn(
-                    "refused the default password of {name} from {address}; set another password with"
-                    " `penncloud user passwd {name}`",
-                    name=name,
-                    address=address,
-                )
-                return None
-            return account
-
-        account = await self._limit_failures(counters, verify, name, credit)
-        if account is None:
-            self.logins.failed(name, address, "password")
-        return account
+        attempt = partial(self._ask, way, credentials, Client(address, client))
+        return await self._limit_failures(counters, attempt, name, credit)
 
     async def verify_code(self, name: str, code: str, address: str, device: str = "") -> bool:
         """Return whether this is a valid verification or recovery code. It is not accepted again.
@@ -234,7 +303,7 @@ class Authenticator:
         name: str | None = None,
         credit: _Credit | None = None,
     ) -> _T:
-        """Return the result of `attempt`, and count a false one as a failure. Raises TooManyAttempts.
+        """Return the result of `attempt`, and count a false one or LoginRefused. Raises TooManyAttempts.
 
         `name` is the account whose new password ends a lockout.
         """
@@ -250,26 +319,39 @@ class Authenticator:
             raise Unavailable("earlier logins to the same account are still in progress") from error
         try:
             loans = await self._admit(counters, name, credit)
-            result = await attempt()
+            try:
+                result = await attempt()
+            except LoginRefused:
+                await self._count_failure(counters, name, credit, loans)
+                raise
             if not result:
-                count = self._throttle.borrow if loans else self._throttle.add
-                for counter in counters:
-                    await count(*counter)
-                if fresh := await self._fresh_counter(name, *counters[0]):
-                    await self._throttle.add(*fresh)
-                if credit:
-                    for counter in (credit.own, *loans):
-                        await self._throttle.add(*counter)
+                await self._count_failure(counters, name, credit, loans)
             return result
         finally:
             lock.release()
+
+    async def _count_failure(
+        self,
+        counters: Sequence[_Counter],
+        name: str | None,
+        credit: _Credit | None,
+        loans: Sequence[_Counter],
+    ) -> None:
+        count = self._throttle.borrow if loans else self._throttle.add
+        for counter in counters:
+            await count(*counter)
+        if fresh := await self._fresh_counter(name, *counters[0]):
+            await self._throttle.add(*fresh)
+        if credit:
+            for counter in (credit.own, *loans):
+                await self._throttle.add(*counter)
 
     async def _admit(
         self, counters: Sequence[_Counter], name: str | None, credit: _Credit | None
     ) -> Sequence[_Counter]:
         """Raise TooManyAttempts unless an attempt is allowed. For a loan, return its counters."""
         try:
-            await self._check(counters, name)
+            await self._check_counters(counters, name)
         except TooManyAttempts:
             if credit is None:
                 raise
@@ -279,7 +361,7 @@ class Authenticator:
             return loans
         return ()
 
-    async def _check(self, counters: Sequence[_Counter], name: str | None) -> None:
+    async def _check_counters(self, counters: Sequence[_Counter], name: str | None) -> None:
         try:
             for counter in counters:
                 await self._throttle.check(*counter)
@@ -303,10 +385,14 @@ class Authenticator:
     ) -> ConnectionLogin | None:
         """Log in a program that sends the password with each request or connection, such as a mail program.
 
-        It can use an app password, or the account password if two-factor authentication is off. Raises
-        TooManyAttempts, QueueFull.
+        It can use an app password, or the account password if two-factor authentication is off. One read
+        serves both ways. The result can have another name, see `account_name`. Raises TooManyAttempts,
+        QueueFull.
         """
         verified = await self.app_passwords.verify(name, password, address)
+        if verified.account is None and (meant := await self._passwords.account_name(name)):
+            name = meant
+            verified = await self.app_passwords.verify(name, password, address)
         if not self._needs_hash(verified, password, address):
             return await self._complete_login(verified, name, password, address)
 
@@ -334,12 +420,16 @@ class Authenticator:
         sent it, and only until that sends a new one. Otherwise guessing could go on during a lockout.
         """
         mac, network = self._mac(password), (account.name, client_key(address))
-        if self._rejected.get((account.name, mac), account.version):
+        rejected = self._rejected.get((account.name, mac), account.version)
+        if rejected and abs(self._now() - rejected.at) < rejected.valid_s:
             return False
         accepted = self._accepted.get(network, account.version)
         if accepted is None:
             return None
-        if hmac.compare_digest(accepted.mac, mac) and abs(self._now() - accepted.at) < RENEWAL_S:
+        if (
+            hmac.compare_digest(accepted.mac, mac)
+            and abs(self._now() - accepted.at) < accepted.valid_s
+        ):
             return True
         self._accepted.discard(network)
         return None
@@ -356,10 +446,12 @@ class Authenticator:
             return None if account is None else ConnectionLogin(account, "", revoked)
         if account.has_lapsed(self._now()):
             return None
-        if not is_app_password and not await self._is_password_of(account, password, address):
+        if not is_app_password:
+            account = await self._opened_by(account, password, address)
+        if account is None:
             return None
-        secret = "app password" if is_app_password else "password"
-        await self.logins.program_logged_in(name, address, secret)
+        way = self.app_passwords if is_app_password else self._passwords
+        await self.logins.program_logged_in(name, address, way.logged_as)
         return ConnectionLogin(account, password if is_app_password else "", revoked)
 
     async def is_still_valid(self, login: ConnectionLogin, address: str) -> bool:
@@ -380,26 +472,28 @@ class Authenticator:
         is_same = account.password_hash == login.account.password_hash
         return account if is_same and not account.two_factor else None
 
-    async def _is_password_of(self, account: Account, password: str, address: str) -> bool:
-        """Return whether a program may log in with this as the account's password."""
+    async def _opened_by(self, account: Account, password: str, address: str) -> Account | None:
+        """Return the account if a program may log in with this as its password."""
         name = account.name
         if account.two_factor:
-            return False
+            return None
         # Hashing the password for each request would take too long. A wrong password counts only once, so
         # that a program with an old password does not keep others from logging in.
         if (is_right := self._recall(account, password, address)) is not None:
-            return is_right
-        is_right = await self.log_in(name, password, address) is not None
+            return account if is_right else None
+        opened = await self.log_in(name, password, address)
         # The default password is accepted only from this machine, so the address has to be checked each time.
         if account.default_password:
-            return is_right
-        if is_right:
-            accepted = _Accepted(self._mac(password), self._now())
-            self._accepted.put((name, client_key(address)), accepted, account.version)
+            return opened
+        keeper, mac = self._passwords.keeper_of(account), self._mac(password)
+        valid_s = keeper.remembered_s if keeper else math.inf
+        if opened:
+            accepted = _Accepted(mac, self._now(), min(valid_s, RENEWAL_S))
+            self._accepted.put((name, client_key(address)), accepted, opened.version)
             await self._known.remember(name, address)
         else:
-            self._rejected.put((name, self._mac(password)), True, account.version)
-        return is_right
+            self._rejected.put((name, mac), _Rejected(self._now(), valid_s), account.version)
+        return opened
 
     async def sign_up(
         self, name: str, password: str, address: str, *, creator_token: str = ""

@@ -86,7 +86,8 @@ class LoginLog:
         user = _UNKNOWN
         with suppress(Unavailable):
             user = name if await find_account(self._table, name) else _UNKNOWN
-        await self._record(FAILURES_ROW, user, address, f"a {secret}", _BROWSER_PAUSE_S)
+        article = "an" if secret[0].lower() in "aeiou" else "a"
+        await self._record(FAILURES_ROW, user, address, f"{article} {secret}", _BROWSER_PAUSE_S)
 
     async def _record(
         self, row: RowKind, name: str, address: str, means: str, pause_s: float

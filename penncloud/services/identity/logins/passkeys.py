@@ -10,6 +10,7 @@ identifies the browser, for example by its CSRF token. `origin` is that of the p
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -17,20 +18,30 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr, translate
+from penncloud.platform.i18n import tr, translate, trc
+from penncloud.services.base.secrets import Secret
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import Account, Accounts, is_valid_name
 from penncloud.services.identity.logins.requesters import Requester
 from penncloud.services.identity.logins.two_factor import Passkey, SecondFactors, TwoFactor
+from penncloud.services.identity.logins.ways import (
+    Added,
+    Checker,
+    Client,
+    Credentials,
+    Issuer,
+    LoginRefused,
+    Proof,
+    Theft,
+)
 
 MAX_PER_ACCOUNT: Final = 50
 MAX_LABEL_CHARACTERS: Final = 100
 _CHALLENGE_S: Final = 300.0
 
 
-class InvalidPasskey(PennCloudError):
+class InvalidPasskey(LoginRefused):
     """The browser's response is invalid, or the passkey is unknown."""
 
 
@@ -55,14 +66,65 @@ class _ClientData(msgspec.Struct):
     challenge: str
 
 
+@frozen
+class PasskeyResponse(Credentials[Proof]):
+    """A browser's response to `login_options`, as JSON."""
+
+    response: str
+    origin: str
+    client: str
+
+    @property
+    def user(self) -> str:
+        try:
+            return _name(_decode(self.response))
+        except InvalidPasskey:
+            return ""
+
+
+@frozen
+class NewPasskey:
+    """See `Passkeys.create`."""
+
+    label: str
+    response: str
+    origin: str
+    client: str
+
+
 @frozen(eq=False)
-class Passkeys:
+class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
     """Creates passkeys and logs in with them. Every method raises Unavailable."""
+
+    name = "passkeys"
+    label = trc("ended", "passkeys")
+    page = "/account/two-factor"
+    credentials = PasskeyResponse
+    logged_as = "passkey"
+    is_guessable = False
+    survives_revocation = True
+    notices_revocation = True
 
     _environment: Environment
     _accounts: Accounts
     _tokens: SignedTokens
     _two_factor: TwoFactor
+
+    async def check(self, credentials: PasskeyResponse, client: Client) -> Proof:
+        account = await self.log_in(credentials.response, credentials.origin, credentials.client)
+        return Proof(account, has_second_factor=True)
+
+    async def issue(self, user: str, details: NewPasskey, requester: Requester) -> Added[list[str]]:
+        label, response = details.label, details.response
+        codes = await self.create(
+            user, label, response, details.origin, details.client, requester=requester
+        )
+        title = tr("New passkey “{label}”", label=label) if label.strip() else tr("New passkey")
+        return Added(_decode(response).id, codes, title)
+
+    def secrets(self, theft: Theft) -> Sequence[Secret]:
+        """The cloud has only the public keys."""
+        return ()
 
     async def creation_options(self, name: str, origin: str, client: str, cloud_name: str) -> str:
         """Return the options of `navigator.credentials.create()` as JSON."""

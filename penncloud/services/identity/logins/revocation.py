@@ -1,8 +1,8 @@
 """Ends the ways into an account, and what a former administrator has handed out.
 
 One mutation ends what is in the account's row, and writes the cell `revoking`. While that exists, no app
-password, token, webhook or forwarding works, and none can be added (see `requesters`). Then each feature
-deletes its part, and the cell is deleted. After an interruption, a job does this.
+password, token, webhook or forwarding works, and none can be added (see `requesters`). Then each way to log
+in and each feature deletes its part, and the cell is deleted. After an interruption, a job does this.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from attrs import frozen
@@ -20,10 +20,11 @@ from penncloud.platform.i18n import Listed, tr, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, Jobs
-from penncloud.services.base.records import Span
 from penncloud.services.formats.times import day_message, utc_time
 from penncloud.services.identity.accounts import Account, Accounts, Revocation, get_account
-from penncloud.services.identity.credentials import API_TOKENS, APP_PASSWORDS, REVOKING, SESSIONS
+from penncloud.services.identity.credentials import REVOKING, SESSIONS
+from penncloud.services.identity.logins.authentication import Authenticator
+from penncloud.services.identity.logins.ways import Way
 from penncloud.services.identity.logins.ways_in import WaysIn
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Conflict, Table, Unavailable
@@ -39,16 +40,9 @@ END_ADMINISTRATION: Final = JobKind(
     "Deletes the invitations of an administrator who was demoted or disabled.",
     delay_s=2 * MARGIN_S,
 )
-_COUNTED: Final[Mapping[str, Span[str, Any]]] = {
-    "sessions": SESSIONS,
-    "app_passwords": APP_PASSWORDS,
-    "tokens": API_TOKENS,
-}
+# The ways to log in have their own labels.
 _ENDED: Final[Mapping[str, str]] = {
     "sessions": trc("ended", "sessions"),
-    "app_passwords": trc("ended", "app passwords"),
-    "tokens": trc("ended", "tokens"),
-    "provider_links": trc("ended", "provider links"),
     "recovery_addresses": trc("ended", "recovery addresses"),
     "invitations": trc("ended", "invitations"),
     "machine_invitations": trc("ended", "machine invitations"),
@@ -72,32 +66,6 @@ class Revoked(msgspec.Struct, frozen=True):
     two_factor: bool
     access_ends: datetime | None
 
-    @property
-    def summary(self) -> str:
-        counts = [
-            Listed.of((_ENDED.get(kind, kind.replace("_", " ")), f"({count})"), " ")
-            for kind, count in self.ended.items()
-        ]
-        return Listed.of(counts, ", ") if counts else trc("ended", "nothing")
-
-    def sentences(self, name: str) -> list[str]:
-        """Return what has ended, and what an administrator still has to do."""
-        found: list[str] = [tr("Ended: {things}.", things=self.summary)]
-        if not self.has_password:
-            found.append(tr("{name} has no password, and needs a link to choose one.", name=name))
-        if self.two_factor:
-            found.append(tr("The second factors stay. Turn them off if an intruder has added one."))
-        if self.access_ends:
-            found.append(
-                tr(
-                    "Access ends on {day}, unless the account is linked to the provider again, or you"
-                    " run “penncloud oidc unlink {name}”.",
-                    day=day_message(self.access_ends),
-                    name=name,
-                )
-            )
-        return found
-
 
 @frozen
 class Revocations:
@@ -108,6 +76,7 @@ class Revocations:
     _jobs: Jobs
     _audit: AuditLog
     _ways_in: WaysIn
+    _authenticator: Authenticator
     _features: Sequence[Feature]
 
     async def revoke(self, actor: str, name: str, password: str | None = None) -> Revoked:
@@ -182,14 +151,42 @@ class Revocations:
             with suppress(Unavailable):
                 await feature.account_disabled(account.name)
 
+    def sentences(self, revoked: Revoked, name: str) -> list[str]:
+        """Return what has ended, and what an administrator still has to do."""
+        found: list[str] = [tr("Ended: {things}.", things=self._summary(revoked))]
+        if not revoked.has_password:
+            found.append(tr("{name} has no password, and needs a link to choose one.", name=name))
+        if revoked.two_factor:
+            found.append(tr("The second factors stay. Turn them off if an intruder has added one."))
+        if revoked.access_ends:
+            found.append(
+                tr(
+                    "Access ends on {day}, unless the account is linked to the provider again, or you"
+                    " run “penncloud oidc unlink {name}”.",
+                    day=day_message(revoked.access_ends),
+                    name=name,
+                )
+            )
+        return found
+
+    def _summary(self, revoked: Revoked) -> str:
+        labels = {**_ENDED, **{way.name: way.label for way in self._ending_ways()}}
+        counts = [
+            Listed.of((labels.get(kind, kind.replace("_", " ")), f"({count})"), " ")
+            for kind, count in revoked.ended.items()
+        ]
+        return Listed.of(counts, ", ") if counts else trc("ended", "nothing")
+
+    def _ending_ways(self) -> list[Way]:
+        return [each for each in self._authenticator.ways if not each.survives_revocation]
+
     async def _prepare(self, name: str) -> tuple[Account, Counter[str]]:
-        """Request the job. Return the account, and the numbers of the ways in that its row has."""
+        """Request the job. Return the account, and the numbers of its sessions and credentials."""
         account = await get_account(self._table, name)
         await self._jobs.expect_change(FINISH_REVOCATION, name)
-        counts = Counter[str]()
-        for kind, span in _COUNTED.items():
-            async for _ in USER_ROWS.open(self._table, name).scan(span, max_value=0):
-                counts[kind] += 1
+        counts = Counter(sessions=len(await USER_ROWS.open(self._table, name).keys(SESSIONS)))
+        for way in self._ending_ways():
+            counts[way.name] = len(await way.held(name))
         return account, counts
 
     async def _complete(
@@ -199,18 +196,15 @@ class Revocations:
         subject = old.link.subject if old.link else ""
         target = f"{new.name}, linked to {subject}" if subject else new.name
         entry = await self._audit.start(actor, "revoke access", target)
-        ended["provider_links"] = int(old.is_linked)
         ended["recovery_addresses"] = int(old.recovery_address != new.recovery_address)
         ended += await self._end_the_rest(new.name)
         ends = utc_time(new.access_ends) if new.access_ends else None
         revoked = Revoked(dict(ended), new.has_password, new.two_factor, ends)
-        await self._audit.finish(entry, f"ended {revoked.summary}")
-        if old.is_linked:
-            title, text = (
-                tr("The link to your organisation has ended"),
-                tr("You can link again here."),
-            )
-            await self._ways_in.announce(new.name, title, "/account#oidc", text)
+        await self._audit.finish(entry, f"ended {self._summary(revoked)}")
+        for way in self._ending_ways():
+            if ended[way.name] and way.revocation_notice:
+                title, text = way.revocation_notice
+                await self._ways_in.announce(new.name, title, way.page, text)
         return revoked
 
     async def _end_the_rest(self, name: str) -> Counter[str]:
@@ -218,9 +212,10 @@ class Revocations:
         mark = await row.read(REVOKING)
         if (is_complete := mark.value) is None:
             return ended
-        # Some can have been added between the reads for the first mutation and its write.
-        await row.delete_all(APP_PASSWORDS)
-        await row.delete_all(API_TOKENS)
+        # Also those in the account's row: some can have been added just before the first mutation.
+        for way in self._ending_ways():
+            for id_ in await way.held(name):
+                await way.end(name, id_)
         account = await self._accounts.get(name)
         for feature in self._features:
             ended.update(await feature.revoke(name, is_complete=is_complete))

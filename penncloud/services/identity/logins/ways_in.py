@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, TypeVar
 
 from attrs import frozen
 from twisted.logger import Logger
@@ -23,11 +23,10 @@ from penncloud.services.base.notifications import (
 from penncloud.services.base.records import json_of
 from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.audiences import Audiences
-from penncloud.services.identity.logins.app_passwords import AppPasswords
-from penncloud.services.identity.logins.passkeys import Passkeys
-from penncloud.services.identity.logins.requesters import Requester
+from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.logins.two_factor import TwoFactor
+from penncloud.services.identity.logins.ways import Issuer
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import StorageFailed, Table, Unavailable
 
@@ -46,6 +45,8 @@ _MAX_UNANNOUNCED: Final = 100
 _log: Final = Logger()
 _ACCOUNT: Final = "account"
 _FACTORS_PAGE: Final = "/account/two-factor"
+_D = TypeVar("_D")
+_T = TypeVar("_T")
 
 
 @frozen
@@ -88,9 +89,19 @@ class WaysIn:
     _environment: Environment
     _notifications: Notifications
     _accounts: Accounts
-    _app_passwords: AppPasswords
     _two_factor: TwoFactor
-    _passkeys: Passkeys
+
+    async def add(self, way: Issuer[_D, _T], user: str, details: _D, requester: Requester) -> _T:
+        """Let a way issue credentials, and tell the user. None are left if a revocation overtakes this."""
+        added = await way.issue(user, details, requester)
+        if not way.notices_revocation:
+            try:
+                await account_for(self._table, user, requester)
+            except Exception:
+                await way.end(user, added.id)
+                raise
+        await self.announce(user, added.title, way.page)
+        return added.result
 
     async def announce(
         self,
@@ -140,16 +151,6 @@ class WaysIn:
             await self._notifications.add(user, each.value)
             await row.delete(each.column)
 
-    async def create_app_password(
-        self, name: str, label: str, requester: Requester, password: str = ""
-    ) -> str:
-        """See `AppPasswords.create`."""
-        password = await self._app_passwords.create(name, label, password, requester=requester)
-        await self.announce(
-            name, tr("New app password “{label}”", label=label), "/account#app-passwords"
-        )
-        return password
-
     async def set_recovery_address(self, account: Account, address: str) -> None:
         """Set or remove the address of an account whose password was just verified. Raises AccountChanged."""
         await self._accounts.set_recovery_address(account.name, address, account.version)
@@ -164,18 +165,6 @@ class WaysIn:
         """See `TwoFactor.set_up_app`."""
         codes = await self._two_factor.set_up_app(session.name, secret, code, session)
         await self.announce(session.name, tr("New authenticator app"), _FACTORS_PAGE)
-        return codes
-
-    async def create_passkey(
-        self, session: Session, label: str, response: str, origin: str
-    ) -> list[str]:
-        """See `Passkeys.create`."""
-        name = session.name
-        codes = await self._passkeys.create(
-            name, label, response, origin, session.csrf, requester=session
-        )
-        title = tr("New passkey “{label}”", label=label) if label.strip() else tr("New passkey")
-        await self.announce(name, title, _FACTORS_PAGE)
         return codes
 
     async def create_recovery_codes(self, session: Session) -> list[str]:

@@ -10,7 +10,7 @@ A revocation leaves the entries, so that the person is not offered a second acco
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Final
@@ -26,6 +26,7 @@ from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.migrations import VERSION_OF_0_5, Migrations
 from penncloud.services.base.records import TEXT, Codec, Row, RowKind
 from penncloud.services.base.rights import SYSTEM
+from penncloud.services.base.secrets import Secret
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import (
@@ -39,6 +40,7 @@ from penncloud.services.identity.accounts import (
 from penncloud.services.identity.groups import Groups, NoSuchGroup
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.sessions import Session
+from penncloud.services.identity.logins.ways import Checker, Client, Credentials, Proof, Theft
 from penncloud.services.identity.logins.ways_in import WaysIn
 from penncloud.services.identity.oidc.claims import Identity
 from penncloud.store.table import Conflict, Table
@@ -90,8 +92,29 @@ def public_link(account: Account) -> OidcLink | None:
 
 
 @frozen
-class OidcLinks:
+class PassedProvider(Credentials[Proof]):
+    """Somebody whose login the provider has just confirmed. See `OidcLinks.log_in`."""
+
+    issuer: str
+    person: Identity
+    days: float
+
+
+@frozen
+class OidcLinks(Checker[PassedProvider]):
     """`days` is the time until access ends (0: never). Every method raises Unavailable."""
+
+    name = "provider_links"
+    label = trc("ended", "provider links")
+    page = "/account#oidc"
+    credentials = PassedProvider
+    logged_as = "provider"
+    is_guessable = False
+    revocation_notice = (
+        tr("The link to your organisation has ended"),
+        tr("You can link again here."),
+    )
+    notices_revocation = True
 
     _table: Table
     _environment: Environment
@@ -104,6 +127,20 @@ class OidcLinks:
     @property
     def _row(self) -> Row:
         return LINK_ROWS.open(self._table)
+
+    async def check(self, credentials: PassedProvider, client: Client) -> Proof | None:
+        account = await self.log_in(credentials.issuer, credentials.person, credentials.days)
+        return Proof(account) if account else None
+
+    async def held(self, user: str) -> Sequence[str]:
+        """The link is a part of the account. `Revocation.applied_to` ends it, so `end` has nothing to do."""
+        account = await self._accounts.get(user)
+        link = public_link(account) if account else None
+        return [link.subject] if link else []
+
+    def secrets(self, theft: Theft) -> Sequence[Secret]:
+        """A subject opens nothing without the provider."""
+        return ()
 
     async def find(self, issuer: str, subject: str) -> Account | None:
         """Return the account that is linked to a subject."""
@@ -271,7 +308,7 @@ class OidcLinks:
         account = await self._replace_link(actor, old, link)
         title = tr("New link to {subject}", subject=link.label or link.subject)
         text = tr("Not yours? Change your password here, and end all other access.")
-        await self._ways_in.announce(name, title, "/account#oidc", text)
+        await self._ways_in.announce(name, title, self.page, text)
         return account
 
     async def _replace_link(self, actor: str, old: Account, link: ProviderLink) -> Account:

@@ -1,0 +1,116 @@
+"""The way to log in with the password of an account."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from functools import cached_property, partial
+
+from attrs import field, frozen
+from twisted.logger import Logger
+
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.i18n import tr, trc
+from penncloud.services.base.secrets import Held, Secret
+from penncloud.services.identity.accounts import Account, Accounts
+from penncloud.services.identity.logins.ways import (
+    Checker,
+    Client,
+    Credentials,
+    PasswordKeeper,
+    Proof,
+    Theft,
+    Way,
+)
+
+
+@frozen
+class TypedPassword(Credentials[Proof]):
+    name: str
+    password: str = field(repr=False)
+
+    @property
+    def user(self) -> str:
+        return self.name
+
+
+class TypedPasswords(Checker[TypedPassword]):
+    """Compares a password with the stored hash, unless one of the `ways` is its keeper."""
+
+    name = "passwords"
+    label = trc("ended", "passwords")
+    page = "/account#password"
+    credentials = TypedPassword
+    logged_as = "password"
+    survives_revocation = True
+
+    _log = Logger()
+
+    def __init__(self, accounts: Accounts, ways: Callable[[], Iterable[Way]]) -> None:
+        self._accounts = accounts
+        self._ways = ways
+
+    @cached_property
+    def _keepers(self) -> Sequence[PasswordKeeper]:
+        return [each for each in self._ways() if isinstance(each, PasswordKeeper)]
+
+    def keeper_of(self, account: Account) -> PasswordKeeper | None:
+        return next((each for each in self._keepers if each.keeps_password_of(account)), None)
+
+    async def account_name(self, typed: str) -> str:
+        """See `PasswordKeeper.account_name`."""
+        for keeper in self._keepers:
+            if name := await keeper.account_name(typed):
+                return name
+        return ""
+
+    async def check(self, credentials: TypedPassword, client: Client) -> Proof | None:
+        name, password = credentials.name, credentials.password
+        account = await self._accounts.get(name)
+        keeper = self.keeper_of(account) if account else None
+        # An LDAP server takes an empty password for an anonymous login (RFC 4513, section 5.1.2).
+        if account and keeper and password and not account.disabled:
+            account = await keeper.check_password(account, password, client)
+            return Proof(account) if account else None
+        stored = None
+        if account and account.has_local_password and keeper is None:
+            stored = account.password_hash
+        # Without a hash this takes as long, so that the time does not tell whether the account exists.
+        is_right = await self._accounts.passwords.verify(
+            stored, password, client=client.key, account=name
+        )
+        if account is None or not is_right:
+            return None
+        if account.default_password and not is_loopback(client.address):
+            # The load balancer may have a public address although the frontend has none.
+            self._log.warn(
+                "refused the default password of {name} from {address}; set another password with"
+                " `penncloud user passwd {name}`",
+                name=name,
+                address=client.address,
+            )
+            return None
+        return Proof(account)
+
+    def secrets(self, theft: Theft) -> Sequence[Secret]:
+        return [
+            # The first one can be in the configuration, as `admin_password`.
+            Secret(
+                "admin-passwords",
+                tr("the passwords of administrators, or their hashes"),
+                partial(self._hashes, of_administrators=True),
+                remedy=tr("each of them has to choose a new password"),
+            ),
+            Secret(
+                "passwords",
+                tr("the hashes of passwords"),
+                partial(self._hashes, of_administrators=False),
+                lambda held: theft.tell(held.holder, tr("Please change your password"), self.page),
+                effect="Users are asked to change their passwords, which work until then.",
+                remedy=tr("each of them has to choose a new password"),
+            ),
+        ]
+
+    async def _hashes(self, *, of_administrators: bool) -> AsyncIterator[Held]:
+        async for account in self._accounts.all():
+            if account.has_local_password and (account.is_admin or not of_administrators):
+                yield Held(account.password_hash, account.name)

@@ -1,0 +1,167 @@
+"""The interface of a way to log in, after the checkers of `twisted.cred`.
+
+A feature returns its ways from `Feature.offers`. A way only checks, stores and deletes its credentials:
+
+- `Authenticator.check` limits guessing, refuses closed accounts and writes the login log.
+- `WaysIn.add` tells the user of new credentials.
+- `Revocations` ends them, and so does `--stolen`.
+
+The defaults are the careful choices. Every method may raise Unavailable, which counts as no failed login.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
+from typing import Any, ClassVar, Generic, TypeVar
+
+from attrs import field, frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+from penncloud.services.base.secrets import Held, Secret
+from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.logins.requesters import Requester
+
+
+class LoginRefused(PennCloudError):
+    """The credentials are wrong, and the message tells the user why."""
+
+
+@frozen
+class Proof:
+    """The account that credentials open. A way can add fields, such as the scopes of a token."""
+
+    account: Account
+    has_second_factor: bool = field(default=False, kw_only=True)
+
+
+_P = TypeVar("_P", bound=Proof)
+
+
+class Credentials(Generic[_P]):
+    """What a client presents. Its class selects the way that checks it."""
+
+    @property
+    def user(self) -> str | None:
+        """The name for which a failure is counted and logged. None if only the check can find one."""
+        return None
+
+
+_C = TypeVar("_C", bound=Credentials[Any])
+_D = TypeVar("_D")
+_T = TypeVar("_T")
+
+
+@frozen
+class Client:
+    """Who presents credentials. Clients with the same `key` share a queue for slow checks."""
+
+    address: str
+    key: str = ""
+
+
+@frozen
+class Theft:
+    """What ways need for their `secrets`. Call `tell(user, title, page)` before a secret is ended."""
+
+    users: Callable[[], AsyncIterator[str]]
+    tell: Callable[[str, str, str], Awaitable[None]]
+
+
+class Way:
+    """A way to log in. It is also a `Checker` or a `PasswordKeeper`."""
+
+    name: ClassVar[str]  # a plural, such as "app_passwords": its key in the result of a revocation
+    label: ClassVar[str]  # the same for people
+    page: ClassVar[str] = "/account"  # on which users end their credentials
+    survives_revocation: ClassVar[bool] = False
+    # The title and text of a notification for a user who has lost credentials by a revocation.
+    revocation_notice: ClassVar[tuple[str, str] | None] = None
+    # Its own reads and writes notice a revocation in progress (see `requesters`), which saves a read.
+    notices_revocation: ClassVar[bool] = False
+
+    async def held(self, user: str) -> Sequence[str]:
+        """Return the ids of the credentials that a revocation or a theft ends. No id is used twice."""
+        return ()
+
+    async def end(self, user: str, id_: str) -> None:
+        """Delete one of those that are `held`. It may be gone already."""
+
+    def secrets(self, theft: Theft) -> Sequence[Secret]:
+        """Return what a stolen disk reveals. By default, that is everything that is `held`."""
+
+        async def end(held: Held) -> None:
+            await theft.tell(held.holder, tr("Ended: {things}.", things=self.label), self.page)
+            await self.end(held.holder, held.value)
+
+        find = partial(self._held_by, theft.users)
+        effect = f"Users need new {self.label}."
+        return [Secret(self.name.replace("_", "-"), self.label, find, end, effect)]
+
+    async def _held_by(self, users: Callable[[], AsyncIterator[str]]) -> AsyncIterator[Held]:
+        async for user in users():
+            for id_ in await self.held(user):
+                yield Held(id_, user)
+
+
+class Checker(Way, ABC, Generic[_C]):
+    """A way with its own class of credentials."""
+
+    credentials: ClassVar[type[Credentials[Any]]]
+    logged_as: ClassVar[str]  # a singular for the login log, such as "app password"
+    # False for long random secrets and signatures. They have no limit, so strangers cannot lock them out.
+    is_guessable: ClassVar[bool] = True
+    is_for_programs: ClassVar[bool] = (
+        False  # It is checked with each request, and starts no session.
+    )
+
+    @abstractmethod
+    async def check(self, credentials: _C, client: Client) -> Proof | None:
+        """Return the proof. For wrong credentials, return None or raise LoginRefused."""
+
+
+class PasswordKeeper(Way, ABC):
+    """A way that checks the typed passwords of some accounts, instead of their stored hashes."""
+
+    survives_revocation = True
+    # Programs send the password with each request. This is how long an answer is used for them.
+    remembered_s: ClassVar[float] = 300.0
+
+    @abstractmethod
+    def keeps_password_of(self, account: Account) -> bool:
+        """Return whether this way alone decides on the password of an account."""
+
+    @abstractmethod
+    async def check_password(
+        self, account: Account, password: str, client: Client
+    ) -> Account | None:
+        """Return the account, in a newer state if this has changed it, or None for a wrong password.
+
+        The password is not empty, and the account is enabled.
+        """
+
+    async def account_name(self, typed: str) -> str:
+        """Return the account that somebody means by a name that no account has, or "". No limit applies."""
+        return ""
+
+    def secrets(self, theft: Theft) -> Sequence[Secret]:
+        return ()
+
+
+@frozen
+class Added(Generic[_T]):
+    """New credentials: their id, what the caller gets, and the title of the user's notification."""
+
+    id: str
+    result: _T
+    title: str
+
+
+class Issuer(Way, ABC, Generic[_D, _T]):
+    """A way to which users add credentials, through `WaysIn.add`."""
+
+    @abstractmethod
+    async def issue(self, user: str, details: _D, requester: Requester) -> Added[_T]:
+        """Store new credentials."""
