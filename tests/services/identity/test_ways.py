@@ -1,6 +1,6 @@
 """The contract of all ways to log in. `Pins` and `Keeper` show what a new way gets for free."""
 
-from contextlib import suppress
+import contextlib
 
 from attrs import frozen
 from msgspec.structs import replace
@@ -138,7 +138,7 @@ class Contract:
 
     async def check(self, credentials):
         self.now += 1
-        with suppress(LoginRefused):
+        with contextlib.suppress(LoginRefused):
             return await self.portal.check(credentials, ADDRESS)
         return None
 
