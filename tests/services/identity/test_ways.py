@@ -147,9 +147,10 @@ class Contract:
         proof = await self.check(await self.right())
         return proof is not None and proof.account.name == self.user
 
-    async def logged(self, kind):
-        page = await self.cloud.audit.page("", 10, kind)
-        return tuple(f"{each.actor}: {each.action}" for each in page.entries)
+    async def logged(self, outcome):
+        page = await self.cloud.audit.page("", 10, "logins")
+        entries = [each for each in page.entries if each.outcome == outcome]
+        return tuple(f"{each.actor}: {each.action}" for each in entries)
 
     async def told(self):
         news = await self.cloud.notifications.all_news(self.user)
@@ -174,8 +175,8 @@ class Contract:
     async def test_only_right_credentials_open_and_attempts_are_logged(self):
         self.assertIsNone(await self.check(await self.wrong()))
         self.assertTrue(await self.opens())
-        self.assertEqual(await self.logged("failures"), self.failures)
-        self.assertEqual(await self.logged("logins"), self.logins)
+        self.assertEqual(await self.logged("failed"), self.failures)
+        self.assertEqual(await self.logged("done"), self.logins)
 
     async def test_user_is_told_of_new_credentials(self):
         self.assertEqual(await self.told(), self.notices)
