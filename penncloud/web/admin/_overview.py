@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from typing import Any, ClassVar, Final
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Listed, as_sentence, tr
+from penncloud.services.base.causes import translate_cause
 from penncloud.services.base.concurrency import both
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.status import Health, NoSuchWarning
@@ -21,6 +23,15 @@ from penncloud.web.core.request import WebRequest
 PATIENCE_S: Final = 1.0
 _CHANGE_PATIENCE_S: Final = 5.0
 MAX_COUNTED: Final = 500
+_NAME: Final = re.compile(r"\S*[\d_/]")  # begins a server's name, a key or a URL
+
+
+def _sentence(text: str) -> str:
+    """Return a text of a finding as a sentence for the reader. A name keeps its small letter."""
+    sentence = translate_cause(as_sentence(Listed.of([text])))
+    if _NAME.match(sentence):
+        return translate_cause(text)[:1] + sentence[1:]
+    return sentence
 
 
 class OverviewPages(ClusterPages):
@@ -44,6 +55,7 @@ class OverviewPages(ClusterPages):
             request,
             "overview",
             status=status,
+            sentence=_sentence,
             people=people,
             max_counted=MAX_COUNTED,
             shows_servers=bool(request.query.text("server", "")),
