@@ -37,7 +37,7 @@ class AccountJourney(Journey):
 
         page.goto(self.origin(visitor) + "/account")
         self.check_page(visitor)
-        page.get_by_role("link", name="Apps", exact=True).click()
+        page.get_by_role("link", name="Devices and apps").click()
         page.get_by_role("link", name="Connect a mail app").click()
         expect(page.get_by_role("heading", name="Incoming mail")).to_be_visible()
         self.check_page(visitor)

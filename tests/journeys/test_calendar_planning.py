@@ -211,7 +211,7 @@ class PlanningJourney(CalendarCase):
         self.open_week(guest)
         page.goto(self.origin(visitor) + "/calendar/preferences")
         page.get_by_label("Notify me").select_option("15")
-        page.get_by_role("button", name="Save").click()
+        page.get_by_role("button", name="Save").first.click()
         expect(page.get_by_text("Saved.")).to_be_visible()
         self.check_page(visitor)
         in_session_of(visitor).upload("agenda.txt", b"Tea")

@@ -64,6 +64,8 @@ class FirstMinutesJourney(Journey):
         sections = page.get_by_role("navigation", name="Admin")
         parts.get_by_role("link", name="Admin").click()
         warning = page.locator('[data-finding="admin:password"]')
+        expect(warning).to_contain_text("Has the default password.")
+        expect(page.get_by_role("link", name="Change password")).to_have_count(1)
         warning.get_by_role("link", name="Change password").click()
         expect(page.locator("#password")).to_be_visible()
         page.go_back()

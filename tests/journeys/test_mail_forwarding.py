@@ -15,14 +15,20 @@ class ForwardingJourney(MailCase):
         page = fern.page
         page.goto(self.origin(fern) + "/mail/settings#forwarding")
         card = page.get_by_role("region", name="Forwarding")
+        expect(card.get_by_label("Forward to")).to_be_hidden()
+        card.get_by_role("switch", name="Forward new mail").check()
         card.get_by_label("Forward to").fill("finn.receives")
         card.get_by_role("option", name="finn.receives").click()
         card.get_by_label("Keep a copy").uncheck()
-        card.get_by_role("button", name="Turn on").click()
+        card.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
         expect(card.get_by_role("switch", name="Forward new mail")).to_be_checked()
         page.get_by_role("link", name="Filters").click()
+        page.wait_for_url("**=filters")
         for is_on in (True, False):
             page.get_by_role("switch", name="Use the spam filter", checked=is_on).click()
+            with page.expect_event("load"):
+                page.get_by_role("button", name="Save").click()
         expect(page.get_by_text("It has learned from 0 junk and 0 good messages")).to_be_visible()
 
         page.get_by_role("link", name="New filter").click()

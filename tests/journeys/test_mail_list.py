@@ -26,6 +26,8 @@ class MailListJourney(MailCase):
 
         page.goto(self.origin(ute) + "/mail/settings")
         page.get_by_role("switch", name="Show the reading pane").click()
+        page.get_by_role("region", name="Reading pane").get_by_role("button", name="Save").click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
         page.goto(self.origin(ute) + "/mail")
         self.line(page, "Two").click()
         expect(page.get_by_role("heading", name="Two")).to_be_visible()

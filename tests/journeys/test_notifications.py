@@ -44,7 +44,7 @@ class NotificationJourney(MailCase):
         page.locator("#notifications-switch").click()
         expect(page.locator("#notifications-switch")).to_be_checked()
         self.check_page(yara)
-        page.get_by_role("link", name="Back to notifications").click()
+        page.goto(self.origin(yara) + "/notifications")
         other.goto(self.origin(yara) + "/files/")
 
         self.deliver("yara@penncloud", ["Invoice"])

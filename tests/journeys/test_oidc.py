@@ -83,12 +83,14 @@ class OidcJourney(Journey):
 
         page.goto(f"{cloud.url}account")
         self.check_page(mary)
-        page.get_by_role("link", name="API tokens").click()
+        page.get_by_role("link", name="Devices and apps").click()
+        page.wait_for_url("**=devices")
+        page.get_by_text("New token").click()
         self.check_page(mary)
         page.get_by_role("link", name="Confirm with Example").click()
         self.pass_provider(page, "mary")
-        page.get_by_label("Name").fill("Report")
-        page.get_by_role("checkbox").first.check()
+        page.locator("#tokens").get_by_label("Name").fill("Report")
+        page.locator("#tokens").get_by_role("checkbox").first.check()
         page.get_by_role("button", name="Create token").click()
         expect(page.get_by_text("New token.")).to_be_visible()
 

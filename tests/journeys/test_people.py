@@ -22,7 +22,6 @@ class PeopleJourney(Journey):
         page, photo = ysolde.page, BytesIO()
         Image.new("RGB", (300, 400), "teal").save(photo, "PNG")
         page.goto(self.origin(ysolde) + "/account")
-        page.get_by_role("link", name="Change profile").click()
         page.get_by_label("Full name").fill(NAME)
         page.get_by_label("Time zone").fill("tokyo")
         page.locator("[name=photo]").set_input_files(

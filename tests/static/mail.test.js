@@ -186,6 +186,8 @@ test("keys and buttons act on the chosen message, although it has not arrived", 
   assert.equal(tab.loadCount, 1);
   await openFolder(tab, "Settings"); // The link waits for the server to have all actions.
   await isAt(tab, "/mail/settings");
+  await tab.click("Mail", ".apps");
+  await tab.shows(".mail-folders .compose", ["Compose"]);
   await openFolder(tab, "Inbox");
   await hasRows(tab, ..."AEFG");
   await tab.shows(".message-row:has([aria-pressed=true]) .subject", [/E$/]);

@@ -36,12 +36,13 @@ SIGNS = {
     "spreadsheets": (r"/file/sheet", r"spreadsheets?"),
 }
 # Pages about what is stored, which includes the data of parts that are off.
-ABOUT_STORED_DATA = re.compile(r"/admin/(audit|jobs|links|deletions)|/file/storage|/account/tokens")
+ABOUT_STORED_DATA = re.compile(r"/admin/(audit|jobs|links|deletions)|/file/storage")
 NOT_CRAWLED = re.compile(
     r"/(static|help|api|icons|events|admin/(cells|dns|history))\b|.*(export|zip)"
 )
 OTHER_MEANINGS = re.compile(
     r'<form method="post" action="/admin/settings/parts">.*?</form>'
+    r'|(?<=id="tokens">).*?(?=<details)'  # the scopes of stored tokens
     r"|cells from a spreadsheet|>Mailing list(?=</option>)",
     re.DOTALL,
 )

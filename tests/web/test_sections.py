@@ -2,6 +2,7 @@
 
 import re
 
+from tests.edits.open_form import OpenForm
 from tests.web.api.case import ApiCase
 from tests.web.test_notifications import SETTINGS
 
@@ -18,14 +19,14 @@ class SectionTests(ApiCase):
 
     async def test_each_page_has_one_heading_and_marks_its_link_in_the_sidebar(self):
         for path, label in {
-            "/account": "Profile",
-            "/account?section=unknown": "Profile",
+            "/account": "Profile and groups",
+            "/account?section=unknown": "Profile and groups",
             "/account?section=devices": "Devices and apps",
-            "/account/profile": "Profile",
+            "/account/profile": "Profile and groups",
             "/account/two-factor": "Security",
             "/account/file-apps": "Devices and apps",
             "/account/push": "Notifications",
-            "/account/groups": "Profile",
+            "/account/groups": "Profile and groups",
             "/account/tokens": "Devices and apps",
             "/account/old-mail": "Your data",
             "/account/moves": "Your data",
@@ -63,6 +64,22 @@ class SectionTests(ApiCase):
             if answer.status == 303:
                 answer = await self.browser.get(answer.header("location"))
             self.assertEqual(shown_sections(answer), [section], path)
+
+    async def test_a_switch_of_mail_is_saved_with_its_form(self):
+        for name, typed in {
+            "vacation": {"text": "Away"},
+            "forwarding": {"addresses": "ada"},
+            "junk": {},
+        }.items():
+            selector = f'form[action$="/{name}"]'
+            form = await OpenForm.load(self.browser, "/mail/settings", "off", selector)
+            # A checked switch sends an empty value before that of the hidden field.
+            for sent in ["", "yes"], ["yes"]:
+                form.fields |= {"off": sent, **typed}
+                path = (await form.submit()).header("location").partition("#")[0]
+                page = (await self.browser.get(path)).text
+                form = OpenForm(self.browser, path, page, "off", selector)
+                self.assertEqual((form.fields["off"], "Saved." in page), (sent, True), name)
 
     async def test_a_card_has_the_sidebar_unless_it_is_loaded_beside_a_list(self):
         book, fields = "/contacts/books/default", {"full_name": "Kim", "groups": ["Choir"]}

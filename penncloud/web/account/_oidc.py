@@ -182,8 +182,8 @@ class ProviderPages(LoginSteps):
             raise _Refused(
                 403,
                 tr(
-                    "No account is linked to {label}. Log in with your password and link it on the page "
-                    "“Account”, or ask an administrator.",
+                    "No account is linked to {label}. Log in with your password and link it under "
+                    "“Settings”, “Security”, or ask an administrator.",
                     label=person.label,
                 ),
             )

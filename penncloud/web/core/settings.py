@@ -30,7 +30,7 @@ class Entry:
     part: str = ""
 
 
-PROFILE: Final = Entry("profile", tr("Profile"), "account", "/account?section=profile")
+PROFILE: Final = Entry("profile", tr("Profile and groups"), "account", "/account?section=profile")
 SECURITY: Final = Entry("security", tr("Security"), "shield", "/account?section=security")
 DEVICES: Final = Entry("devices", tr("Devices and apps"), "phone", "/account?section=devices")
 NOTIFICATIONS: Final = Entry(

@@ -47,9 +47,13 @@ _SECTIONS: Final = (
     Section("forwarding", tr("Forwarding"), ("forwarding",)),
     Section("vacation", tr("Vacation reply"), ("vacation",)),
 )
-_OWN_SECTIONS: Final = (Section("general", trc("settings of mail", "Reading")), *_SECTIONS)
+_OWN_SECTIONS: Final = (
+    Section("general", trc("settings of mail", "Reading")),
+    *_SECTIONS,
+    Section("name", tr("Name"), ("name",), is_unscripted=True),  # The profile has it too.
+)
 _SHARED_SECTIONS: Final = (
-    Section("general", tr("Name")),
+    Section("name", tr("Name")),
     *(each for each in _SECTIONS if each.key != "forwarding"),
 )
 

@@ -1,4 +1,4 @@
-// Pages of settings: shows the section that the address or a sent form is about.
+// Pages of settings: shows the section that the address or a sent form is about, and protects unsaved changes.
 
 /** Let the navigation and the heading name the section that an anchor, such as /account#password, has opened. */
 function markSection() {
@@ -24,3 +24,26 @@ if (!location.hash && /** @type {PerformanceNavigationTiming} */ (performance.ge
 for (const field of /** @type {NodeListOf<HTMLInputElement>} */ (document.querySelectorAll("[data-main-switch]"))) {
   field.form?.addEventListener("click", () => field.form?.toggleAttribute("novalidate", !field.checked));
 }
+
+/** @type {Set<EventTarget | null>} */
+const unsavedForms = new Set();
+let isSubmitting = false;
+
+document.querySelector("main")?.addEventListener("input", ({ target }) => {
+  const form = /** @type {Element} */ (target).closest("form");
+  // A browser can fill in a form with a password by itself.
+  if (form?.method === "post" && !form.querySelector("[type=password]")) {
+    unsavedForms.add(form);
+  }
+});
+addEventListener("submit", (event) => {
+  unsavedForms.delete(event.target);
+  isSubmitting = !event.defaultPrevented;
+});
+// Saving one section loads the page anew, so the browser asks before changes in another one are lost.
+addEventListener("beforeunload", (event) => {
+  if (isSubmitting && unsavedForms.size) {
+    event.preventDefault();
+  }
+  isSubmitting = false;
+});

@@ -101,7 +101,8 @@ class UserPagesTests(FrontendTests):
         answer = await admin.post("/account/app-passwords", {"label": "Phone"})
         found = re.search('<code class="secret">([^<]+)</code>', answer.text)
         assert found is not None
-        self.assertLess(found.start(), answer.text.index("<section"))
+        opened_at = answer.text.index("data-asked")
+        self.assertIn(found[0], answer.text[opened_at:].partition("<form")[0])
         program = self.frontend.browser()
         answer = await program.get("/session", authorization=basic("admin", found[1]))
         self.assertEqual((answer.status, answer.text), (200, '{"name":"admin"}'))
