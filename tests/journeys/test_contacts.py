@@ -14,6 +14,7 @@ class ContactsJourney(MailCase):
         self.deliver("connie@penncloud", ["Hello"])
         page.goto(origin + "/mail")
         self.line(page, "Hello").click()
+        page.locator("#message").get_by_role("button", name="More").click()
         page.get_by_role("button", name="Add the sender to your contacts").click()
         page.get_by_role("link", name="Edit").click()
         page.get_by_label("First name").fill("Nils")

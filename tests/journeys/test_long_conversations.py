@@ -14,7 +14,7 @@ from tests.tiers import second_tier
 
 @second_tier
 class LongConversationJourney(MailCase):
-    def test_messages_get_their_frame_when_they_are_opened(self) -> None:
+    def test_messages_are_loaded_when_they_are_opened(self) -> None:
         thea = self.new_user("thea")
         page = thea.page
         with smtplib.SMTP("127.0.0.1", self.cluster.smtp_port) as smtp:
@@ -27,14 +27,14 @@ class LongConversationJourney(MailCase):
         page.get_by_role("switch", name="Conversations").click()
         expect(page.locator(".message-row")).to_have_count(12)
         self.line(page, "Re: Plans").first.click()
-        entries = page.locator(".thread summary")
+        entries = page.locator(".thread .folded")
         expect(entries).to_have_count(11)
-        frames = page.locator(".thread iframe")
-        expect(frames).to_have_count(0)
+        texts = page.locator(".thread .text")
+        expect(texts).to_have_count(0)
         for _ in range(3):
             entries.nth(3).click()
-        expect(frames.content_frame.get_by_text("Letter 3.")).to_be_visible()
-        wait_for(page, lambda: frames.evaluate("it => it.clientHeight > 1000"), "the full height")
+        expect(texts).to_contain_text("Letter 3.")
+        wait_for(page, lambda: texts.evaluate("it => it.clientHeight > 1000"), "the full height")
 
     def test_list_has_one_row_for_each_conversation(self) -> None:
         """Selection and focus stay when a reply arrives. Keys and undo apply to all its messages."""
@@ -65,7 +65,7 @@ class LongConversationJourney(MailCase):
         expect(rows.first).to_contain_text("3 messages")
 
         self.line(page, "Trip").click()
-        expect(page.frame_locator(".thread iframe").first.get_by_text("Note 0")).to_be_visible()
+        expect(page.locator(".thread .text", has_text="Note 0")).to_be_visible()
         expect(page.locator(".message-row.unread")).to_have_count(1)
         page.locator("#message").get_by_role("button", name="More").click()
         page.get_by_role("button", name="Delete only this message").click()

@@ -136,8 +136,7 @@ class MailJourney(MailCase):
         wait_for(page, lambda: requested, "the image")
         self.assertNotIn("referer", requested[0].all_headers())
 
-        page.get_by_role("region", name="Earlier in this conversation").get_by_text("Shop").click()
-        earlier = page.frame_locator(".thread iframe")
+        earlier = page.locator(".thread .message-view")
         expect(earlier.get_by_text("We have received your order.")).to_be_visible()
         self.check_page(rosina)
         page.get_by_role("button", name="Save invoice.txt to Files").click()

@@ -122,14 +122,16 @@ class MailListJourney(MailCase):
         self.deliver("ilona@penncloud, nils@example.org", ["One", "Two"])
         page.set_viewport_size({"width": 360, "height": PHONE[1]})
         self.open(ilona, "Two")
-        header = page.locator("#message header")
+        answer = page.locator(".answer")
         boxes = [
-            header.get_by_text(name, exact=True).bounding_box() for name in ("Reply", "Forward")
+            answer.get_by_text(name, exact=True).bounding_box() for name in ("Reply", "Forward")
         ]
         self.assertLess(abs((boxes[0] or {"y": 0})["y"] - (boxes[1] or {"y": 9})["y"]), 9, boxes)
         text = page.get_by_role("region", name="Text of the message")
         self.assertLess(text.evaluate("it => it.getBoundingClientRect().top"), 740 // 3)
         expect(page.get_by_role("banner")).not_to_be_visible()
+        expect(page.locator("#changes > :visible")).to_have_count(5)
+        page.get_by_role("button", name="Conversation options").click()
         page.get_by_role("button", name="Move to…").click()
         expect(page.locator("#move-menu").get_by_text("Trash")).to_be_in_viewport(ratio=1)
         page.keyboard.press("Escape")

@@ -140,7 +140,7 @@ class MailNavigationJourney(MailCase):
                 ids = f"Message-ID: <p{number}@x>\r\nReferences: <p0@x>\r\n"
                 smtp.sendmail("nils@example.org", "printing@penncloud", f"{head}{ids}\r\n{text}")
         page.goto(self.origin(visitor) + "/mail/inbox/2")
-        page.locator("#message").get_by_role("button", name="More").click()
+        page.get_by_role("button", name="Conversation options").click()
         page.get_by_role("link", name="Print").click()
         wait_for(page, lambda: page.evaluate("window.printedQuery"), "the dialog")
         page.goto(page.url + page.evaluate("window.printedQuery"))

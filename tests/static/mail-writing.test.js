@@ -6,6 +6,7 @@ import createPurifier from "dompurify";
 import { JSDOM } from "jsdom";
 import { Autosave, delayMs } from "../../static/js/mail/writing/autosave.js";
 import { linkTo, parseForeign } from "../../static/js/mail/writing/foreign-html.js";
+import { mentionOfAttachment, unquotedText } from "../../static/js/mail/writing/own-words.js";
 import { swapInEditor, swapInText } from "../../static/js/mail/writing/signature.js";
 
 const { window } = new JSDOM();
@@ -88,3 +89,18 @@ for (const [name, [message, old, next, result]] of Object.entries(SWAPS)) {
     assert.equal(root.innerHTML, asHtml(result ?? message) + quote);
   });
 }
+
+test("an attachment is announced in all languages", () => {
+  const texts = ["I’ve attached it", "Die Datei ist angehängt.", "Te lo adjunté", "Voir la pièce\u00a0jointe", "PDF附件在这里"];
+  assert.deepEqual(texts.map((text) => mentionOfAttachment(text, [])), ["attached", "angehängt", "adjunté", "pièce jointe", "附件"]);
+});
+
+test("quotations, signatures, links and longer words announce nothing", () => {
+  const signature = "Ada\nAttachments are private <https://x.org>";
+  const quoted = unquotedText(rootOf("<div>Thanks</div><div>Attachments are <b>private</b></div><blockquote>Attached</blockquote>"));
+  const forwarded = "See\n---------- Forwarded message ----------\nAttached";
+  for (const text of [quoted, forwarded, "> Attached\nThanks", "https://x.org/attachment", "Der Anhänger, unattached"]) {
+    assert.equal(mentionOfAttachment(text, [signature]), "", text);
+  }
+  assert.equal(mentionOfAttachment(`> Where?\n${signature}\nPS: enclosed`, [signature]), "enclosed");
+});

@@ -104,6 +104,7 @@ def _mount_writing(places: Places, context: WebContext, mailbox: MailboxPages) -
     get_form = partial(get, is_for_readers=False)
     get_form("/compose")(compose.compose)
     get_form("/compose/image")(compose.image)
+    get("/compose/windows", is_personal=True)(compose.windows)
     get("/drafts/<int:uid>")(_draft_page(compose, mailbox))
     for how in ("reply", "reply-all", "forward", "edit"):
         get_form(f"{message}/{how}", defaults={"how": how})(following_moves(compose.page_from))

@@ -48,6 +48,7 @@ from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_a
 from penncloud.web.mail._recipients import draft_recipients, read_recipients
 from penncloud.web.mail._replies import subscribed_addresses
 from penncloud.web.mail._saved_drafts import BeingSent, DraftGone, SavedDrafts, draft_id
+from penncloud.web.mail._thread_drafts import answered_url, draft_url, find_latest_draft
 
 # Time in which sending a message can be undone.
 UNDO_S: Final = 10.0
@@ -165,13 +166,18 @@ class ComposePages(MessagePages):
     async def _prefilled_page(
         self, request: WebRequest, how: _How, folder_id: str, uid: int
     ) -> bytes:
-        owner = place_of(request).owner
+        place = place_of(request)
         if folder_id == DRAFTS:
             how = "resume"  # The form would replace the draft by an answer to it.
         original = await self._messages.open(self._mailbox(request), folder_id, uid)
+        is_new = how in ("reply", "reply-all", "forward")
+        # The page that asks may be older than the draft of its conversation.
+        resumes = is_new and _is_inline(request) and not request.query.text("saved", "")
+        if resumes and (begun := await find_latest_draft(place, original.message.entry.thread)):
+            return see_other(request, f"{draft_url(place, begun)}&inline=1")
         plain, is_cut = await self._messages.text(original)
         text = OriginalText(plain, await self._messages.editable_html(original))
-        own = await self._cloud.mail.addresses.sender_addresses(owner)
+        own = await self._cloud.mail.addresses.sender_addresses(place.owner)
         attachments = await self._attachments(original)
         if how in ("reply", "reply-all"):
             to_all = how == "reply-all"
@@ -195,8 +201,13 @@ class ComposePages(MessagePages):
             seen = evolve(draft, keep=[each.key for each in attachments])
             draft.base = await self._drafts(request).base_of(seen, uid)
         draft.folder, draft.uid = folder_id, str(uid)
-        is_new = how in ("reply", "reply-all", "forward")
-        return await self._form(request, draft, attachments, own=own, adds_signature=is_new)
+        answered = ""
+        if draft.kind != "new":
+            message_id = draft.in_reply_to or draft.forwarded
+            answered = await answered_url(place, original.message, message_id)
+        return await self._form(
+            request, draft, attachments, own=own, adds_signature=is_new, answered=answered
+        )
 
     async def _form(
         self,
@@ -207,6 +218,7 @@ class ComposePages(MessagePages):
         own: Sequence[str] = (),
         *,
         adds_signature: bool = False,
+        answered: str = "",
     ) -> bytes:
         if not draft.token:
             draft.token = self._context.environment.entropy(16).hex()
@@ -228,7 +240,7 @@ class ComposePages(MessagePages):
         # Scripts show images in the text from memory.
         policy = CONTENT_SECURITY_POLICY.replace("img-src", "img-src blob:")
         # Other pages show the form in a frame: below a conversation, or in a docked window.
-        is_inline = request.query.text("inline", "") == "1"
+        is_inline = _is_inline(request)
         if is_inline:
             policy = policy.replace("frame-ancestors 'none'", "frame-ancestors 'self'")
             request.setHeader(b"x-frame-options", b"SAMEORIGIN")
@@ -237,6 +249,8 @@ class ComposePages(MessagePages):
         if draft.sender and draft.sender not in senders:
             senders.append(draft.sender)
         is_unlocked = problem or not draft.to or request.query.text("recipients", "") == "edit"
+        place = place_of(request)
+        frame = {"place": place, "mail_url": place.url} if is_inline else await self._frame(request)
         return self._context.page(
             request,
             "mail/compose.html",
@@ -247,6 +261,7 @@ class ComposePages(MessagePages):
             notice=_NOTICES.get(request.query.text("merged", ""), ""),
             unsaved_base=UNSAVED,
             problem_status=422,
+            answered_url=answered,
             is_form=True,
             is_inline=is_inline,
             is_locked=draft.kind == "reply" and not is_unlocked,
@@ -258,8 +273,12 @@ class ComposePages(MessagePages):
                 if (signature := signatures.of(each)) != signatures.main
             },
             max_bytes=max_attachment_bytes(self._context.cluster.max_message_bytes),
-            **await self._frame(request),
+            **frame,
         )
+
+    async def windows(self, request: WebRequest) -> bytes:
+        """Return what the pages of other parts need to show the windows for writing."""
+        return self._context.page(request, "mail/windows.html")
 
     async def image(self, request: WebRequest) -> bytes:
         """Return an image in the text of a draft or of the original message, for the editor."""
@@ -521,6 +540,10 @@ class ComposePages(MessagePages):
 
     async def _attachments(self, message: ParsedMessage) -> list[StoredAttachment]:
         return await self._context.environment.run_in_thread(stored_attachments, message)
+
+
+def _is_inline(request: WebRequest) -> bool:
+    return request.query.text("inline", "") == "1"
 
 
 def _notice_key(merged: Merged) -> str:

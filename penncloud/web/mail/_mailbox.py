@@ -43,11 +43,12 @@ from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._invitations import review_event
 from penncloud.web.mail._layout import known_rows
-from penncloud.web.mail._messages import MessageNotFound, MessagePages, moved_address
+from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage, moved_address
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._printing import Printout, printed_messages
 from penncloud.web.mail._replies import offers_reply_to_all
 from penncloud.web.mail._template_filters import shown_messages
+from penncloud.web.mail._thread_drafts import draft_url, latest_draft
 from penncloud.web.mail._views import ViewPages
 
 # New messages in one response. More notifications at the same time would not be read.
@@ -248,6 +249,8 @@ class MailboxPages(MessagePages):
         if request.query.text("view", "") == "print":
             await self._print(request, folder_id, uid)
             return None
+        if request.query.text("alone", ""):
+            return await self._message_alone(request, folder_id, uid)
         place, mailbox = place_of(request), self._mailbox(request)
         try:
             overview, parsed = await both(
@@ -261,10 +264,8 @@ class MailboxPages(MessagePages):
         earlier, later = thread[:position][::-1], thread[position + 1 :]
         near = thread[max(0, position - _SHOWN_NEIGHBOURS) : position + 1 + _SHOWN_NEIGHBOURS]
         copies = await self._messages.without_copies(mailbox, near, parsed)
-        as_text = request.query.text("view", "") == "text"
-        view = await self._messages.view(parsed, as_text=as_text)
-        image_sender = self._image_sender(parsed.message) if view.has_remote_images else ""
-        always_shows_images = await allows_images(mailbox, image_sender)
+        draft = latest_draft(thread) if place.access.can_edit else None
+        listed = {each for each in copies if each.folder != TRASH and each != draft}
         overview = await self._with_labels_of(request, overview, thread)
         frame = await self._frame(request, overview)
         # The buttons of a conversation change all its messages in this folder.
@@ -277,27 +278,12 @@ class MailboxPages(MessagePages):
             has_reading_pane=frame["is_pane_on"],
             message_labels=labels_among(frame["labels"], flags),
             folder=_find(overview.folders, folder_id),
-            message=parsed.message,
             correspondents=await Correspondents.of(self._cloud, (parsed.message, *thread)),
-            sender=parsed.addresses["from"],
-            to=parsed.addresses["to"],
-            cc=parsed.addresses["cc"],
-            reply_to=parsed.addresses["reply-to"],
-            headers=parsed.structure.headers,
-            offers_reply_to_all=offers_reply_to_all(
-                parsed, f"{place.owner}@{self._context.cluster.domain}"
-            ),
-            subject=parsed.subject,
-            view=view,
-            review=await review_event(self._cloud, request, parsed),
-            was_saved=request.query.text("saved", "") == "1",
-            has_html=any(each.has_html for each in parsed.contents.walk()),
-            as_text=as_text,
-            image_sender=image_sender,
-            always_shows_images=always_shows_images,
-            shows_images=always_shows_images or request.query.text("images", "") == "1",
-            earlier=[each for each in earlier[::-1] if each in copies and each.folder != TRASH],
-            later=[each for each in later if each in copies and each.folder != TRASH],
+            **await self._message_values(request, parsed),
+            is_alone=False,
+            draft_url=draft_url(place, draft) if draft else "",
+            earlier=[each for each in earlier[::-1] if each in listed],
+            later=[each for each in later if each in listed],
             copies=copies,
             folders_by_id={each.folder.id: each.folder for each in overview.folders},
             unread=[each for each in thread if each.unread and each.folder == folder_id],
@@ -305,6 +291,48 @@ class MailboxPages(MessagePages):
             next_earlier=earlier[_SHOWN_NEIGHBOURS:],
             next_later=later[_SHOWN_NEIGHBOURS:],
         )
+
+    async def _message_alone(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
+        """Return the HTML of a message for a conversation that is already shown."""
+        place = place_of(request)
+        parsed = await self._messages.open(self._mailbox(request), folder_id, uid)
+        return self._context.page(
+            request,
+            "mail/one_message.html",
+            place=place,
+            mail_url=place.url,
+            correspondents=await Correspondents.of(self._cloud, [parsed.message]),
+            is_alone=True,
+            **await self._message_values(request, parsed),
+        )
+
+    async def _message_values(self, request: WebRequest, parsed: ParsedMessage) -> dict[str, Any]:
+        """Return the values of `one_message.html` that follow from the message."""
+        place, mailbox = place_of(request), self._mailbox(request)
+        as_text = request.query.text("view", "") == "text"
+        view = await self._messages.view(parsed, as_text=as_text)
+        image_sender = self._image_sender(parsed.message) if view.has_remote_images else ""
+        always_shows_images = await allows_images(mailbox, image_sender)
+        return {
+            "message": parsed.message,
+            "sender": parsed.addresses["from"],
+            "to": parsed.addresses["to"],
+            "cc": parsed.addresses["cc"],
+            "reply_to": parsed.addresses["reply-to"],
+            "headers": parsed.structure.headers,
+            "offers_reply_to_all": offers_reply_to_all(
+                parsed, f"{place.owner}@{self._context.cluster.domain}"
+            ),
+            "subject": parsed.subject,
+            "view": view,
+            "review": await review_event(self._cloud, request, parsed),
+            "was_saved": request.query.text("saved", "") == "1",
+            "has_html": any(each.has_html for each in parsed.contents.walk()),
+            "as_text": as_text,
+            "image_sender": image_sender,
+            "always_shows_images": always_shows_images,
+            "shows_images": always_shows_images or request.query.text("images", "") == "1",
+        }
 
     async def _print(self, request: WebRequest, folder_id: str, uid: int) -> None:
         """Send the conversation of a message as one document. `?images=1` applies only to this message."""

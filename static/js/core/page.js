@@ -3,6 +3,7 @@
 
 // First, because it deletes the drafts of an earlier user.
 import "../app/app.js";
+import "../app/mail-windows.js";
 import { tr } from "./i18n.js";
 import { reportActivity } from "./activity.js";
 import "./fields.js";

@@ -50,13 +50,6 @@ export function fitFrames(root) {
 }
 
 fitFrames(document);
-on("toggle", ".thread details[open]", (entry) => {
-  const template = entry.querySelector("template");
-  if (template) {
-    template.replaceWith(template.content);
-    fitFrames(entry);
-  }
-}, true);
 
 // The server renders the conversation as one document, because browsers cut frames at the end of a page.
 on("click", "#print", (link, event) => {
@@ -93,7 +86,7 @@ export function onSubmit(selector, send) {
 const failureText = (/** @type {unknown} */ error) => tr("That did not work. {reason}", { reason: /** @type {Error} */ (error).message });
 
 onSubmit("[data-leaves]", async (url, fields) => location.assign((await postForm(url, fields)).location));
-onSubmit("#add-task", (_, fields) => addTask({ title: fields.get("title") ?? "", link: fields.get("link") ?? "" }));
+onSubmit("[data-add-task]", (_, fields) => addTask({ title: fields.get("title") ?? "", link: fields.get("link") ?? "" }));
 
 onSubmit("[data-save]", async (url, fields) => {
   const { pickFolder } = await import("../files/picker.js");

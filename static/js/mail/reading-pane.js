@@ -4,11 +4,12 @@
 import { Drafts } from "../core/drafts.js";
 import { request } from "../core/http.js";
 import { leaveTo } from "../core/leaving.js";
-import { loadFragment, parsePage } from "../core/navigation.js";
+import { parsePage } from "../core/navigation.js";
 import { afterActions } from "../core/notice.js";
 import { currentRow, focusRow, list, rowWith, subjectOf } from "./list.js";
 import { fitFrames, onSubmit } from "./message-content.js";
 import { all, copyOf, createProblem, find, focusedIn, folderOf, get, mailUrl, on } from "./page.js";
+import { loadOpenEntries, updateThread } from "./thread.js";
 import { Replies } from "./writing/replies.js";
 
 const MAX_MARKED = 50; // by one request
@@ -27,7 +28,7 @@ export const replies = new Replies(pane, {
   openPath,
   leave: () => (isPaneShown() && currentRow() ? focusRow(currentRow()) : pane.focus({ preventScroll: true })),
   onSent(path) {
-    document.addEventListener("mail-list", () => path === openPath() && updateThread(path), { signal: AbortSignal.timeout(SENDING_MS) });
+    document.addEventListener("mail-list", () => path === openPath() && updateThread(), { signal: AbortSignal.timeout(SENDING_MS) });
     list.refresh();
   },
 });
@@ -78,6 +79,7 @@ export function chooseMessage(path) {
   // The buttons stay under the pointer. They act on the chosen message, see choice.js.
   if (tools && folderOf(path) === folderOf(openPath())) {
     get(".tools", loading).replaceWith(copyOf(tools));
+    all("#conversation-menu > :not([data-overflow])", loading).forEach((item) => item.remove());
   }
   lastOpened.remove();
   replaceConversation(path ? loading : null);
@@ -102,6 +104,7 @@ export function showMessage(page) {
   replaceConversation(document.adoptNode(get(".conversation", page)));
   document.title = page.title;
   fitFrames(pane);
+  loadOpenEntries();
   lastOpened.save("", openPath());
   markRead();
   document.dispatchEvent(new Event("mail-message"));
@@ -112,22 +115,6 @@ export function showFailure(error) {
   get(".conversation").ariaBusy = null;
   find(".conversation > .problem")?.remove();
   get(".conversation > .tools").after(createProblem(error.message));
-}
-
-/** Bring the later messages of the conversation up to date. Those that stay keep their state. @param {string} path */
-async function updateThread(path) {
-  const page = await loadFragment(path).catch(() => null);
-  if (!page || !find("#message", page) || path !== openPath() || !isMessageShown()) {
-    return;
-  }
-  const [shown, present] = [all("#later li"), all("#later li", page)];
-  /** @type {(entries: HTMLElement[], others: HTMLElement[]) => HTMLElement[]} */
-  const without = (entries, others) => entries.filter((entry) => !others.some((each) => each.dataset.path === entry.dataset.path));
-  if (!find("#later") && present.length) {
-    get("#message").after(get("#later", page));
-  }
-  without(present, shown).forEach((entry) => fitFrames(get("#later ul").appendChild(entry)));
-  without(shown, present).forEach((entry) => entry.remove());
 }
 
 // The other forms of a message, for example to show its images. The result can be another page, such as a new contact.
@@ -148,6 +135,16 @@ document.addEventListener("mail-list", () => {
 });
 
 on("toggle", ".thread details", markRead, true);
+
+// The menu has the buttons for which a phone's bar has no room.
+on("beforetoggle", "#conversation-menu:not(:popover-open)", (menu) => {
+  const items = all("#changes > button").filter((button) => getComputedStyle(button).display === "none").map(copyOf);
+  for (const item of items) {
+    item.classList.remove("small");
+    item.replaceChildren(get(".icon", item), item.title);
+  }
+  get("[data-overflow]", menu).replaceChildren(...items);
+}, true);
 
 // Mail opens where the user has left it. What has become unread there meanwhile stays so until the user turns to it.
 on("pointerdown", "#reading", () => markRead());

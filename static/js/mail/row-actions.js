@@ -36,7 +36,7 @@ export function answer(how, row) {
     openRow(row);
   }
   if (openPath() && !find("main.read-only")) {
-    replies.open(`${openPath()}/${how}`);
+    replies.answer(how);
   }
 }
 

@@ -73,7 +73,7 @@ def _folders(prefix):
 PAGES = [
     sees("GET $mail(|/trash|/search?q=$word)", READ),
     sees("GET $mail/trash/1(|/html|/raw|/attachments|/attachments/1)", READ),
-    sees("GET $mail/trash/1?view=print", READ),
+    sees("GET $mail/trash/1?(view=print|alone=1)", READ),
     does("POST $mail/inbox/(view|1/save|1/event)", READ),
     changes("POST $mail/inbox/1/images show=1", EDIT),
     changes('POST $mail/change {"action": "starred", "messages": [["inbox", 1]]}', EDIT),
@@ -141,7 +141,7 @@ PROGRAMS = [
     changes("SMTP $me@penncloud newcomer@penncloud From: $box@penncloud\r\n\r\nHello", EDIT),
 ]
 PERSONAL = [
-    does("GET /mail/(new|recipients?q=new)", USERS),
+    does("GET /mail/(new|compose/windows|recipients?q=new)", USERS),
     does("POST /mail/recipients/(chips text|check addresses)=newcomer", USERS),
     changes("POST /mail/settings/(reading-pane|forwarding addresses=a@example.org)", HOLD),
     changes(

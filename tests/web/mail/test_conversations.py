@@ -80,7 +80,7 @@ class PageTests(ConversationCase):
     async def test_opening_shows_and_reads_the_unread_messages(self):
         page = (await self.bob.get(f"{self.url}/inbox/3")).text
         self.assertEqual(re.findall('data-unread="([^"]*)"', page), ["1 3"])
-        self.assertRegex(page, r"(?s)<details open\s*>\s*<summary>.*?Text 1")
+        self.assertRegex(page, r"(?s)<details open\s*>\s*<summary[^>]*>.*?Text 1")
 
     async def test_undo_of_a_form_leaves_what_was_archived_before(self):
         await self.add("Plans", folder="archive")

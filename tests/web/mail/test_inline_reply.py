@@ -1,6 +1,11 @@
 """The form that the page of a message shows below the conversation."""
 
-from tests.web.mail.test_mail import MailCase
+import html
+import re
+
+from tests.web.mail.test_mail import MailCase, multipart
+
+PLANS = b"From: ann@example.org\r\nSubject: Plans\r\nMessage-ID: <plans@x>\r\n\r\nText"
 
 
 class InlineReplyTests(MailCase):
@@ -12,3 +17,34 @@ class InlineReplyTests(MailCase):
                 f"frame-ancestors {ancestors}", response.header("content-security-policy")
             )
             self.assertRegex(response.text, r'value="Re: Plans"[^>]*readonly')
+
+    async def begin(self, how):
+        await self.deliver_only(PLANS)
+        form = self.fields((await self.bob.get(f"/mail/inbox/1/{how}")).text)
+        await self.save(form, "Half")
+        return form
+
+    async def save(self, form, text):
+        await self.bob.send(
+            "POST", "/mail/save", *multipart([*(form | {"text": text}).items()], [])
+        )
+
+    async def test_a_conversation_leads_to_the_latest_version_of_its_forward(self):
+        form = await self.begin("forward")
+        page = (await self.bob.get("/mail/inbox/1")).text
+        (url,) = re.findall(r'href="([^"]+)" data-draft', page)
+        await self.save(form, "Whole")
+        draft = (await self.bob.get(html.unescape(url))).text
+        self.assertEqual([self.fields(draft)[x] for x in ("kind", "text")], ["forward", "Whole"])
+        self.assertIn('href="/mail/inbox/1/reply-all"', draft)
+
+    async def test_reply_in_an_older_page_continues_the_draft(self):
+        form = await self.begin("reply")
+        answer = await self.bob.get("/mail/inbox/1/reply?inline=1")
+        resumed = self.fields((await self.bob.get(answer.header("location"))).text)
+        self.assertEqual((resumed["token"], resumed["text"]), (form["token"], "Half"))
+
+    async def test_a_reloaded_form_with_unsaved_words_does_not_take_over_another_draft(self):
+        await self.begin("reply")
+        answer = await self.bob.get(f"/mail/inbox/1/reply?inline=1&saved={'a' * 32}")
+        self.assertEqual(self.fields(answer.text)["folder"], "inbox")

@@ -300,7 +300,7 @@ class MailTests(MailCase):
         page = (await self.alice.get(reply)).text
         self.assertIn("Re: Plan", page)
         self.assertIn("You to bob<", page)  # the conversation shows what was sent
-        self.assertIn('src="/mail/sent/1/html"', page)
+        self.assertIn('data-path="/mail/sent/1"', page)
         again = self.fields((await self.alice.get(f"{reply}/reply")).text)
         self.assertEqual(again["subject"], "Re: Plan")
 

@@ -22,6 +22,7 @@ from penncloud.services.mail.mailbox.editor import StoredVersion
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.message.compose import address_field
+from penncloud.services.mail.message.summary import Summary
 from penncloud.services.mail.queue.items import LeaseLost
 from penncloud.services.mail.sending.outbox import Outbox, TooLarge
 
@@ -57,7 +58,12 @@ class Drafts:
         async with mailbox.storing(self.limited(mailbox.name, content)) as new_entry:
             return await mailbox.editor.replace(
                 DRAFTS,
-                evolve(new_entry, flags=frozenset({DRAFT, SEEN}), revision=revision),
+                evolve(
+                    new_entry,
+                    summary=_in_thread(new_entry.summary),
+                    flags=frozenset({DRAFT, SEEN}),
+                    revision=revision,
+                ),
                 expected=expected,
             )
 
@@ -93,6 +99,12 @@ class Drafts:
             await mailbox.editor.delete(DRAFTS, [uid])
             raise AlreadySent from error
         return uid
+
+
+def _in_thread(draft: Summary) -> Summary:
+    """Let a forward belong to the conversation of its original until it is sent."""
+    forwarded = tuple(draft.headers.message_ids("x-forwarded-message-id", 1))
+    return evolve(draft, in_reply_to=draft.in_reply_to or forwarded)
 
 
 async def _with_fields(

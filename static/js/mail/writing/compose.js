@@ -6,17 +6,19 @@ import { newId } from "../../core/ids.js";
 import { clickedLink } from "../../core/leaving.js";
 import "../../core/people-field.js";
 import { persisting, upload } from "../../core/upload.js";
+import { HEADER_FIELDS, changeKind, loadKinds, setLocked, summarize } from "./answer.js";
 import { Attachments } from "./attachments.js";
 import { Autosave } from "./autosave.js";
 import { fieldsOf, find, findAll, targetOf } from "./elements.js";
 import { applyMerged } from "./merging.js";
 import { MessageText } from "./message-text.js";
+import { confirmSending, forgottenAttachment } from "./reminder.js";
+import { keepAboveKeyboard } from "./screen-keyboard.js";
 import { forgetUnsaved, keepUnsaved, restoreUnsaved } from "./unsaved-message.js";
 
 // Browsers send at most 64 KiB while a page is closed. A character can have three bytes.
 const MAX_FINAL_CHARS = 18_000;
 const GONE = 410;
-const HEADER_FIELDS = ["to", "cc", "bcc", "subject"];
 
 /** Tell the FormFrame in which this page is, if any. @param {string} name @param {unknown} [detail] */
 const tellFrame = (name, detail) => frameElement?.dispatchEvent(new CustomEvent(`compose-${name}`, { detail }));
@@ -46,6 +48,8 @@ export class ComposeForm {
   #isSubmitted = false;
   /** Whether changes from elsewhere have arrived since the user has last asked to send or to leave. */
   #hasNews = false;
+  /** The change to another kind of answer that is being loaded. It tells whether it has succeeded. @type {Promise<boolean> | null} */
+  #switching = null;
   #autosave = new Autosave(() => this.#store(), () => this.#saveWhenPossible());
   #attempts = new AbortController();
   #progress = /** @type {HTMLProgressElement} */ (find("#progress"));
@@ -65,12 +69,12 @@ export class ComposeForm {
     this.#connectControls();
     this.#guardLeaving();
     this.attachments.add(restored ?? []);
-    if (fields.cc.value || fields.bcc.value) {
-      showCopies();
-    }
+    this.#showHead();
     if (restored || [...HEADER_FIELDS, "text"].some((name) => fields[name].value !== fields[name].defaultValue)) {
       this.#change();
     }
+    this.text.fold();
+    keepAboveKeyboard(frameElement?.closest(".docked, .reply") ?? form);
     if (!frameElement && document.activeElement === document.body) {
       this.text.focus();
     }
@@ -79,6 +83,64 @@ export class ComposeForm {
   /** Whether nothing is lost if the form goes away. */
   get isSettled() {
     return this.#autosave.isSaved && !this.#isSubmitted && !this.#hasNews && !this.attachments.unsaved.size;
+  }
+
+  /** Whether the form was opened with a saved draft. */
+  get isResumed() {
+    return Boolean(this.fields.opened_id.value) || this.fields.folder.value === "drafts";
+  }
+
+  /** Become the reply or forward at `url`, with what the user has written. @param {string} url */
+  async switchTo(url) {
+    const switching = Promise.resolve(this.#switching).then(() => this.#switch(url));
+    this.#switching = switching;
+    this.form.ariaBusy = "true";
+    await switching;
+    if (this.#switching === switching) {
+      this.#switching = null;
+      this.form.ariaBusy = null;
+    }
+  }
+
+  /** @param {string} url */
+  async #switch(url) {
+    if (this.#isSubmitted) {
+      return false;
+    }
+    try {
+      if (this.fields.folder.value === "drafts") {
+        this.#change(); // A mail program's draft is replaced only while the form names it.
+      }
+      const [[old, next]] = await Promise.all([loadKinds(this, url), this.#autosave.save()]);
+      changeKind(this, old, next, url.endsWith("/reply-all"));
+    } catch (/** @type {any} */ error) {
+      showProblem(error.message);
+      return false;
+    }
+    showProblem("");
+    this.#showHead();
+    if (this.isStored || this.#isUnsaved()) {
+      this.#change();
+      this.save();
+    }
+    if (frameElement) {
+      history.replaceState(null, "", `${url}?inline=1&saved=${this.fields.token.value}`);
+      tellFrame("changed", location.href);
+    }
+    if (document.hasFocus()) {
+      this.focus();
+    }
+    return true;
+  }
+
+  #showHead() {
+    summarize(this.form);
+    if (recipients.slice(1).some(({ value }) => value)) {
+      showCopies();
+    }
+    if (!this.form.matches(".locked")) {
+      tellFrame("grown");
+    }
   }
 
   /** @param {string} [name] of a field; by default, where the user has to begin */
@@ -114,6 +176,22 @@ export class ComposeForm {
       find("#merged").hidden = true;
       this.text.focus();
     };
+    form.addEventListener("click", (event) => {
+      const link = clickedLink(event);
+      if (link && link.matches("#answer-menu a")) {
+        event.preventDefault();
+        this.text.focus();
+        this.switchTo(link.pathname);
+      }
+    });
+    find("#unfold").onclick = () => {
+      this.text.unfold();
+      this.text.focus();
+      tellFrame("grown");
+    };
+    // A long text and a dialog need more room than a short reply.
+    form.addEventListener("scroll", () => tellFrame("grown"), true);
+    document.addEventListener("focusin", (event) => targetOf(event).closest("dialog") && tellFrame("grown"));
     find("#gone button").onclick = () => this.#keepAsNew();
     find("#add-copies").onclick = () => {
       showCopies();
@@ -121,9 +199,8 @@ export class ComposeForm {
     };
     form.querySelector("#edit-recipients")?.addEventListener("click", (event) => {
       event.preventDefault();
-      HEADER_FIELDS.forEach((name) => (fields[name].readOnly = false));
-      find("#add-copies").hidden = find("#copies").matches(".shown");
-      targetOf(event).hidden = true;
+      setLocked(form, false);
+      this.#showHead();
       fields.to.focus();
       checkRecipients();
     });
@@ -264,9 +341,7 @@ export class ComposeForm {
     if (!applyMerged(this, sent, merged)) {
       throw new RequestFailed(503, tr("Not saved yet. Trying again…"));
     }
-    if (merged.fields.cc || merged.fields.bcc) {
-      showCopies();
-    }
+    this.#showHead();
     this.#hasNews = true;
     find("#merged span").textContent = merged.notice;
     find("#merged").hidden = false;
@@ -305,10 +380,20 @@ export class ComposeForm {
   async #submit(event) {
     event.preventDefault();
     const button = event.submitter ?? this.fields.send;
+    if (this.#switching && !(await this.#switching)) {
+      return;
+    }
     const problem = button.id === "discard" ? "" : this.attachments.problem;
     showProblem(problem);
     if (problem || this.#isSubmitted) {
       return;
+    }
+    const words = button.id !== "discard" && forgottenAttachment(this);
+    if (words) {
+      tellFrame("failed"); // The user may have left the form already.
+      if (!(await confirmSending(words))) {
+        return;
+      }
     }
     this.#setSubmitted(true);
     this.#hasNews = false;

@@ -1,7 +1,7 @@
-// New messages in windows at the bottom of the pages of mail. One is open, and the others are minimized.
+// New messages in windows beside the page. One is open, and the others are minimized.
 // A tab keeps its windows when it reloads or goes to another page. On a phone, the open one fills the screen.
 
-import { Drafts } from "../../core/drafts.js";
+import { storedWindows as stored } from "../../app/mail-windows.js";
 import { tr } from "../../core/i18n.js";
 import { clickedLink } from "../../core/leaving.js";
 import { hideNotice, showNotice } from "../../core/notice.js";
@@ -13,9 +13,6 @@ const COMPOSE = /^\/mail(\/@[^/]+)?\/compose$/;
 
 /** @typedef {"minimized" | "normal" | "large"} Size */
 /** @typedef {{ source: string, size: Size, subject: string }} State */
-
-/** @type {Drafts<State[]>} */
-const stored = new Drafts("docked-messages", { isPerTab: true });
 
 class DockedWindow {
   element = copyOf("#docked-window");
@@ -138,7 +135,10 @@ class Dock {
   /** Show and store the state of the windows. */
   update() {
     this.windows.forEach((each) => each.render());
-    if (!this.windows.size) {
+    if (this.windows.size) {
+      document.body.dataset.dock = this.#open() ? "open" : "minimized";
+    } else {
+      delete document.body.dataset.dock;
       document.querySelector(".dock")?.remove();
     }
     stored.save("", [...this.windows].map(({ frame, size, subject }) => ({ source: frame.source, size, subject })));

@@ -46,6 +46,7 @@ export class FormFrame {
     const on = (name, listener) => this.frame.addEventListener(`compose-${name}`, (event) => listener?.(/** @type {CustomEvent} */ (event).detail));
     on("ready", (form) => this.#handOver(form));
     on("done", (outcome) => this.#finish(outcome));
+    on("grown", () => this.#grow());
     on("left", host.left);
     on("failed", host.failed);
     on("status", host.status);
@@ -53,6 +54,15 @@ export class FormFrame {
       [this.source, this.isChanged] = [address, true];
       host.changed();
     });
+  }
+
+  /** @param {(form: import("./compose.js").ComposeForm) => unknown} use */
+  whenReady(use) {
+    if (this.form) {
+      use(this.form);
+    } else {
+      this.frame.addEventListener("compose-ready", () => this.whenReady(use), { once: true });
+    }
   }
 
   focus() {
@@ -76,8 +86,19 @@ export class FormFrame {
       form.focus(focused.dataset.field);
     }
     find(".early", this.box).remove();
-    if (this.early[0].readOnly) {
+    // A draft that the user has not seen yet is not sent.
+    if (this.early[0].readOnly && form.isResumed) {
+      showNotice(tr("The message was not sent. Check it first."));
+    } else if (this.early[0].readOnly) {
       form.send();
+    }
+  }
+
+  #grow() {
+    const isSmall = !this.box.matches(".tall");
+    this.box.classList.add("tall");
+    if (isSmall && this.box.contains(document.activeElement)) {
+      this.box.scrollIntoView({ block: "nearest" });
     }
   }
 

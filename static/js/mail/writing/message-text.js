@@ -4,6 +4,7 @@ import { postForm, request } from "../../core/http.js";
 import { Editor, IMAGE_TYPE } from "./editor.js";
 import { fieldsOf, find, findAll, targetOf } from "./elements.js";
 import { setKeepingCursor } from "./merging.js";
+import { letters, quotationOf } from "./own-words.js";
 import { swapInEditor, swapInText } from "./signature.js";
 import { connectToolbar } from "./toolbar.js";
 
@@ -14,6 +15,10 @@ export class MessageText {
   #area = /** @type {HTMLTextAreaElement} */ (find("#text"));
   /** From when the formatting was removed. @type {{ html: string, text: string, images: HTMLElement[] } | undefined} */
   #unformatted;
+  /** The end of a plain text, while the text area does not show it. */
+  #foldedText = "";
+  /** What the editor hides. @type {string | null} */
+  #foldedQuotation = null;
 
   /** @param {HTMLFormElement} form @param {import("./attachments.js").Attachments} attachments */
   constructor(form, attachments) {
@@ -32,6 +37,12 @@ export class MessageText {
     form.addEventListener("formdata", ({ formData }) => this.#addTo(formData));
     form.addEventListener("paste", (event) => this.#pasteFiles(event), true);
     this.#followSender();
+    // Keys such as Delete reach into the hidden text.
+    this.editor.addEventListener("input", () => {
+      if (this.#foldedQuotation !== null && this.#foldedQuotation !== this.#finalQuotation()) {
+        this.unfold();
+      }
+    });
   }
 
   get isPlain() {
@@ -39,7 +50,7 @@ export class MessageText {
   }
 
   get value() {
-    return this.isPlain ? this.#area.value : this.editor.value();
+    return this.isPlain ? this.#area.value + this.#foldedText : this.editor.value();
   }
 
   /** The images in the text that the draft lacks. */
@@ -66,8 +77,64 @@ export class MessageText {
     }
   }
 
+  /** Hide the quotation at the end of a reply. It is still saved and sent. */
+  fold() {
+    if (fieldsOf(this.form).kind.value !== "reply") {
+      return;
+    }
+    if (this.isPlain) {
+      const text = this.value;
+      const start = text.length - quotationOf(text).length;
+      if (start > 0 && start < text.length) {
+        this.#foldedText = text.slice(start - 1);
+        setKeepingCursor(this.#area, text.slice(0, start - 1));
+      }
+    } else {
+      this.#foldedQuotation = this.#finalQuotation();
+    }
+    this.editor.modifyDocument(() => this.editor.root.classList.toggle("is-folded", Boolean(this.#foldedQuotation)));
+    find("#unfold").hidden = !this.#foldedText && !this.#foldedQuotation;
+  }
+
+  unfold() {
+    setKeepingCursor(this.#area, this.#area.value + this.#foldedText);
+    this.#foldedText = "";
+    this.#foldedQuotation = null;
+    this.editor.modifyDocument(() => this.editor.root.classList.remove("is-folded"));
+    find("#unfold").hidden = true;
+  }
+
+  /** Return the text of the editor's quotation, or null if the user has written between or below its lines. */
+  #finalQuotation() {
+    const blocks = [...this.editor.root.children];
+    const index = blocks.findIndex((block) => block.matches(".gmail_quote"));
+    const isLast = index > 0 && !blocks.slice(index + 1).some((block) => letters(block.textContent));
+    const isWhole = isLast && blocks[index].querySelector(":scope > blockquote:nth-child(2):last-child");
+    return isWhole ? letters(blocks[index].textContent) : null;
+  }
+
+  /** Take the quotation of another form. One that the user has edited stays above it.
+   * @param {HTMLFormElement | null} old @param {HTMLFormElement} next */
+  exchangeQuotation(old, next) {
+    this.unfold();
+    if (this.isPlain) {
+      const [before, after] = [old, next].map((form) => (form ? quotationOf(fieldsOf(form).text.value).trimEnd() : ""));
+      const isUntouched = before && this.value.includes(before);
+      setKeepingCursor(this.#area, isUntouched ? this.value.replace(before, () => after) : `${this.value}\n\n${after}`);
+    } else {
+      const { editor } = this;
+      const [before, after] = [old, next].map((form) => form && editor.parse(fieldsOf(form).html.value).lastElementChild);
+      const untouched = before && findAll(":scope > .gmail_quote", editor.root).find((each) => letters(each.textContent) === letters(before.textContent));
+      editor.root.insertBefore(/** @type {Element} */ (after), untouched ?? null);
+      untouched?.remove();
+      editor.reload(editor.value());
+    }
+    this.fold();
+  }
+
   /** Show another version. @param {string} text @param {string} html is empty for a text without formatting */
   replace(text, html) {
+    this.unfold();
     const hadFocus = document.hasFocus() && document.activeElement?.matches("#text, #editor");
     find("#convert").setAttribute("aria-pressed", String(this.form.classList.toggle("plain", !html)));
     if (html) {
@@ -91,6 +158,7 @@ export class MessageText {
       before = this.value;
       ({ text } = await postForm(`${this.form.dataset.url}/convert`, new FormData(this.form)));
     } while (this.value !== before); // The user has written more meanwhile.
+    this.unfold();
     if (this.form.classList.toggle("plain")) {
       // The images become attachments, but not those of a quoted message.
       const images = fieldsOf(this.form).kind.value === "reply" ? [] : [...this.editor.usedImages().values()];
@@ -121,6 +189,8 @@ export class MessageText {
     if (used) {
       data.delete("text");
       data.append("html", this.value);
+    } else {
+      data.set("text", this.value);
     }
     for (const [name, image] of this.editor.images) {
       if (image.key && used?.has(name)) {
@@ -152,6 +222,7 @@ export class MessageText {
     let inserted = sender && JSON.parse(sender.querySelector("[selected]")?.dataset.signature ?? sender.dataset.signature);
     sender?.addEventListener("change", () => {
       if (this.isPlain) {
+        this.unfold();
         const text = swapInText(this.value, inserted.text, chosen().text);
         [this.#area.value, inserted] = text === null ? [this.value, inserted] : [text, chosen()];
       } else if (swapInEditor(editor.root, editor.parse(inserted.html), editor.parse(chosen().html))) {

@@ -1,11 +1,12 @@
 // Replies and forwards below the conversation. Each stays in the page while the user reads others, and returns after a reload.
+// The server knows the saved draft of a conversation. The tab remembers only those that the server cannot know.
 
 import { Drafts } from "../../core/drafts.js";
 import { tr } from "../../core/i18n.js";
 import { clickedLink } from "../../core/leaving.js";
 import { hideNotice, showNotice } from "../../core/notice.js";
 import { dock } from "./dock.js";
-import { copyOf } from "./elements.js";
+import { copyOf, find } from "./elements.js";
 import { FormFrame } from "./form-frame.js";
 
 const MAX_STORED = 20;
@@ -22,6 +23,17 @@ function store(path, addresses) {
   all.delete(path);
   stored.save("", [...(path && addresses ? all.set(path, addresses) : all)].slice(-MAX_STORED));
 }
+
+/** Return whether a form has a draft, or is loading one. @param {Reply} reply */
+function hasDraft({ frame }) {
+  if (frame.form) {
+    return frame.isChanged || frame.form.isResumed;
+  }
+  return !frame.isBroken && /\/drafts\/|[?&]saved=/.test(frame.source);
+}
+
+/** An original without a Message-ID cannot be named by its answer. @param {FormFrame} frame */
+const isKnownToServer = ({ form }) => form?.isSettled && Boolean(form.fields.in_reply_to.value || form.fields.forwarded.value);
 
 export class Replies {
   /** @type {Set<Reply>} */
@@ -40,25 +52,43 @@ export class Replies {
     });
   }
 
-  #current = () => [...this.#all].find(({ path }) => path && path === this.page.openPath());
+  #current = () => [...this.#all].find(({ path }) => path === this.page.openPath());
 
-  /** Show the form at `url` below the open conversation. @param {string} url */
-  open(url) {
-    hideNotice(); // Both would cover the form.
-    dock.minimize();
-    const old = this.#current();
-    const { frame } = old?.url === url && !old.frame.isBroken ? old : this.#create(url);
-    if (old && old.frame !== frame) {
-      store(old.path);
-      old.path = "";
-      if (!old.frame.form) {
-        frame.early[0].value = old.frame.early[0].value;
-        frame.isChanged = old.frame.isChanged;
-        this.#remove(old);
-      } else if (old.frame.isChanged) {
-        showNotice(tr("Your earlier answer is in the folder Drafts."));
-      }
+  /** Answer the conversation. "reply" returns to any answer that was begun. @param {string} [how] */
+  answer(how) {
+    const current = this.#current();
+    if (how === "reply" && current && hasDraft(current)) {
+      this.#turnTo(current);
+    } else {
+      const answered = current?.frame.form?.form.dataset.answered || find(".answer", this.pane)?.dataset.answered;
+      this.open(`${answered ?? this.page.openPath()}/${how}`);
     }
+  }
+
+  /** Show the form at `url` below the open conversation. What is written there stays. @param {string} url */
+  open(url) {
+    const old = this.#current();
+    if (old && hasDraft(old)) {
+      old.frame.whenReady((form) => form.switchTo(url));
+      this.#turnTo(old);
+    } else if (old?.url === url && !old.frame.isBroken) {
+      this.#turnTo(old);
+    } else {
+      const reply = this.#create(url);
+      if (old) {
+        reply.frame.early[0].value = old.frame.early[0].value;
+        reply.frame.isChanged = old.frame.isChanged;
+        store(old.path);
+        this.#remove(old);
+      }
+      this.#turnTo(reply);
+    }
+  }
+
+  /** @param {Reply} reply */
+  #turnTo({ frame }) {
+    hideNotice(); // It would cover the form.
+    dock.minimize();
     frame.focus();
     this.show();
   }
@@ -85,6 +115,8 @@ export class Replies {
     const kept = settled.filter(({ frame }) => frame.isChanged).slice(-MAX_HIDDEN);
     settled.filter((reply) => !kept.includes(reply)).forEach((reply) => this.#remove(reply));
     const addresses = new Map(stored.read()).get(this.page.openPath());
+    const draft = /** @type {HTMLAnchorElement | null} */ (find("[data-draft]", this.pane));
+    draft?.remove();
     if (current) {
       const { box } = current.frame;
       box.hidden = false;
@@ -92,14 +124,17 @@ export class Replies {
       requestAnimationFrame(() => box.contains(document.activeElement) && box.scrollIntoView({ block: "nearest" }));
     } else if (addresses) {
       this.#create(...addresses).frame.isChanged = true;
+    } else if (draft) {
+      this.#create(draft.href);
     }
   }
 
   /** @param {string} url @returns {Reply} */
   #create(url, source = url) {
-    const [box, path] = [copyOf("#reply-frame"), this.page.openPath()];
+    const box = copyOf("#reply-frame");
     const frame = new FormFrame(box, source, {
       changed: () => store(reply.path, [url, frame.source]),
+      status: () => isKnownToServer(frame) && store(reply.path),
       left: () => this.page.leave(),
       failed: () => box.hidden && showNotice(tr("Your answer was not sent. It is in the folder Drafts.")),
       ended: () => {
@@ -108,11 +143,11 @@ export class Replies {
         }
         store(reply.path);
         this.#remove(reply);
-        this.page.onSent(reply.path || path);
+        this.page.onSent(reply.path);
       },
-      reopen: (address) => ((reply.path || path) === this.page.openPath() ? this : dock).open(address),
+      reopen: (address) => (reply.path === this.page.openPath() && !this.#current() ? this : dock).open(address),
     });
-    const reply = { path, url, frame };
+    const reply = { path: this.page.openPath(), url, frame };
     this.#all.add(reply);
     this.pane.append(box);
     return reply;

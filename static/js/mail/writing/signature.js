@@ -2,13 +2,9 @@
 // One that the user has edited or removed is not found, and nothing typed is lost.
 
 import { findAll } from "./elements.js";
+import { FORWARDED, letters } from "./own-words.js";
 
 /** @typedef {{ text: string, html: string }} Signature */
-
-const FORWARDED = /^-{10} .+ -{10}$/;
-
-/** @param {string} text */
-const letters = (text) => text.replace(/[\s\u200b]/g, "");
 
 /** @param {Element} block */
 const contentOf = (block) => letters(block.textContent) + findAll("img, hr", block).map((each) => each.dataset.src ?? "-").join("");

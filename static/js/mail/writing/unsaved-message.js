@@ -3,6 +3,7 @@
 
 import { Drafts } from "../../core/drafts.js";
 import { userName } from "../../core/http.js";
+import { KIND_FIELDS } from "./answer.js";
 import { fieldsOf, find, findAll } from "./elements.js";
 import { setRecipients } from "./merging.js";
 
@@ -47,7 +48,7 @@ export function restoreUnsaved(form) {
   if (!message) {
     return null;
   }
-  for (const name of ["token", "base", "continues", "subject", "text", "html"].filter((each) => each in message)) {
+  for (const name of ["token", "base", "continues", ...KIND_FIELDS, "subject", "text", "html"].filter((each) => each in message)) {
     fieldsOf(form)[name].value = message[name];
   }
   for (const name of ["to", "cc", "bcc"]) {

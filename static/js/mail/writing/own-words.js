@@ -1,0 +1,47 @@
+// Tells what the author of a message has written from what is quoted, and finds the mention of an attachment.
+
+export const FORWARDED = /^-{10} .+ -{10}$/;
+
+// People write in other languages than that of their pages, so all are searched.
+const MENTIONS = [
+  "attach(?:ed|ing|ments?)|(?:I|we) (?:attach|enclose)|enclosed",
+  "anbei|(?:datei)?anh(?:ang|ängen?)|(?:angehängt|beigefügt|beiliegend)(?:e[mnrs]?)?|(?:als|siehe|in der) anlage",
+  "adjunt(?:[oa]s?|ad[oa]s?|amos|ando|é)",
+  "ci-jointe?s?|(?:pièce|fichier|document)s? jointe?s?|je (?:te |vous )?joins|j['’]ai joint|en pj",
+].join("|");
+const MENTION = new RegExp(`(?<!\\p{sc=Latin})(?:${MENTIONS})(?!\\p{sc=Latin})|附件|附上|随附`, "iu");
+
+/** Browsers and the server differ in white space. @param {string} text */
+export const letters = (text) => text.replace(/[\s\u200b]/g, "");
+
+/** Return the end of a plain text that is forwarded, or quoted with its introduction. @param {string} text */
+export function quotationOf(text) {
+  const lines = text.split("\n");
+  const forwarded = lines.findIndex((line) => FORWARDED.test(line));
+  const introduction = lines.findLastIndex((line) => line.trim() && !line.startsWith(">"));
+  const isQuoted = lines[introduction + 1]?.startsWith(">") && /[:：]\s*$/.test(lines[introduction]);
+  if (forwarded >= 0) {
+    return lines.slice(forwarded).join("\n");
+  }
+  return isQuoted ? lines.slice(introduction).join("\n") : "";
+}
+
+/** Return the lines of an editor, without its quotations. @param {Node} node @returns {string} */
+export function unquotedText(node) {
+  if (node.nodeName === "BLOCKQUOTE") {
+    return "\n";
+  }
+  const text = node.nodeValue ?? [...node.childNodes].map(unquotedText).join("");
+  return /^(DIV|P|BR|LI|TR|PRE|H\d)$/.test(node.nodeName) ? `\n${text}\n` : text;
+}
+
+/** Return the author's words that announce an attachment, or "". @param {string} text @param {string[]} signatures */
+export function mentionOfAttachment(text, signatures) {
+  // The plain form of a signature also has the addresses of its links, and the marks of its lists.
+  const wordsOf = (/** @type {string} */ line) => line.replace(/\b(?:https?:|mailto:|www\.)\S+|\P{L}/gu, "");
+  const signed = new Set(signatures.flatMap((each) => each.split("\n")).map(wordsOf));
+  const lines = text.slice(0, text.length - quotationOf(text).length).split("\n");
+  const own = lines.filter((line) => !line.startsWith(">") && !signed.has(wordsOf(line)));
+  const words = own.join(" ").split(/\s+/).filter((word) => !/:\/\/|\w@\w/.test(word));
+  return MENTION.exec(words.join(" ").normalize())?.[0] ?? "";
+}
