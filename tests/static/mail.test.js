@@ -469,3 +469,18 @@ test("the list is loaded again only after a change, and then without the rows th
   await hasRows(tab, "Three", "Two", "One");
   assert.deepEqual(sentRows, [1]);
 });
+
+test("the second key of a shortcut has no meaning of its own, and m mutes", async (t) => {
+  const tab = await openInbox(t, ["One", "Two", "Three"]);
+  await tab.write("jsj");
+  await tab.write("gegs");
+  await isAt(tab, "/mail/starred");
+  await hasRows(tab, "Three");
+  await tab.write("gi");
+  await hasRows(tab, "Three", "Two", "One");
+  await tab.write("*tm");
+  await tab.says("2 conversations muted.");
+  await hasRows(tab, "Three");
+  await openFolder(tab, "Muted");
+  await hasRows(tab, "Two", "One");
+});

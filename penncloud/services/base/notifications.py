@@ -181,11 +181,15 @@ _HAS_PUSH: Final = NOTIFICATIONS.column(
 
 @frozen
 class Current:
-    """The answer of a `Source`. `count` can be more than the notifications; `rows`: where it can change."""
+    """The answer of a `Source`. `count` can be more than the notifications; `rows`: where it can change.
+
+    `shown_count` is the number beside the part's name, if that is not `count`.
+    """
 
     notifications: Sequence[Notification]
     count: int
     rows: Sequence[bytes] = ()
+    shown_count: int | None = None
 
 
 class Source:
@@ -222,6 +226,12 @@ class News:
     push_since: float
     rows: Sequence[bytes]
     outdated: Sequence[str]
+    _shown_counts: Mapping[str, int]
+
+    @property
+    def shown_counts(self) -> Mapping[str, int]:
+        """The counts for pages and devices, see `Current`."""
+        return {**self.counts, **self._shown_counts}
 
     @property
     def has_push(self) -> bool:
@@ -229,7 +239,7 @@ class News:
 
     @property
     def total(self) -> int:
-        return sum(self.counts.values())
+        return sum(self.shown_counts.values())
 
 
 class Notifications:
@@ -362,6 +372,11 @@ class Notifications:
             loaded[_HAS_PUSH].value_or(0),
             [row.name, *(each for answer in answers for each in answer.rows)],
             sorted({x.key for x in stored if x.source in known} - {x.key for x in found}),
+            {
+                source.name: each.shown_count
+                for source, each in zip(sources, answers, strict=True)
+                if each.shown_count is not None
+            },
         )
 
     @retry_on_conflict

@@ -95,6 +95,7 @@ class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     It applies to `messages`, to those in `folder` up to `last_uid`, or to those that match `search` or else
     `query` and are older than `before`. With `conversations`, each of `messages` stands for the messages of
     its thread in its folder, up to that UID. So a reply that the user has not seen is left alone.
+    `folders` can give a folder its own UID for that.
     With a `view`, it applies to its messages in `folders`. "delete-label" finds its messages itself.
     """
 
@@ -236,7 +237,8 @@ class BulkChanges:
         for number, (folder_id, thread) in enumerate(change.threads):
             if number >= change.next_thread:
                 first = change.next_uid if number == change.next_thread else 0
-                span = range(first, (change.conversations or 0) + 1)
+                last = dict(change.folders).get(folder_id, change.conversations or 0)
+                span = range(first, last + 1)
                 async for uid in thread_uids(self._row, folder_id, thread, span):
                     yield number, folder_id, uid
 

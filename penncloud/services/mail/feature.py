@@ -75,6 +75,7 @@ from penncloud.services.mail.sending.sending import Sending
 from penncloud.services.mail.settings.mail_settings import SENDER_NAMES, SenderNames
 from penncloud.services.mail.settings.rules import Rules
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
+from penncloud.services.mail.sorting.sorter import SORTING, Sorter
 from penncloud.services.mail.storage.bodies import BODY_ROWS, COMPRESSED_BODIES, INTENT_ROWS, Bodies
 from penncloud.services.mail.unsubscribing import Unsubscribing
 from penncloud.services.mail.upkeep.cleanup import purge_mailbox
@@ -188,6 +189,9 @@ class MailFeature(Feature):
     def bulk_changes(self, mailbox: Mailbox[Edit]) -> BulkChanges:
         return BulkChanges(mailbox)
 
+    def sorter(self, mailbox: Mailbox[Manage]) -> Sorter:
+        return Sorter(self._common, mailbox)
+
     def junk_filter(self, mailbox: Mailbox[Edit]) -> JunkFilter:
         return JunkFilter(self._common, mailbox)
 
@@ -218,6 +222,7 @@ class MailFeature(Feature):
             UPKEEP: jobs.keep_up,
             INDEXING: jobs.index_new,
             GROUPING: jobs.group,
+            SORTING: lambda owner: self.sorter(self.mailbox(owner)).run_job(),
             LATER: jobs.follow_time,
             COLLECTION: self.garbage_collector.run,
             REPORT_EXPIRY: self.reports.expire,

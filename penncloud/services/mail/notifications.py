@@ -30,6 +30,7 @@ from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, Entry
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.mailbox.row import MailboxClosed
+from penncloud.services.mail.message.summary import shown_snippet
 from penncloud.services.mail.sharing.shared_mailboxes import ListedMailbox, SharedMailboxes
 
 OWN_MAIL: Final = Kind("mail", tr("New mail"), is_mailed=False)
@@ -41,7 +42,7 @@ _KEPT_BYTES: Final = 4 * 1024 * 1024
 
 @frozen
 class MailNotifications(Source):
-    """The count is that of all unread messages in the inboxes."""
+    """The count is that of the inboxes that notify. Pages show that of the user's own inbox."""
 
     name = "mail"
     kinds = (OWN_MAIL, SHARED_MAIL)
@@ -56,8 +57,6 @@ class MailNotifications(Source):
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
     ) -> Current:
-        if all(settings.level(each.name) == "off" for each in self.kinds):
-            return Current([], 0)
         mailboxes = await self._mailboxes(user)
         wanted = [each for each in mailboxes if settings.level(_kind(each).name) != "off"]
         found = await gather(self._new(each) for each in wanted if _unread(each))
@@ -65,6 +64,7 @@ class MailNotifications(Source):
             [each for some in found for each in some],
             sum(map(_unread, wanted)),
             [MAILBOX_ROWS.row(each.access.owner) for each in mailboxes],
+            shown_count=sum(_unread(each) for each in mailboxes if not each.access.is_shared),
         )
 
     async def follow_push(self, user: str, *, has_push: bool) -> None:
@@ -77,7 +77,9 @@ class MailNotifications(Source):
         return []
 
     async def _new(self, listed: ListedMailbox) -> list[Notification]:
-        messages = await listed.access.mailbox.unread(_unread(listed), among=MAX_NEW_MAILS)
+        messages = await listed.access.mailbox.unread(
+            _unread(listed), MAX_NEW_MAILS, listed.overview.inbox_view
+        )
         # Messages that were moved or imported are not new.
         new = {
             each: self._as_sent(listed, each)
@@ -137,9 +139,10 @@ def _notification(
 
 
 def _text(entry: Entry) -> str:
+    snippet = shown_snippet(entry.snippet)
     if entry.subject:
-        return " · ".join(filter(None, (entry.subject, entry.snippet)))
-    return Listed.of(filter(None, (tr("(no subject)"), entry.snippet)), " · ")
+        return " · ".join(filter(None, (entry.subject, snippet)))
+    return Listed.of(filter(None, (tr("(no subject)"), snippet)), " · ")
 
 
 def _kind(listed: ListedMailbox) -> Kind:
@@ -147,4 +150,4 @@ def _kind(listed: ListedMailbox) -> Kind:
 
 
 def _unread(listed: ListedMailbox) -> int:
-    return next(each.unread for each in listed.overview.folders if each.folder.id == INBOX)
+    return listed.overview.inbox_unread

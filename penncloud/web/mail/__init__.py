@@ -40,6 +40,7 @@ from penncloud.web.mail._recipients import ATTENDEES, RecipientPages, read_recip
 from penncloud.web.mail._rules import RulePages
 from penncloud.web.mail._search import SearchPages
 from penncloud.web.mail._settings import SettingsPages
+from penncloud.web.mail._sorting import SortingPages
 from penncloud.web.mail._template_filters import add_filters
 
 __all__ = ["ATTENDEES", "Correspondents", "folder_path", "mount", "read_recipients"]
@@ -92,6 +93,7 @@ def mount(app: Application, context: WebContext) -> None:
     with context.gates.of("calendars"):
         _invitations.InvitationPages(context).mount(places)
     LaterPages(context).mount(places)
+    SortingPages(context).mount(places)
     ActionPages(context).mount(places)
     _mount_writing(places, context, mailbox)
     RecipientPages(context).mount(app)

@@ -9,7 +9,7 @@ import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Manage
-from penncloud.services.mail.bulk_changes import MAX_SELECTED, Uid
+from penncloud.services.mail.bulk_changes import MAX_SELECTED, FolderEnds, Uid
 from penncloud.services.mail.later.scheduling import NotScheduled
 from penncloud.services.mail.later.snoozing import CannotSnooze, snooze
 from penncloud.services.mail.mailbox.folders import DRAFTS, BadFolder, NoSuchFolder
@@ -31,6 +31,7 @@ class _Snoozing(msgspec.Struct, frozen=True):
     later: str
     later_at: str = ""
     conversations: Uid | None = None
+    folders: FolderEnds = []
 
 
 class LaterPages(MessagePages):
@@ -45,7 +46,9 @@ class LaterPages(MessagePages):
         """Return the time, and the change that undoes it at `/change`."""
         asked, now = request.json(_Snoozing), self._context.environment.now()
         until = later_time(asked.later, asked.later_at, time_zone(request), now)
-        done = await snooze(self._editable(request), asked.messages, until, asked.conversations)
+        done = await snooze(
+            self._editable(request), asked.messages, until, asked.conversations, asked.folders
+        )
         return json_response(request, {"until": until, "undo": done.undo})
 
     async def unschedule(self, request: WebRequest, folder_id: str, uid: int) -> bytes:

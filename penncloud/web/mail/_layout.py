@@ -10,6 +10,7 @@ from attrs import evolve
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.formats.collation import name_order
 from penncloud.services.mail.conversations.lists import Conversation
+from penncloud.services.mail.mailbox.apart import PEOPLE
 from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.folders import SEPARATOR
 from penncloud.services.mail.mailbox.keywords import tag_keywords
@@ -49,15 +50,15 @@ class MailPages(Pages):
         overview = overview or await shown_overview(place.access.mailbox)
         own = shared.own(user)
         own_overview = await shown_overview(own.mailbox) if place.is_shared else overview
-        shown = {user: ShownMailbox(Place(own), sorted_folders(own_overview))}
+        shown = {user: ShownMailbox(Place(own), sorted_folders(own_overview), own_overview)}
         stamps = {user: own_overview.stamp}
         for each in await shared.of(user, own_overview):
             stamps[each.access.owner] = each.overview.stamp
             shown[each.access.owner] = ShownMailbox(
-                Place(each.access), sorted_folders(each.overview)
+                Place(each.access), sorted_folders(each.overview), each.overview
             )
         # It is not among them if it is switched off and empty.
-        shown.setdefault(place.owner, ShownMailbox(place, sorted_folders(overview)))
+        shown.setdefault(place.owner, ShownMailbox(place, sorted_folders(overview), overview))
         labels = sorted_labels(overview)
         return {
             "place": place,
@@ -66,6 +67,7 @@ class MailPages(Pages):
             "stamps": stamps | {place.owner: overview.stamp},
             "folders": shown[place.owner].folders,
             "labels": labels,
+            "has_categories": overview.inbox_view == PEOPLE,
             "sidebar_links": sidebar_of(place, shown, labels, self._context.cluster.domain),
             "targets": _targets(place, shown, self._context.cluster.domain),
             "is_pane_on": own_overview.has_reading_pane,

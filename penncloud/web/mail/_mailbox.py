@@ -16,18 +16,20 @@ from markupsafe import escape
 
 from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.concurrency import both
-from penncloud.services.base.records import RowCache
+from penncloud.services.base.records import RowCache, valid_until
 from penncloud.services.base.rights import Manage
 from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.mail.addresses.local_addresses import claimed_local_sender
+from penncloud.services.mail.bulk_changes import select_view
 from penncloud.services.mail.conversations.lists import Conversation, NotGroupedYet
 from penncloud.services.mail.conversations.members import THREAD_NEIGHBOURS, thread_around
-from penncloud.services.mail.mailbox.cells import added_fields, is_unread
+from penncloud.services.mail.mailbox.apart import NEWSLETTERS, NOTIFICATIONS, is_apart
+from penncloud.services.mail.mailbox.cells import added_fields, is_unread, position_of
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, TRASH
 from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.listings import shown_overview
-from penncloud.services.mail.mailbox.mailbox import FolderStatus, MailboxMessage
-from penncloud.services.mail.mailbox.views import is_view
+from penncloud.services.mail.mailbox.mailbox import FolderStatus, MailboxMessage, Overview
+from penncloud.services.mail.mailbox.views import Position, is_view
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.settings.mail_settings import allows_images, set_allows_images
 from penncloud.services.mail.storage.bodies import NoSuchMessage
@@ -104,6 +106,17 @@ _TITLE = tr("Message")
 
 
 @frozen
+class _Page:
+    """A page of a list of `total` messages. Unless it `is_complete`, some may be missing."""
+
+    items: Sequence[MailboxMessage | Conversation]
+    older: str
+    total: int
+    are_grouped: bool
+    is_complete: bool = True
+
+
+@frozen
 class _Rows:
     """A page of a list, with the HTML of its rows. `older` begins the next page."""
 
@@ -162,53 +175,71 @@ class MailboxPages(MessagePages):
             expire_days=EXPIRE_DAYS if folder_id in (JUNK, TRASH) else None,
         )
 
-    async def _list(self, request: WebRequest, folder_id: str, before: str) -> dict[str, Any]:
-        """Return the values of `list.html` that follow from the mailboxes."""
+    async def _list(self, request: WebRequest, list_id: str, before: str) -> dict[str, Any]:
+        """Return the values of `list.html` that follow from the mailboxes. A category is a part of the inbox."""
         overview = await shown_overview(self._mailbox(request))
-        folders = overview.folders
-        folder, frame = _find(folders, folder_id), await self._frame(request, overview)
+        category = list_id if list_id in (NEWSLETTERS, NOTIFICATIONS) else ""
+        folder = _find(overview.folders, INBOX if category else list_id)
+        frame = await self._frame(request, overview)
         # Drafts are opened one by one, for editing.
-        wants_conversations = frame["are_conversations_on"] and folder_id != DRAFTS
-        items, older, are_grouped = await self._items(
-            request, folders, folder_id, before, are_grouped=wants_conversations
-        )
-        if (labelled := await self._with_labels_of(request, overview, items)) is not overview:
+        are_grouped = frame["are_conversations_on"] and list_id != DRAFTS
+        if view := overview.inbox_view if list_id == INBOX else category:
+            page = await self._view_page(request, overview, view, before, are_grouped=are_grouped)
+            selection = select_view(view, overview.folders)
+        else:
+            page = await self._folder_page(
+                request, overview, folder, before, are_grouped=are_grouped
+            )
+            selection = {"folder": list_id, "last_uid": folder.last_uid}
+        if (labelled := await self._with_labels_of(request, overview, page.items)) is not overview:
             frame = await self._frame(request, labelled)
-        known = await Correspondents.of(self._cloud, chain(*map(shown_messages, items)))
+        known = await Correspondents.of(self._cloud, chain(*map(shown_messages, page.items)))
         render: Any = self._context.templates.globals["message_rows"]
+        html = render(page.items, frame["mail_url"], known, frame["labels"])
         return frame | {
-            "has_reading_pane": frame["is_pane_on"] and folder_id != DRAFTS,
+            "has_reading_pane": frame["is_pane_on"] and list_id != DRAFTS,
             "folder": folder,
-            "selection": {"folder": folder_id, "last_uid": folder.last_uid},
-            "rows": _Rows(
-                len(items),
-                render(items, frame["mail_url"], known, frame["labels"]),
-                older,
-                are_grouped,
-            ),
-            "is_being_grouped": wants_conversations and not are_grouped,
+            "view_id": list_id,
+            "selection": selection,
+            "total": page.total,
+            "rows": _Rows(len(html), html, page.older, page.are_grouped),
+            "is_complete": page.is_complete,
+            "is_being_grouped": are_grouped and not page.are_grouped,
         }
 
-    async def _items(
+    async def _folder_page(
         self,
         request: WebRequest,
-        folders: list[FolderStatus],
-        folder_id: str,
+        overview: Overview,
+        folder: FolderStatus,
         before: str,
         *,
         are_grouped: bool,
-    ) -> tuple[Sequence[MailboxMessage | Conversation], str, bool]:
-        """Return a page of conversations if they are wanted and known, or else of messages, see `_Rows`."""
+    ) -> _Page:
+        """Return a page of conversations if they are wanted and known, or else of messages."""
         mailbox, limit = self._mailbox(request), MESSAGES_PER_PAGE
         if are_grouped:
             with suppress(NotGroupedYet):
                 conversations = self._cloud.mail.conversations(mailbox)
                 found, older = await conversations.page(
-                    folders, folder_id, before=before, limit=limit
+                    overview.folders, folder.folder.id, before=before, limit=limit
                 )
-                return found, older, True
-        messages, more = await mailbox.page(folder_id, before=before, limit=limit)
-        return messages, messages[-1].position if more and messages else "", False
+                return _Page(found, older, folder.messages, are_grouped=True)
+        messages, more = await mailbox.page(folder.folder.id, before=before, limit=limit)
+        older = messages[-1].position if more and messages else ""
+        return _Page(messages, older, folder.messages, are_grouped=False)
+
+    async def _view_page(
+        self, request: WebRequest, overview: Overview, view: str, before: str, *, are_grouped: bool
+    ) -> _Page:
+        """Like `_folder_page` and with its positions, for a part of the inbox."""
+        time, _, uid = before.partition("/")
+        start = Position(int(time, 16), int(uid, 16), INBOX) if before else None
+        rows = await self._views.rows(request, overview, view, start, are_grouped=are_grouped)
+        if not rows.is_complete:
+            valid_until(0)
+        older = position_of(rows.older.date_ms, rows.older.uid) if rows.older else ""
+        return _Page(rows.items, older, rows.total, rows.are_grouped, rows.is_complete)
 
     async def switch_view(self, request: WebRequest, folder_id: str) -> bytes:
         """List conversations for the user if the field `conversations` is not empty, or else messages."""
@@ -221,7 +252,8 @@ class MailboxPages(MessagePages):
     async def new_messages(self, request: WebRequest) -> bytes:
         """Return the unread messages that were delivered to the inbox after the UID `after`, as JSON."""
         mailbox = self._mailbox(request)
-        last_uid = (await mailbox.folder(INBOX)).last_uid
+        overview = await mailbox.overview()
+        last_uid = _find(overview.folders, INBOX).last_uid
         after = parse_number(request.query.text("after", str(last_uid)))
         if after is None:
             raise WebError(400, tr("Invalid message position."))
@@ -230,7 +262,9 @@ class MailboxPages(MessagePages):
             MailboxMessage(INBOX, known.uid, entry, known.flags)
             async for known, entry in mailbox.messages(INBOX, range(first, last_uid + 1))
             # Messages that were moved or imported are not new.
-            if is_unread(known.flags) and entry.added is None
+            if is_unread(known.flags)
+            and entry.added is None
+            and not is_apart(known.flags, overview.inbox_view)
         ]
         correspondents = await Correspondents.of(self._cloud, new)
         messages = [

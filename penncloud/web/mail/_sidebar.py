@@ -8,10 +8,11 @@ from typing import NamedTuple
 from attrs import frozen
 
 from penncloud.platform.i18n import tr, translate
+from penncloud.services.mail.mailbox.apart import MUTED, NEWSLETTERS, NOTIFICATIONS, PEOPLE
 from penncloud.services.mail.mailbox.folder_labels import folder_label
-from penncloud.services.mail.mailbox.folders import SEPARATOR, Folder
+from penncloud.services.mail.mailbox.folders import INBOX, SEPARATOR, Folder
 from penncloud.services.mail.mailbox.labels import Label
-from penncloud.services.mail.mailbox.mailbox import FolderStatus
+from penncloud.services.mail.mailbox.mailbox import FolderStatus, Overview
 from penncloud.web.mail._places import Place
 
 
@@ -21,6 +22,7 @@ class ShownMailbox:
 
     place: Place
     folders: list[FolderStatus]
+    overview: Overview
 
 
 class _Link(NamedTuple):
@@ -43,6 +45,8 @@ class Sidebar(NamedTuple):
     own: tuple[_Link, ...]
     labels: tuple[Label, ...]
     elsewhere: tuple[_Link, ...]
+    categories: tuple[tuple[str, int], ...]  # with their unread messages
+    has_muted: bool
 
 
 def sidebar_of(
@@ -55,7 +59,8 @@ def sidebar_of(
         folder = status.folder
         is_target = can_edit and at.access.can_edit and not folder.purpose
         target, path = place.target(at, folder.id) if is_target else "", at.folder_path(folder.id)
-        return _Link(folder, label, path, target, 0 if folder.purpose else status.unread)
+        unread = shown[at.owner].overview.inbox_unread if folder.id == INBOX else status.unread
+        return _Link(folder, label, path, target, 0 if folder.purpose else unread)
 
     standard: dict[str, list[_Link]] = {}
     own: list[_Link] = []
@@ -69,6 +74,8 @@ def sidebar_of(
         for owner, x in shown.items()
         if owner != place.owner
     )
+    overview = shown[place.owner].overview
+    categories = (NEWSLETTERS, NOTIFICATIONS) if overview.inbox_view == PEOPLE else ()
     return Sidebar(
         f"{place.owner}@{domain}",
         can_edit,
@@ -77,4 +84,6 @@ def sidebar_of(
         tuple(own),
         tuple(labels),
         tuple(elsewhere),
+        tuple((each, overview.unread_by_view.get(each, 0)) for each in categories),
+        MUTED in overview.unread_by_view,
     )

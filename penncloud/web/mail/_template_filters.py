@@ -15,11 +15,13 @@ from penncloud.services.identity.profiles import Person, Persons
 from penncloud.services.mail.addresses.local_addresses import claimed_local_sender
 from penncloud.services.mail.conversations.lists import Conversation
 from penncloud.services.mail.junk.reasons import reason_message
+from penncloud.services.mail.mailbox.apart import KEYWORDS, MUTED
 from penncloud.services.mail.mailbox.folder_labels import editable_name, folder_label
 from penncloud.services.mail.mailbox.folders import MAX_NAME_CHARS, purpose_of
 from penncloud.services.mail.mailbox.labels import MAX_LABEL_CHARS, Label, labels_among
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.mailbox.views import label_view
+from penncloud.services.mail.message.summary import shown_snippet
 from penncloud.services.mail.unsubscribing import UNSUBSCRIBED, offer_of
 from penncloud.web.core.context import WebContext
 from penncloud.web.files import has_thumbnail
@@ -34,6 +36,8 @@ def add_filters(context: WebContext) -> None:
     templates.filters.update(
         claimed_local_sender=partial(claimed_local_sender, domains=cluster.domains),
         joined_rows=_joined_rows,
+        shown_snippet=shown_snippet,
+        is_muted=lambda message: KEYWORDS[MUTED] in message.flags,
         folder_name=folder_label,
         editable_name=editable_name,
         label_view=label_view,
@@ -80,6 +84,7 @@ def add_filters(context: WebContext) -> None:
 
     templates.globals.update(
         edit_base=lambda **values: Base.of(values),
+        apart_keywords=KEYWORDS,
         message_rows=rows,
         max_label_chars=MAX_LABEL_CHARS,
         max_folder_chars=MAX_NAME_CHARS,

@@ -1,19 +1,26 @@
-"""The lists of the starred or unread messages of all folders, and of those with a label."""
+"""The lists of the starred, unread or muted mail of all folders, and of that with a label."""
 
 from __future__ import annotations
 
 import re
+from contextlib import suppress
+from itertools import chain
 from typing import Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.mail.bulk_changes import select_view
+from penncloud.services.mail.conversations.lists import NotGroupedYet
+from penncloud.services.mail.conversations.view_lists import ViewList, ViewRows
+from penncloud.services.mail.mailbox.apart import MUTED
 from penncloud.services.mail.mailbox.listings import shown_overview
-from penncloud.services.mail.mailbox.views import STARRED, UNREAD, Position, label_view, read_view
+from penncloud.services.mail.mailbox.mailbox import Overview
+from penncloud.services.mail.mailbox.views import STARRED, UNREAD, Position, label_view
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
-from penncloud.web.mail._layout import MailPages
+from penncloud.web.mail._layout import MailPages, known_rows
+from penncloud.web.mail._template_filters import shown_messages
 
 _POSITION: Final = re.compile(r"([0-9]{1,15})-([0-9]{1,10})-(.{1,200})")
 
@@ -23,22 +30,45 @@ class ViewPages(MailPages):
         mailbox, before = self._mailbox(request), _position(request.query.text("before", ""))
         overview = await shown_overview(mailbox)
         label = next((each for each in overview.labels if label_view(each.keyword) == view), None)
-        if label is None and view not in (STARRED, UNREAD):
+        if label is None and view not in (STARRED, UNREAD, MUTED):
             raise WebError(404, tr("There is no such label."))
-        page = await read_view(
-            mailbox, overview.folders, view, before=before, limit=MESSAGES_PER_PAGE
+        frame = await self._frame(request, overview)
+        page = await self.rows(
+            request, overview, view, before, are_grouped=frame["are_conversations_on"]
         )
-        return await self._panes(
+        if (labelled := await self._with_labels_of(request, overview, page.items)) is not overview:
+            frame = await self._frame(request, labelled)
+        shown = chain(*map(shown_messages, page.items))
+        return self._context.page(
             request,
             "mail/view.html",
-            await self._with_labels_of(request, overview, page.messages),
+            **frame,
+            has_reading_pane=frame["is_pane_on"],
+            known_rows=known_rows(request),
             view_id=view,
             label=label,
             page=page,
             is_first_page=before is None,
-            correspondents=await Correspondents.of(self._cloud, page.messages),
+            correspondents=await Correspondents.of(self._cloud, shown),
             selection=select_view(view, overview.folders),
         )
+
+    async def rows(
+        self,
+        request: WebRequest,
+        overview: Overview,
+        view: str,
+        before: Position | None,
+        *,
+        are_grouped: bool,
+    ) -> ViewRows:
+        """Return a page of conversations if they are wanted and known, or else of messages."""
+        mailbox = self._mailbox(request)
+        listed = ViewList(mailbox, self._cloud.mail.conversations(mailbox), overview.folders, view)
+        if are_grouped:
+            with suppress(NotGroupedYet):
+                return await listed.conversations(before, MESSAGES_PER_PAGE)
+        return await listed.messages(before, MESSAGES_PER_PAGE)
 
 
 def _position(text: str) -> Position | None:

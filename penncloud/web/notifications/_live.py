@@ -40,7 +40,7 @@ class State(msgspec.Struct, frozen=True):
 
 
 def _version(news: News) -> str:
-    shown = news.notifications, news.counts
+    shown = news.notifications, news.shown_counts
     return hashlib.sha256(msgspec.json.encode(shown)).hexdigest()[:16]
 
 
@@ -49,7 +49,7 @@ async def state_of(cloud: Cloud, user: str, news: News, zone: tzinfo) -> State:
     if alerts and await cloud.feature(NotificationsFeature).announcer.quiet_end(user, news):
         alerts = []
     return State(
-        news.counts,
+        news.shown_counts,
         {each.key: each.url for each in news.notifications},
         max((each.time for each in news.notifications), default=0.0),
         [each.translated(zone) for each in reversed(alerts[:MAX_PUSHED])],

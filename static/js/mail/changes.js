@@ -20,11 +20,24 @@ import { run } from "./requests.js";
 /** @typedef {{ action: string, target?: string, label?: string }} Action */
 /** @typedef {{ apply: () => void, revert: () => void }} Effect */
 
-const fieldsOf = (/** @type {Choice} */ { paths, conversations }) => ({ messages: paths.map(messageAt), conversations });
-const includesOpen = (/** @type {Choice} */ choice) => choice.paths.includes(openPath()) || choice.rows.some((row) => find("[aria-current]", row));
+/** Return the messages of a choice for the server. In a view, a conversation can be in several folders. @param {Choice} choice */
+function fieldsOf({ paths, rows: chosen, conversations }, action = "") {
+  const messages = paths.map(messageAt);
+  if (!conversations || action === "unread" || action === "starred") {
+    return { messages, conversations };
+  }
+  /** @type {(row: Row) => [string, number][]} */
+  const endsOf = (row) => JSON.parse(row.dataset.ends ?? "[]");
+  // A sent message would be snoozed as a reminder of its own.
+  const others = chosen.flatMap((row) => endsOf(row).filter(([folder]) => folder !== folderOf(pathOf(row)) && !(action === "snooze" && folder === "sent")));
+  const highest = new Map(chosen.flatMap(endsOf).sort((one, other) => one[1] - other[1]));
+  return { messages: [...messages, ...others], conversations, folders: [...highest] };
+}
+
+export const includesOpen = (/** @type {Choice} */ choice) => choice.paths.includes(openPath()) || choice.rows.some((row) => find("[aria-current]", row));
 
 /** Like `act`. The list is loaded again only when the server has all that it shows. @param {Effect} effect @param {object} others */
-function actOnList({ apply, revert }, others) {
+export function actOnList({ apply, revert }, others) {
   const held = (/** @type {() => void} */ change) => () => {
     list.hold(allAnswered());
     change();
@@ -54,7 +67,7 @@ function returnTo(old, wasOpen) {
  * Take rows out of the list. Those that still belong to it wait for their new addresses. The user goes on with the next one.
  * @param {Choice} choice @returns {Effect}
  */
-function removalOf(choice, target = "") {
+export function removalOf(choice, target = "") {
   const [url, wasOpen, removed] = [list.url(), includesOpen(choice), choice.rows];
   const gaps = removed.map(() => document.createComment("")); // They keep the places of the rows.
   const staying = removed.filter((row) => staysInView(url.slice(mailUrl.length), target, row.matches(".unread")));
@@ -112,7 +125,7 @@ export function toggleStar(row) {
   if (button && !find("main.read-only")) {
     const choice = row ? choiceOfRows([row]) : { paths: [openPath()], rows: rows().filter((each) => pathOf(each) === openPath()), form: "" };
     const action = button.ariaPressed === "true" ? "unstarred" : "starred";
-    actOnList(markingOf(choice, action), { send: () => run({ action, ...fieldsOf(choice) }) });
+    actOnList(markingOf(choice, action), { send: () => run({ action, ...fieldsOf(choice, action) }) });
   }
 }
 
@@ -137,7 +150,7 @@ export function changeMessages(action, choice) {
     changeEverything(action, everything.fields);
     return;
   }
-  if (action.target && choice.paths.every((path) => folderOf(path) === action.target)) {
+  if (action.target && fieldsOf(choice).messages.every((each) => each?.[0] === action.target)) {
     return; // Views and searches offer "Archive" also for archived messages.
   }
   const text = action.label ? describeLabelling(action) : describeChange(action.action, choice.paths.length, {
@@ -145,7 +158,7 @@ export function changeMessages(action, choice) {
     areConversations: choice.rows.some((row) => find(".counted", row)),
   });
   async function send() {
-    const result = await run({ ...action, ...fieldsOf(choice) });
+    const result = await run({ ...action, ...fieldsOf(choice, action.action) });
     const [{ total = 0, threads }, shown] = [result.opposite, find("[data-notice] > span")];
     if (result.areGone) {
       showNotice(result.text);
@@ -181,7 +194,7 @@ async function snooze({ dataset }, choice) {
   selection.clear();
   actOnList("stays" in dataset ? { apply() {}, revert() {} } : removalOf(renewed(choice), "snoozed"), {
     text: trn("{count} message snoozed.", "{count} messages snoozed.", choice.paths.length),
-    send: () => postJson(`${mailUrl}/snooze`, { ...fieldsOf(choice), ...time }, { isRepeatable: true }),
+    send: () => postJson(`${mailUrl}/snooze`, { ...fieldsOf(choice, "snooze"), ...time }, { isRepeatable: true }),
     undo: "again" in dataset ? null : (/** @type {{ undo?: object }} */ { undo }) => undo && run(undo),
   });
 }

@@ -45,6 +45,12 @@ class Selection {
     this.#check(rows(), false);
   }
 
+  /** Select exactly the rows that match. @param {(row: Row) => unknown} isWanted */
+  choose(isWanted) {
+    this.clear();
+    this.#check(rows().filter(isWanted), true);
+  }
+
   /** @param {Row[]} changed @param {boolean} isSelected */
   #check(changed, isSelected) {
     changed.forEach((row) => (checkboxOf(row).checked = isSelected));

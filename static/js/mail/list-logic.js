@@ -16,7 +16,7 @@ export function plainListUrl({ pathname, search }) {
  * @param {string} view the list's address within its mailbox @param {string} target @param {boolean} isUnread
  */
 export function staysInView(view, target, isUnread) {
-  const isListed = /^\/unread\b/.test(view) ? isUnread && target !== "snoozed" : /^\/(starred\b|label-)/.test(view);
+  const isListed = /^\/unread\b/.test(view) ? isUnread && target !== "snoozed" : /^\/(starred\b|muted\b|label-)/.test(view);
   return isListed && !["", "trash", "junk"].includes(target) && !target.includes("/");
 }
 

@@ -11,6 +11,7 @@ import { focusRow, keyOf, list, pathOf, rowWith, subjectOf } from "./list.js";
 import { openRow } from "./navigation.js";
 import { all, copyOf, find, folderOf, get, mailUrl, messageAt, on } from "./page.js";
 import { openPath, replies } from "./reading-pane.js";
+import { categoryAt, hasCategories, moveSenders, offerSorting } from "./sorting.js";
 
 /** @import { Row } from "./page.js" */
 
@@ -69,6 +70,7 @@ export function openRowMenu(row, isAtEnd = false) {
     get("[data-changes]", menu).replaceChildren(...buttons);
     all("[data-single]", menu).forEach((group) => (group.hidden = choice.rows.length > 1 || folderOf(pathOf(row)) === "drafts"));
     find("a", menu)?.setAttribute("href", `${mailUrl}/settings/filter?like=${messageAt(pathOf(row))?.join("/")}`);
+    offerSorting(menu, choice);
     focusRow(row);
     openMenu(menu, isAtEnd ? get(".star", row) : row);
   }
@@ -113,7 +115,7 @@ onSwipe(get("#mail-list"), {
 
 // Dragging. Sent and Drafts accept no messages.
 
-const TARGET = ".mail-folders a:is([data-target], [data-label]):not([aria-current], [data-folder=sent], [data-folder=drafts])";
+const TARGET = ".mail-folders a:is([data-target], [data-label], [data-folder=newsletters], [data-folder=notifications]):not([aria-current], [data-folder=sent], [data-folder=drafts])";
 const DRAGGED = "application/x-penncloud-message";
 
 on("dragstart", ".message-row", (row, { dataTransfer }) => {
@@ -142,7 +144,13 @@ on("drop", TARGET, (link, event) => {
   const choice = row && choiceAt(row);
   event.preventDefault();
   link.classList.remove("dropping");
-  if (choice && hasAddresses(choice)) {
+  if (!choice || !hasAddresses(choice)) {
+    return;
+  }
+  const category = categoryAt(link.getAttribute("href") ?? "");
+  if (category && (!target || hasCategories(choice))) {
+    moveSenders(choice, category);
+  } else {
     changeMessages(label ? { action: "label", label } : { action: "move", target }, choice);
   }
 });

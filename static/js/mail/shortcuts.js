@@ -1,16 +1,20 @@
-// Keyboard shortcuts of the mail pages, the same as in other webmail. "?" lists them.
+// Keyboard shortcuts of the mail pages. A key does the same as in Gmail, or nothing. "?" lists them.
 
 import { shortcutKey } from "../core/i18n.js";
 import { openMenu } from "../core/menu.js";
 import { isTyping } from "../core/navigation.js";
 import { pressButton, toggleStar } from "./changes.js";
-import { currentChoice, isChoiceKnown, turns } from "./choice.js";
+import { currentChoice, isChoiceKnown, selection, turns } from "./choice.js";
 import { typeIntoLabelMenu } from "./labels.js";
 import { currentRow, focusedRow, list, rows } from "./list.js";
 import { closeMessage, openRow } from "./navigation.js";
 import { find, get } from "./page.js";
 import { isMessageShown, isPaneShown, openPath } from "./reading-pane.js";
 import { answer, openRowMenu } from "./row-actions.js";
+import { mute } from "./sorting.js";
+
+// In Gmail, these begin a shortcut of two keys. So the second one never has its own meaning.
+const FIRST_KEYS = ["g", "*", "h"];
 
 /** Go to another row. If a message is open, open the one of that row. @param {number} step */
 function go(step) {
@@ -37,6 +41,10 @@ function press(selector) {
 const activeRow = () => focusedRow() ?? (isPaneShown() ? currentRow() : undefined);
 const answerChosen = (/** @type {string} */ how) => () => answer(how, openPath() ? undefined : focusedRow());
 
+const follow = (/** @type {string} */ link) => () => find(link)?.click();
+/** @param {(row: HTMLElement) => unknown} isWanted */
+const select = (isWanted) => () => find("#select-all") && (isPaneShown() || !openPath()) && selection.choose(isWanted);
+
 const always = () => true;
 const isLoaded = () => isChoiceKnown() && (!openPath() || isMessageShown());
 const hasMessage = () => Boolean(openPath()) || !list.isBusy();
@@ -60,18 +68,54 @@ const SHORTCUTS = {
   r: [answerChosen("reply"), hasMessage],
   a: [answerChosen("reply-all"), hasMessage],
   f: [answerChosen("forward"), hasMessage],
-  p: [() => find("#print")?.click(), isLoaded],
+  m: [() => mute(currentChoice())],
+  I: [() => press("[value=read]")],
+  o: [() => focusedRow()?.querySelector("a")?.click()],
+  "g i": [follow(".mail-folders [data-folder=inbox]"), always],
+  "g s": [follow(".mail-folders [data-folder=starred]"), always],
+  "g b": [follow(".mail-folders [data-folder^=snoozed]"), always],
+  "g t": [follow(".mail-folders [data-folder=sent]"), always],
+  "g d": [follow(".mail-folders [data-folder=drafts]"), always],
+  "g k": [follow(".apps [href='/tasks']"), always],
+  "g c": [follow(".apps [href='/contacts']"), always],
+  "g n": [follow("#list [rel=next]")],
+  "* a": [select(always)],
+  "* n": [() => selection.clear()],
+  "* r": [select((row) => !row.matches(".unread"))],
+  "* u": [select((row) => row.matches(".unread"))],
+  "* s": [select((row) => find(".star[aria-pressed=true]", row))],
+  "* t": [select((row) => find(".star[aria-pressed=false]", row))],
   u: [() => openPath() && closeMessage(), always],
   "?": [() => /** @type {HTMLDialogElement} */ (get("#shortcuts")).showModal(), always],
 };
 
+let firstKey = "";
+document.addEventListener("pointerdown", () => (firstKey = ""));
+
 document.addEventListener("keydown", (event) => {
   const key = shortcutKey(event);
-  const isPrinting = key === "p" && find("#print") && !find("dialog[open]");
-  if (Object.hasOwn(SHORTCUTS, key) && !event.altKey && (event.ctrlKey || event.metaKey ? isPrinting : !isTyping(event))) {
-    const [action, isReady = isChoiceKnown] = SHORTCUTS[key];
+  if (key === "Shift") {
+    return;
+  }
+  const keys = firstKey ? `${firstKey} ${key}` : key;
+  firstKey = "";
+  if (event.ctrlKey || event.metaKey || event.altKey || isTyping(event)) {
+    return;
+  }
+  if (FIRST_KEYS.includes(keys)) {
+    firstKey = key;
+  } else if (Object.hasOwn(SHORTCUTS, keys)) {
+    const [action, isReady = isChoiceKnown] = SHORTCUTS[keys];
     event.preventDefault();
     turns.add(action, isReady);
+  }
+});
+
+// The browser's key for printing prints the conversation instead of the page.
+document.addEventListener("keydown", (event) => {
+  if (shortcutKey(event) === "p" && (event.ctrlKey || event.metaKey) && !event.altKey && find("#print") && !find("dialog[open]")) {
+    event.preventDefault();
+    turns.add(follow("#print"), isLoaded);
   }
 });
 

@@ -59,7 +59,7 @@ ROWS = [
     NoEdit(
         "sets one switch",
         "/mail/settings/junk /mail/settings/reading-pane /mail/convert /mail/<folder_id>/view "
-        "/mail/<folder_id>/<int:uid>/images",
+        "/mail/<folder_id>/<int:uid>/images /mail/sorting /mail/sorting/senders /mail/mute",
     ),
     NoEdit(
         "marks, moves or deletes messages, whose content never changes",

@@ -144,6 +144,9 @@ PERSONAL = [
     does("GET /mail/(new|compose/windows|recipients?q=new)", USERS),
     does("POST /mail/recipients/(chips text|check addresses)=newcomer", USERS),
     changes("POST /mail/settings/(reading-pane|forwarding addresses=a@example.org)", HOLD),
+    changes("POST /mail/sorting apart=yes", HOLD),
+    changes('POST /mail/sorting/senders {"messages": [["inbox", 1]], "category": "people"}', HOLD),
+    changes('POST /mail/mute {"messages": [["inbox", 1]], "is_muted": true}', HOLD),
     changes(
         "POST /mail/$taken/1/(unschedule|send-now)",
         HOLD,

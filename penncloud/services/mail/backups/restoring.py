@@ -68,6 +68,13 @@ class MailRestore:
         if wanted.is_new_owner and not wanted.folder:
             await self._restore_signatures(saved, mailbox)
             await self._restore_filters(saved, mailbox, targets)
+            await self._restore_sorting(saved, mailbox)
+
+    async def _restore_sorting(self, saved: Mailbox[Edit], mailbox: Mailbox[Edit]) -> None:
+        old = (await read_settings(saved)).sorting
+        if old.inbox_view and not (await read_settings(mailbox)).sorting.inbox_view:
+            await change_settings(mailbox, lambda present: replace(present, sorting=old))
+            self._restoration.add("the sorting of the inbox")
 
     async def _restore_signatures(self, saved: Mailbox[Edit], mailbox: Mailbox[Edit]) -> None:
         _, old = await read_with_signatures(saved)
@@ -148,6 +155,7 @@ async def _settings_by_name(mailbox: Mailbox[Edit]) -> dict[str, Sequence[object
     return {
         "mail filters": [each.conditions for each in settings.filters],
         "forwarding of mail": list(settings.forwarding_targets),
+        "the sorting of the inbox": [settings.sorting.inbox_view, *settings.sorting.senders],
         "the vacation reply": [settings.vacation],
         "signatures": [each.html for each in (signatures.main, *signatures.by_address.values())],
     }

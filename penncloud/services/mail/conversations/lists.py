@@ -70,7 +70,7 @@ class Conversation:
 
     `messages` and `participants` include other folders, such as Sent. `participants` has the newest message
     of each of the last senders, in the order of their dates. `flags` are those of `newest`, with the
-    labels of the others.
+    labels of the others. In a view, they concern the folders in `ends`, which has the last UID in each.
     """
 
     newest: MailboxMessage
@@ -80,6 +80,7 @@ class Conversation:
     has_attachments: bool
     participants: tuple[MailboxMessage, ...]
     flags: frozenset[str] = frozenset()
+    ends: tuple[tuple[str, int], ...] = ()
 
     @cached_property
     def memory_bytes(self) -> int:
@@ -135,6 +136,19 @@ class Conversations:
             size_bytes += sum([each.memory_bytes for each in rows.values()])
             self._kept.put(key, _KeptPage(order, rows), basis, size_bytes=size_bytes)
         return list(rows.values()), order.threads[limit - 1][1] if order.threads[limit:] else ""
+
+    async def parts(
+        self, folders: Sequence[FolderStatus], threads: Sequence[str]
+    ) -> dict[str, dict[str, Part]]:
+        """Return the parts of threads by folder, without drafts, junk and trash. Raises NotGroupedYet."""
+        order = await self._current_order(folders, INBOX, "", 1, None)
+        if any(map(order.progress.missing, folders)):
+            raise NotGroupedYet
+        counted = {each.folder.id for each in folders} - _APART
+        return {
+            thread: {name: part for name, part in parts.items() if name in counted}
+            for thread, parts in (await self._index.parts(threads)).items()
+        }
 
     def _unchanged(self, kept: _KeptPage | None, order: OrderPage) -> dict[str, Conversation]:
         if kept is None:
@@ -255,14 +269,19 @@ def _members(parts: Mapping[str, Part]) -> list[tuple[Member, str]]:
 
 def _shown_places(parts: Mapping[str, Part], folder_id: str) -> list[tuple[str, str]]:
     """Return folder and position of the newest message in the folder, and then of the participants."""
+    return [(folder_id, parts[folder_id].newest[0].position), *participant_places(parts)]
+
+
+def participant_places(parts: Mapping[str, Part]) -> list[tuple[str, str]]:
+    """Return folder and position of each of `Conversation.participants`."""
     by_sender: dict[int, tuple[str, str]] = {}
     for member, name in _members(parts):
         by_sender.setdefault(member.sender, (name, member.position))
     participants = list(by_sender.values())[:MAX_PARTICIPANTS]
-    return [(folder_id, parts[folder_id].newest[0].position), *reversed(participants)]
+    return participants[::-1]
 
 
-def _count(parts: Mapping[str, Part]) -> int:
+def count_messages(parts: Mapping[str, Part]) -> int:
     """Return the number of messages without their copies."""
     total = sum(part.messages for part in parts.values())
     if total == 1:
@@ -286,7 +305,7 @@ def _conversation(
     own = parts[folder_id]
     return Conversation(
         newest,
-        messages=_count(parts),
+        messages=count_messages(parts),
         unread=own.unread,
         is_starred=own.starred > 0,
         has_attachments=own.with_attachments > 0,

@@ -3,7 +3,7 @@
 1. Resolve: `addresses.route` and `has_space`, while the sender can still be refused. It then stores the
    body, with a reference for each owner (see `mailbox_reference`), and calls `receive`.
 2. Judge: the spam filter of each mailbox can choose the folder Junk.
-3. Filter: the owner's filters choose the folder, flags and forwarding addresses.
+3. Filter: the owner's filters choose the folder, flags and forwarding addresses. `sorting` adds keywords.
 4. Store: one mutation adds all messages that have arrived for a mailbox at the same time.
 5. Forward: a mailbox that forwards the message stores its copy only afterwards, see `forwarding`.
 6. Announce: calendars and devices learn of it when it is stored. The sender sends the vacation replies.
@@ -36,6 +36,7 @@ from penncloud.services.mail.delivery.batches import Batches
 from penncloud.services.mail.delivery.forwarding import Forwarding, ListReceiver, Origin, Outcome
 from penncloud.services.mail.junk.judging import Judge
 from penncloud.services.mail.mailbox.additions import MAX_ADDED, NewEntry
+from penncloud.services.mail.mailbox.apart import KEYWORDS, MUTED, with_category
 from penncloud.services.mail.mailbox.folders import INBOX, JUNK, TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.references import mailbox_reference
@@ -52,6 +53,8 @@ from penncloud.services.mail.settings.mail_settings import (
     Vacation,
     read_settings,
 )
+from penncloud.services.mail.sorting.categories import category_of
+from penncloud.services.mail.sorting.muting import is_muted_reply
 from penncloud.services.mail.storage.bodies import Bodies, MessageExpired, NoSuchMessage
 from penncloud.store.table import SubOperation, Unavailable
 
@@ -256,6 +259,12 @@ class LocalDelivery:
         actions = settings.actions_for(entry.summary, entry.recipient(owner, self.domain))
         if actions.flags or actions.folder:
             entry = evolve(entry, flags=entry.flags | actions.flags, is_filtered=True)
+        sorting = settings.sorting
+        if sorting.has_categories and actions.folder in ("", INBOX):
+            category = category_of(entry.summary, sorting, actions)
+            entry = evolve(entry, flags=with_category(entry.flags, category))
+        if sorting.has_muted and await is_muted_reply(self.mailbox(owner), entry.summary):
+            entry = evolve(entry, flags=entry.flags | {KEYWORDS[MUTED]})
         forwards_first = arrival.may_forward and bool(actions.forward_to)
         return _Decision(entry, actions.folder or INBOX, settings, actions, forwards_first)
 

@@ -26,6 +26,7 @@ from penncloud.services.base.notifications import PUSH
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.bulk_changes import BulkChange
 from penncloud.services.mail.conversations.members import thread_uids, threads_of, with_threads
+from penncloud.services.mail.mailbox.apart import KEYWORDS
 from penncloud.services.mail.mailbox.cells import (
     DELETED,
     MAX_UID,
@@ -63,12 +64,14 @@ async def snooze(
     messages: Iterable[tuple[str, int]],
     until: float,
     conversations: int | None = None,
+    ends: Iterable[tuple[str, int]] = (),
 ) -> Snoozed:
-    """Snooze messages, given by folder and UID, or give them a new time. `conversations`: see `BulkChange`.
+    """Snooze messages, given by folder and UID, or give them a new time.
 
+    `conversations` and `ends` are like `conversations` and `folders` of a `BulkChange`.
     Raises CannotSnooze, NoSuchFolder, BadFolder.
     """
-    chosen = await _by_folder(mailbox, messages, conversations)
+    chosen = await _by_folder(mailbox, messages, conversations, dict(ends))
     target = await mailbox.folder((await mailbox.folder_list.for_purpose("snoozed")).id)
     target_id, jobs = target.folder.id, mailbox.row.jobs
     added = sum(len(uids) for folder_id, uids in chosen.items() if folder_id != target_id)
@@ -98,7 +101,10 @@ async def snooze(
 
 
 async def _by_folder(
-    mailbox: Mailbox[Edit], messages: Iterable[tuple[str, int]], conversations: int | None
+    mailbox: Mailbox[Edit],
+    messages: Iterable[tuple[str, int]],
+    conversations: int | None,
+    ends: Mapping[str, int],
 ) -> Mapping[str, Sequence[int]]:
     folders = [each.folder for each in await mailbox.folders()]
     chosen: dict[str, list[int]] = defaultdict(list)
@@ -107,10 +113,10 @@ async def _by_folder(
             chosen[folder_id].append(uid)
     if not chosen:
         raise CannotSnooze(tr("only sent and received messages can be snoozed"))
-    span = range(0 if conversations is None else conversations + 1)
     sent = await mailbox.get_many(SENT, sorted(set(chosen.pop(SENT, ()))))
     for folder_id, uids in chosen.items():
-        chosen[folder_id] = await with_threads(mailbox, folder_id, uids, span)
+        last = -1 if conversations is None else ends.get(folder_id, conversations)
+        chosen[folder_id] = await with_threads(mailbox, folder_id, uids, range(last + 1))
     for message in sent:
         folder_id, uid = await _earlier_reminder(mailbox, message.entry) or (SENT, message.uid)
         chosen[folder_id].append(uid)
@@ -201,4 +207,5 @@ def _reminder(until: float, operation: str, flags: frozenset[str], entry: Entry)
 def _new(now: float, flags: frozenset[str], entry: Entry) -> StoredMessage:
     """Return a message as if it had just been delivered, which also makes it a notification."""
     entry = replace(entry, date=now, added=None, first_date=entry.first_date or entry.date)
-    return _awake(flags - {SEEN}, entry)
+    # The user wants to be reminded, also of a newsletter.
+    return _awake(flags - {SEEN, *KEYWORDS.values()}, entry)

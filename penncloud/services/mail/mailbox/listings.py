@@ -22,10 +22,12 @@ import zstandard
 from attrs import define, evolve, field
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.long_work import Pace, chunks, paced
 from penncloud.services.base.records import WHOLE_ROW, Codec
 from penncloud.services.base.rights import Read
+from penncloud.services.mail.mailbox.apart import KEYWORDS, LEFT_OUT, views_with
 from penncloud.services.mail.mailbox.cells import (
     DELETED,
     FOLDERS,
@@ -34,7 +36,8 @@ from penncloud.services.mail.mailbox.cells import (
     MessageFlags,
     message_size,
 )
-from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, Overview
+from penncloud.services.mail.mailbox.folders import INBOX
+from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, Overview, find_status
 from penncloud.services.mail.mailbox.uid_arrays import (
     Uids,
     difference,
@@ -389,13 +392,34 @@ def _append(listing: Listing, message: MessageFlags) -> None:
 
 
 async def shown_overview(mailbox: Mailbox[Read], *, only_inbox: bool = False) -> Overview:
-    """Return the overview with `FolderStatus.unseen_deleted`. Mostly that takes no further read."""
+    """Return the overview with the unread counts of webmail. Mostly that takes no further read."""
     overview = await (mailbox.inbox_overview() if only_inbox else mailbox.overview())
+    if overview.inbox_view:
+        overview = evolve(overview, unread_by_view=await _unread_by_view(mailbox, overview))
     found = await find_unseen_deleted(mailbox, [x for x in overview.folders if x.may_have_deleted])
     if not any(found.values()):
         return overview
     folders = [evolve(x, unseen_deleted=found.get(x.folder.id, ())) for x in overview.folders]
     return evolve(overview, folders=folders)
+
+
+async def _unread_by_view(mailbox: Mailbox[Read], overview: Overview) -> dict[str, int]:
+    environment = mailbox.environment
+    listing = (await read_listings(mailbox, [find_status(overview.folders, INBOX)]))[INBOX]
+    unread = await difference(environment, listing.unread, listing.with_flag(DELETED))
+    counts = {}
+    for view in views_with(overview.inbox_view):
+        if uids := await uids_by_keywords(environment, view, listing):
+            counts[view] = len(await intersection(environment, uids, unread))
+    return counts
+
+
+async def uids_by_keywords(environment: Environment, view: str, listing: Listing) -> Uids:
+    """Return the UIDs that belong to one of the views of `apart`."""
+    found = listing.with_flag(KEYWORDS[view]) if view in KEYWORDS else listing.uids
+    for keyword in sorted(LEFT_OUT.get(view, ())):
+        found = await difference(environment, found, listing.with_flag(keyword))
+    return found
 
 
 async def find_unseen_deleted(

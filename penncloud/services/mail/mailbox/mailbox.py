@@ -14,6 +14,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.records import Columns, Loaded, LogExpired
 from penncloud.services.base.rights import Checked, Edit, Manage
 from penncloud.services.mail.mailbox.additions import Additions, NewEntry
+from penncloud.services.mail.mailbox.apart import INBOX_VIEW, is_apart
 from penncloud.services.mail.mailbox.cells import (
     ANSWERED,
     BY_MESSAGE_ID,
@@ -108,6 +109,7 @@ class Overview:
     """The folders in the order of their creation, and how webmail shows the messages.
 
     `groups` may have a mailbox for the owner, see `shared_mailboxes`. For `stamp`, see `overview_stamp`.
+    With an `inbox_view`, `shown_overview` counts `unread_by_view` for the views that have mail of the inbox.
     """
 
     folders: list[FolderStatus]
@@ -116,6 +118,15 @@ class Overview:
     groups: Sequence[str]
     labels: Sequence[Label] = ()
     stamp: str = ""
+    inbox_view: str = ""
+    unread_by_view: Mapping[str, int] = field(factory=dict)
+
+    @property
+    def inbox_unread(self) -> int:
+        """The count that all pages show for the inbox."""
+        if self.inbox_view:
+            return self.unread_by_view.get(self.inbox_view, 0)
+        return find_status(self.folders, INBOX).unread
 
 
 @frozen(cache_hash=True)
@@ -276,13 +287,15 @@ class Mailbox(Generic[Checked]):
             groups=loaded.within(SHARED).keys(),
             labels=loaded[LABELS].value or (),
             stamp=overview_stamp(versions),
+            inbox_view=loaded[INBOX_VIEW].value_or(""),
         )
 
     async def inbox_overview(self) -> Overview:
         """Like `overview`, but labels and other folders may be left out, so that they cost little."""
         counters = counters_of(INBOX)
         loaded = await self.row.load(
-            [FOLDERS, READING_PANE, CONVERSATIONS, *counters], [SHARED.first(PAGE_CELLS)]
+            [FOLDERS, READING_PANE, CONVERSATIONS, INBOX_VIEW, *counters],
+            [SHARED.first(PAGE_CELLS)],
         )
         folders, groups = loaded[FOLDERS].value, loaded.page(SHARED)
         if folders is None or groups.more:
@@ -293,6 +306,7 @@ class Mailbox(Generic[Checked]):
             has_reading_pane=not loaded[READING_PANE],
             shows_conversations=not loaded[CONVERSATIONS],
             groups=groups.keys(),
+            inbox_view=loaded[INBOX_VIEW].value_or(""),
         )
 
     async def labels(self) -> Sequence[Label]:
@@ -355,14 +369,16 @@ class Mailbox(Generic[Checked]):
                 found.setdefault(folder_id, []).append(uid)
         return found
 
-    async def unread(self, limit: int, among: int = _SEARCHED_FOR_UNREAD) -> list[MailboxMessage]:
+    async def unread(
+        self, limit: int, among: int = _SEARCHED_FOR_UNREAD, inbox_view: str = ""
+    ) -> list[MailboxMessage]:
         """Return the newest unread messages among the newest ones of the inbox. Mostly they are the first."""
         found: list[MailboxMessage] = []
         dated, last, size = BY_POSITION.under(INBOX), None, limit
         while len(found) < limit and among > 0:
             page = await self.row.page(dated.before(last), min(size, among), reverse=True)
             messages = (_message(INBOX, uid_at(each.key), each.value) for each in page)
-            found += (each for each in messages if each.unread)
+            found += (x for x in messages if x.unread and not is_apart(x.flags, inbox_view))
             if not page.more:
                 break
             last, among, size = page[-1], among - len(page), max(_MESSAGES_PER_PAGE, 2 * size)

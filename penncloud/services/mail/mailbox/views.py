@@ -1,4 +1,5 @@
 """Views: the starred or unread messages of all folders, or those with a label, the newest first.
+Further views divide the inbox, see `apart`.
 
 The listings tell which UIDs belong to a view, but not their dates. The date of a UID never changes, so it is
 read once and stored with the index. No change of the mailbox has to know of these cells, and a page reads
@@ -26,6 +27,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.records import HEX, TEXT, msgpack_of
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.mail.mailbox.apart import LEFT_OUT, MUTED, views_with
 from penncloud.services.mail.mailbox.cells import (
     DELETED,
     FLAGGED,
@@ -34,10 +36,10 @@ from penncloud.services.mail.mailbox.cells import (
     date_ms,
     position_of,
 )
-from penncloud.services.mail.mailbox.folders import DRAFTS, JUNK, SENT, TRASH, Folder
+from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, SENT, TRASH, Folder
 from penncloud.services.mail.mailbox.keywords import label_keywords
 from penncloud.services.mail.mailbox.labels import MAX_LABELS
-from penncloud.services.mail.mailbox.listings import Listing, read_listings
+from penncloud.services.mail.mailbox.listings import Listing, read_listings, uids_by_keywords
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, MailboxMessage, Overview
 from penncloud.services.mail.mailbox.row import UPKEEP
 from penncloud.services.mail.mailbox.uid_arrays import Uids, difference, uid_array, union
@@ -65,6 +67,10 @@ class Position(NamedTuple):
     date_ms: int
     uid: int
     folder: str
+
+    @staticmethod
+    def of(message: MailboxMessage) -> Position:
+        return Position(date_ms(message.entry.date), message.uid, message.folder)
 
 
 class _Dates(msgspec.Struct, frozen=True, array_like=True):
@@ -100,12 +106,16 @@ _PERIODS: Final = INDEX_ROWS.columns(
 
 @frozen
 class ViewPage:
-    """`older` is where the next page begins. Unless it `is_complete`, some dates are not known yet."""
+    """`older` is where the next page begins. Unless it `is_complete`, some dates are not known yet.
+
+    `uids` are those of the whole view, by folder.
+    """
 
     messages: list[MailboxMessage]
     older: Position | None
     total: int
     is_complete: bool
+    uids: Mapping[str, Uids]
 
 
 @define
@@ -160,11 +170,13 @@ def label_view(keyword: str) -> str:
 
 
 def is_view(name: str) -> bool:
-    return name in (STARRED, UNREAD) or name.startswith(_LABEL)
+    return name in (STARRED, UNREAD, MUTED) or name.startswith(_LABEL)
 
 
 def folders_of(view: str, folders: Sequence[FolderStatus]) -> list[FolderStatus]:
     """Return the folders whose messages a view shows."""
+    if view in LEFT_OUT:
+        return [each for each in folders if each.folder.id == INBOX]
     return [
         each
         for each in folders
@@ -178,6 +190,8 @@ async def uids_in(
     environment: Environment, view: str, listing: Listing, *, with_deleted: bool = False
 ) -> Uids:
     """Return the UIDs of a folder that belong to a view."""
+    if view in LEFT_OUT or view == MUTED:
+        return await uids_by_keywords(environment, view, listing)
     found = {UNREAD: listing.unread, STARRED: listing.with_flag(FLAGGED)}.get(view, uid_array())
     if view.startswith(_LABEL):
         keyword = unquote(view.removeprefix(_LABEL).replace("~", "%"))
@@ -214,7 +228,10 @@ async def read_view(
         [(x.folder, position_of(x.date_ms, x.uid)) for x in newest[:limit]]
     )
     older = newest[limit - 1] if newest[limit:] else None
-    return ViewPage(list(found.values()), older, total, is_complete)
+    uids: dict[str, Uids] = {}
+    for block in reversed(blocks):
+        uids.setdefault(block.folder.id, uid_array()).extend(block.uids)
+    return ViewPage(list(found.values()), older, total, is_complete, uids)
 
 
 async def _find_newest(
@@ -266,6 +283,7 @@ async def keep_up_views(mailbox: Mailbox[Edit]) -> None:
     listings = await adopt_keywords(mailbox, overview)
     used = label_keywords({flag for each in listings.values() for flag in each.by_flag})
     views = [STARRED, UNREAD, *map(label_view, sorted(used)[:MAX_LABELS])]
+    views += views_with(overview.inbox_view)
     unused = {each.key: each.value.checksum async for each in mailbox.row.index.scan(_PERIODS)}
     async for view in paced(mailbox.environment, views):
         blocks = await _find_blocks(mailbox, view, overview.folders, listings)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from attrs import field, frozen
@@ -53,6 +54,10 @@ _SNIPPET_SOURCE_CHARS = 20_000
 # Summaries are made in the reactor's thread, so they get a smaller budget than pages.
 _MAX_PARTS = 16
 _MAX_RTF_BYTES = 4 * 1024
+# Markdown, as the text versions of many newsletters have it. The end of a snippet can cut a link.
+_LINK: Final = re.compile(r"!?\[([^][]*)\]\((?:https?:|mailto:|/)[^)]*(?:\)|…$)")
+_EMPHASIS: Final = re.compile(r"(?<![\w*])(\*{1,3}|~~|`)(?=[^\s*.])(.+?)(?<=[^\s*])\1(?![\w*])")
+_HEADING_OR_RULE: Final = re.compile(r"^# |(?<!\S)(?:#{2,6}|[-=_`]{3,})(?: |$)")
 
 
 @frozen
@@ -124,6 +129,12 @@ def summarize(head: bytes, size: int, structure: mime.Structure | None = None) -
         headers=headers,
         report=read_report(head, structure),
     )
+
+
+def shown_snippet(snippet: str) -> str:
+    """Return a snippet without the marks of Markdown. The stored one also serves to recognize copies."""
+    text = _HEADING_OR_RULE.sub("", _LINK.sub(r"\1", snippet))
+    return _EMPHASIS.sub(r"\2", text).strip()
 
 
 def listed_subject(headers: Headers) -> str:

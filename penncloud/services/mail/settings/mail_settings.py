@@ -16,6 +16,7 @@ from penncloud.services.base.records import BYTES, Layout, json_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.common import Common
 from penncloud.services.identity.profiles import ProfileChange, check_full_name
+from penncloud.services.mail.mailbox.apart import INBOX_VIEW, PEOPLE, UNMUTED, Category
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.folders import JUNK
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
@@ -62,6 +63,20 @@ class Vacation(msgspec.Struct, frozen=True, omit_defaults=True):
         return (self.since or 0) <= now < self.until
 
 
+class Sorting(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What webmail lists apart from the inbox. `senders` are the user's corrections, the oldest first."""
+
+    has_categories: bool = False
+    senders: dict[str, Category] = {}
+    has_muted: bool = False  # at any time
+
+    @property
+    def inbox_view(self) -> str:
+        if self.has_categories:
+            return PEOPLE
+        return UNMUTED if self.has_muted else ""
+
+
 class MailSettings(msgspec.Struct, frozen=True):
     filters: list[Filter] = []
     vacation: Vacation | None = None
@@ -75,6 +90,7 @@ class MailSettings(msgspec.Struct, frozen=True):
     finds_junk: bool = True  # the spam filter is on
     # The version of the spam filter's model. It is here for the same reason as `has_push`.
     junk_model: str = ""
+    sorting: Sorting = msgspec.field(default_factory=Sorting)
 
     @property
     def forwarding_targets(self) -> frozenset[str]:
@@ -144,11 +160,15 @@ async def change_settings(
     mailbox: Mailbox[Edit], change: Callable[[MailSettings], MailSettings]
 ) -> None:
     stored, copies = await mailbox.row.read_many((SETTINGS, LABELLING_FILTERS))
-    new = change(whole_settings(stored.value, copies.value))
+    old = whole_settings(stored.value, copies.value)
+    new = change(old)
     if new is not stored.value:
         labelling = new.filters if any(each.labels for each in new.filters) else None
         copying = [] if labelling == copies.value else copies.replace(labelling)
-        await mailbox.row.write([*stored.replace(new), *copying])
+        operations = [*stored.replace(new), *copying]
+        if (view := new.sorting.inbox_view) != old.sorting.inbox_view:
+            operations.append(INBOX_VIEW.put(view) if view else INBOX_VIEW.delete())
+        await mailbox.row.write(operations)
 
 
 @frozen

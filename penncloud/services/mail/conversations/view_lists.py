@@ -1,0 +1,157 @@
+"""Lists of a view with one row for each conversation, at the newest of its messages that the view has."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.base.rights import Read
+from penncloud.services.mail.conversations.index import Part
+from penncloud.services.mail.conversations.lists import (
+    Conversation,
+    Conversations,
+    count_messages,
+    participant_places,
+)
+from penncloud.services.mail.conversations.members import thread_uids
+from penncloud.services.mail.mailbox.folders import DRAFTS
+from penncloud.services.mail.mailbox.mailbox import (
+    FolderStatus,
+    Mailbox,
+    MailboxMessage,
+    find_status,
+)
+from penncloud.services.mail.mailbox.uid_arrays import contains
+from penncloud.services.mail.mailbox.views import Position, ViewPage, read_view
+
+# Pages of messages that are read for one of conversations. Very long conversations leave it shorter.
+_MAX_READS: Final = 10
+# The last messages of a conversation in a folder, among which its newest one in the view is searched.
+_MAX_COMPARED: Final = 20
+
+
+@frozen
+class ViewRows:
+    """Like `ViewPage`. `total` counts messages."""
+
+    items: Sequence[MailboxMessage | Conversation]
+    older: Position | None
+    total: int
+    is_complete: bool
+    are_grouped: bool
+
+
+@frozen
+class ViewList:
+    """One view of a mailbox. `_folders` are all of `shown_overview`."""
+
+    _mailbox: Mailbox[Read]
+    _conversations: Conversations
+    _folders: Sequence[FolderStatus]
+    _view: str
+
+    async def messages(self, before: Position | None, limit: int) -> ViewRows:
+        page = await self._read(before, limit)
+        return ViewRows(page.messages, page.older, page.total, page.is_complete, are_grouped=False)
+
+    async def conversations(self, before: Position | None, limit: int) -> ViewRows:
+        """Drafts keep rows of their own, because they open in the editor. Raises NotGroupedYet."""
+        items: list[MailboxMessage | Conversation] = []
+        threads: set[str] = set()
+        older = before
+        for _ in range(_MAX_READS):
+            page = await self._read(older, limit)
+            items += await self._rows(_first_of_threads(page.messages, threads), page, before)
+            older = page.older
+            if older is None or len(items) >= limit or not page.is_complete:
+                break
+        if len(items) > limit:
+            last = items[limit - 1]
+            older = Position.of(last.newest if isinstance(last, Conversation) else last)
+        return ViewRows(items[:limit], older, page.total, page.is_complete, are_grouped=True)
+
+    async def _read(self, before: Position | None, limit: int) -> ViewPage:
+        return await read_view(self._mailbox, self._folders, self._view, before=before, limit=limit)
+
+    async def _rows(
+        self, messages: Sequence[MailboxMessage], page: ViewPage, before: Position | None
+    ) -> list[MailboxMessage | Conversation]:
+        """Return the rows of messages, without the conversations that an earlier page has."""
+        threads = await self._conversations.parts(self._folders, [x.entry.thread for x in messages])
+        known = {(each.folder, each.position): each for each in page.messages}
+        places = {place for parts in threads.values() for place in participant_places(parts)}
+        known |= await self._mailbox.listed(sorted(places - known.keys()))
+        rows: list[MailboxMessage | Conversation] = []
+        for message in messages:
+            parts = threads[message.entry.thread]
+            members = await self._members(message.entry.thread, parts, page)
+            if message.folder not in members:  # It is a draft, or has just been added or moved.
+                rows.append(message)
+            elif before is None or not await self._is_on_earlier_page(members, page, before):
+                participants = [known[each] for each in participant_places(parts) if each in known]
+                rows.append(self._row(message, parts, members, participants))
+        return rows
+
+    async def _members(
+        self, thread: str, parts: Mapping[str, Part], page: ViewPage
+    ) -> dict[str, list[int]]:
+        """Return the ascending UIDs of a thread in each folder in which the view has some of them."""
+        found = {}
+        for folder_id, part in parts.items():
+            if in_view := page.uids.get(folder_id):
+                uids = {each.uid for each in part.newest}.union(part.checksums)
+                if part.messages > len(uids):
+                    span = range(in_view[0], in_view[-1] + 1)
+                    older = thread_uids(self._mailbox.row, folder_id, thread, span)
+                    uids.update([uid async for uid in older])
+                if any(contains(in_view, uid) for uid in uids):
+                    found[folder_id] = sorted(uids)
+        return found
+
+    async def _is_on_earlier_page(
+        self, members: Mapping[str, list[int]], page: ViewPage, before: Position
+    ) -> bool:
+        for folder_id, uids in members.items():
+            here = {each.uid for each in page.messages if each.folder == folder_id}
+            others = [x for x in uids if x not in here and contains(page.uids[folder_id], x)]
+            messages = await self._mailbox.get_many(folder_id, others[-_MAX_COMPARED:])
+            if any(Position.of(each) >= before for each in messages):
+                return True
+        return False
+
+    def _row(
+        self,
+        newest: MailboxMessage,
+        parts: Mapping[str, Part],
+        members: Mapping[str, list[int]],
+        participants: Sequence[MailboxMessage],
+    ) -> Conversation:
+        own = [parts[folder_id] for folder_id in members]
+        unread = sum(each.unread for each in own)
+        for folder_id, uids in members.items():
+            deleted = find_status(self._folders, folder_id).unseen_deleted
+            unread -= sum(contains(deleted, uid) for uid in uids)
+        return Conversation(
+            newest,
+            messages=count_messages(parts),
+            unread=max(0, unread),
+            is_starred=any(each.starred for each in own),
+            has_attachments=any(each.with_attachments for each in own),
+            participants=tuple(participants) or (newest,),
+            flags=newest.flags.union(*(each.labels for each in own)),
+            ends=tuple((folder_id, uids[-1]) for folder_id, uids in members.items()),
+        )
+
+
+def _first_of_threads(messages: Sequence[MailboxMessage], seen: set[str]) -> list[MailboxMessage]:
+    """Return the drafts, and the first message of each new thread. These threads are added to `seen`."""
+    found = []
+    for each in messages:
+        if each.folder == DRAFTS:
+            found.append(each)
+        elif each.entry.thread not in seen:
+            seen.add(each.entry.thread)
+            found.append(each)
+    return found

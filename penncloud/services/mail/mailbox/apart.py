@@ -1,0 +1,53 @@
+"""The keywords of the messages that webmail lists apart from the inbox, if the owner has chosen that.
+
+They stay in the folder, so mail programs see them all. The package `sorting` sets the keywords.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Set
+from typing import Final, Literal
+
+from penncloud.services.base.records import TEXT
+from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
+
+Category = Literal["people", "newsletters", "notifications"]
+
+# Ids of views, see `views`.
+PEOPLE: Final = "people"
+NEWSLETTERS: Final = "newsletters"
+NOTIFICATIONS: Final = "notifications"
+MUTED: Final = "muted"
+UNMUTED: Final = "unmuted"
+
+KEYWORDS: Final[Mapping[str, str]] = {
+    NEWSLETTERS: "$newsletter",
+    NOTIFICATIONS: "$notification",
+    MUTED: "$muted",
+}
+# The views of the inbox alone, each with the keywords that it leaves out.
+LEFT_OUT: Final[Mapping[str, frozenset[str]]] = {
+    PEOPLE: frozenset(KEYWORDS.values()),
+    **dict.fromkeys((UNMUTED, NEWSLETTERS, NOTIFICATIONS), frozenset({KEYWORDS[MUTED]})),
+}
+
+# It follows from the settings, and is within `OVERVIEW`, so pages need no further read.
+INBOX_VIEW: Final = MAILBOX_ROWS.column(
+    "folders/inbox-view", TEXT, "`people` or `unmuted`: the view that webmail shows as the inbox"
+)
+
+
+def views_with(inbox_view: str) -> tuple[str, ...]:
+    """Return the views that together have all messages of the inbox. Mostly there are none."""
+    if inbox_view == PEOPLE:
+        return PEOPLE, NEWSLETTERS, NOTIFICATIONS, MUTED
+    return (UNMUTED, MUTED) if inbox_view else ()
+
+
+def is_apart(flags: Set[str], inbox_view: str) -> bool:
+    return not flags.isdisjoint(LEFT_OUT.get(inbox_view, ()))
+
+
+def with_category(flags: frozenset[str], category: Category) -> frozenset[str]:
+    others = flags - {KEYWORDS[NEWSLETTERS], KEYWORDS[NOTIFICATIONS]}
+    return others if category == PEOPLE else others | {KEYWORDS[category]}

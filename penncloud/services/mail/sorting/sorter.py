@@ -1,0 +1,168 @@
+"""Stores what a user wants apart from the inbox, and applies it to the messages that are there.
+
+The request sorts the newest messages, and a job the rest. Repeating a step does no harm.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+import msgspec
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.long_work import paced
+from penncloud.services.base.blobs import is_lost
+from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.base.migrations import VERSION_OF_0_7
+from penncloud.services.base.records import json_of
+from penncloud.services.base.rights import Manage
+from penncloud.services.common import Common
+from penncloud.services.mail.mailbox.apart import PEOPLE, Category, with_category
+from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, MAX_UID, MESSAGES, Entry
+from penncloud.services.mail.mailbox.folders import INBOX
+from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
+from penncloud.services.mail.settings.mail_settings import (
+    MailSettings,
+    Sorting,
+    change_settings,
+    read_settings,
+)
+from penncloud.services.mail.sorting.categories import category_of, sender_address
+from penncloud.services.mail.sorting.muting import mark_thread
+from penncloud.services.mail.storage.bodies import NoSuchMessage
+from penncloud.store.table import Conflict
+
+SORTING: Final = JobKind(
+    "mail-sorting",
+    "Finds the newsletters and notifications in an inbox after its owner has changed how it is sorted.",
+    delay_s=2.0,
+    is_per_owner=True,
+)
+# Corrections of one user. The oldest are forgotten.
+MAX_SENDERS: Final = 1000
+MESSAGES_PER_STEP: Final = 100
+_STEPS_PER_RUN: Final = 10
+
+
+class _Unsorted(msgspec.Struct, frozen=True):
+    """The messages of the inbox below a UID: those of some senders, or with None all."""
+
+    senders: list[str] | None
+    before_uid: int = MAX_UID + 1
+
+
+_UNSORTED: Final = MAILBOX_ROWS.column(
+    "unsorted", json_of(_Unsorted), "the messages of the inbox whose category has to be found again"
+)
+
+
+@frozen
+class Sorter:
+    """The choices for one mailbox. Changing them raises UpgradePending."""
+
+    _common: Common
+    _mailbox: Mailbox[Manage]
+
+    async def switch(self, *, has_categories: bool) -> None:
+        """List newsletters and notifications apart, or no longer. Then their keywords have no effect."""
+        await self._change(lambda old: replace(old, has_categories=has_categories))
+        if has_categories:
+            await self._sort_again(None)
+
+    async def correct(self, senders: Mapping[str, Category | None]) -> dict[str, Category | None]:
+        """Give senders a category, or with None let the header decide. Return what they had before."""
+        earlier: dict[str, Category | None] = {}
+
+        def change(old: Sorting) -> Sorting:
+            earlier.update({address: old.senders.get(address) for address in senders})
+            kept = [each for each in old.senders.items() if each[0] not in senders]
+            kept += [(address, category) for address, category in senders.items() if category]
+            return replace(old, senders=dict(kept[-MAX_SENDERS:]))
+
+        await self._change(change)
+        await self._sort_again(list(senders))
+        return earlier
+
+    async def mute(self, threads: Iterable[str], *, is_muted: bool) -> None:
+        if is_muted:
+            await self._change(lambda old: replace(old, has_muted=True))
+        async for thread in paced(self._mailbox.environment, threads):
+            await mark_thread(self._mailbox, thread, is_muted=is_muted)
+
+    async def run_job(self) -> float | None:
+        """Sort for a while. Return the time of the next run, if more remains."""
+        if not await self._mailbox.row.is_in_use():
+            return None
+        for _ in range(_STEPS_PER_RUN):
+            if not await self._step():
+                return None
+        return self._mailbox.row.now()
+
+    async def _change(self, change: Callable[[Sorting], Sorting]) -> None:
+        await self._common.migrations.require_upgrade(
+            tr("the sorting of the inbox"), VERSION_OF_0_7
+        )
+        await change_settings(self._mailbox, lambda old: replace(old, sorting=change(old.sorting)))
+
+    async def _sort_again(self, senders: list[str] | None) -> None:
+        def widened(old: _Unsorted | None) -> _Unsorted:
+            waiting = old.senders if old else []
+            if senders is None or waiting is None or len(waiting) > MAX_SENDERS:
+                return _Unsorted(None)
+            return _Unsorted([*waiting, *senders])
+
+        await self._mailbox.row.update(_UNSORTED, widened)
+        await self._common.jobs.schedule(SORTING, self._mailbox.name, SORTING.delay_s)
+        await self._step()
+
+    async def _step(self) -> bool:
+        """Sort the next messages. Return False if there was nothing to do."""
+        row = self._mailbox.row
+        stored = await row.read(_UNSORTED)
+        if (unsorted := stored.value) is None:
+            return False
+        span = MESSAGES.under(INBOX).before(unsorted.before_uid)
+        page = await row.page(span, MESSAGES_PER_STEP, reverse=True)
+        entries = [(each.key, each.value[1]) for each in page]
+        if unsorted.senders is not None:
+            entries = [x for x in entries if sender_address(x[1].sender) in unsorted.senders]
+        settings = await read_settings(self._mailbox)
+        rest = None
+        if settings.sorting.has_categories:
+            await self._sort(entries, settings)
+            rest = replace(unsorted, before_uid=page[-1].key) if page.more else None
+        if (await read_settings(self._mailbox)).sorting != settings.sorting:
+            # This step may have overwritten the result of a newer choice.
+            await row.write([_UNSORTED.put(_Unsorted(None))])
+            await self._common.jobs.schedule(SORTING, self._mailbox.name)
+        else:
+            with suppress(Conflict):  # Another server has made this step.
+                await row.write(stored.replace(rest))
+        return True
+
+    async def _sort(self, entries: Sequence[tuple[int, Entry]], settings: MailSettings) -> None:
+        found: dict[Category, list[int]] = defaultdict(list)
+        async for uid, entry in paced(self._mailbox.environment, entries):
+            found[await self._category(entry, settings)].append(uid)
+        for category, uids in found.items():
+            change = partial(with_category, category=category)
+            await self._mailbox.editor.change_flags(INBOX, uids, change)
+
+    async def _category(self, entry: Entry, settings: MailSettings) -> Category:
+        try:
+            head = await self._mailbox.bodies.read_all(entry.id, HEAD_BYTES)
+        except PennCloudError as error:
+            if not isinstance(error, NoSuchMessage) and not is_lost(error):
+                raise
+            return PEOPLE
+        summary = summarize(head, entry.size)
+        recipient = entry.delivered_to or f"{self._mailbox.name}@{self._common.cluster.domain}"
+        return category_of(summary, settings.sorting, settings.actions_for(summary, recipient))
