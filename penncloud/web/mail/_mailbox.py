@@ -176,7 +176,7 @@ class MailboxPages(MessagePages):
         )
 
     async def _list(self, request: WebRequest, list_id: str, before: str) -> dict[str, Any]:
-        """Return the values of `list.html` that follow from the mailboxes. A category is a part of the inbox."""
+        """Return the values of `list.html` that follow from the mailboxes."""
         overview = await shown_overview(self._mailbox(request))
         category = list_id if list_id in (NEWSLETTERS, NOTIFICATIONS) else ""
         folder = _find(overview.folders, INBOX if category else list_id)

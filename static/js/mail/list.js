@@ -228,7 +228,7 @@ class MessageList {
 /** A message stays among the unread ones while it is open. Return false if the new list has no place for it. @param {HTMLElement} newForm */
 function keepOpenRow(newForm) {
   const [row, newRows] = [currentRow(), all(".message-row", newForm)];
-  if (row && !newRows.some((each) => each.dataset.id === row.dataset.id)) {
+  if (row && !newRows.some((each) => each.dataset.id === row.dataset.id || keyOf(each) === keyOf(row))) {
     const older = rows().slice(rows().indexOf(row)).map(keyOf);
     return Boolean(find("ul", newForm)?.insertBefore(row.cloneNode(true), newRows.find((each) => older.includes(keyOf(each))) ?? null));
   }

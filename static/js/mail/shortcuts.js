@@ -108,6 +108,8 @@ document.addEventListener("keydown", (event) => {
     const [action, isReady = isChoiceKnown] = SHORTCUTS[keys];
     event.preventDefault();
     turns.add(action, isReady);
+  } else if (keys !== key && key.length === 1) {
+    event.preventDefault(); // Other scripts have keys, too.
   }
 });
 

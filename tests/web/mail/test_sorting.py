@@ -1,4 +1,4 @@
-"""Newsletters, notifications and muted conversations are apart only by choice, and views list conversations."""
+"""Newsletters, notifications and muted mail are apart only by choice, and views list conversations."""
 
 import html
 import json

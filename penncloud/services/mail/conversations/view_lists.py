@@ -15,7 +15,7 @@ from penncloud.services.mail.conversations.lists import (
     count_messages,
     participant_places,
 )
-from penncloud.services.mail.conversations.members import thread_uids
+from penncloud.services.mail.mailbox.cells import THREADS
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import (
     FolderStatus,
@@ -28,6 +28,8 @@ from penncloud.services.mail.mailbox.views import Position, ViewPage, read_view
 
 # Pages of messages that are read for one of conversations. Very long conversations leave it shorter.
 _MAX_READS: Final = 10
+# UIDs of a long conversation in a folder that are read.
+_MAX_MEMBERS: Final = 500
 # The last messages of a conversation in a folder, among which its newest one in the view is searched.
 _MAX_COMPARED: Final = 20
 
@@ -103,9 +105,10 @@ class ViewList:
             if in_view := page.uids.get(folder_id):
                 uids = {each.uid for each in part.newest}.union(part.checksums)
                 if part.messages > len(uids):
-                    span = range(in_view[0], in_view[-1] + 1)
-                    older = thread_uids(self._mailbox.row, folder_id, thread, span)
-                    uids.update([uid async for uid in older])
+                    span = THREADS.under(thread).under(folder_id).through(in_view[-1])
+                    uids.update(
+                        (await self._mailbox.row.page(span, _MAX_MEMBERS, reverse=True)).keys()
+                    )
                 if any(contains(in_view, uid) for uid in uids):
                     found[folder_id] = sorted(uids)
         return found
