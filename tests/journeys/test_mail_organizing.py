@@ -8,6 +8,26 @@ from tests.tiers import second_tier
 
 @second_tier
 class OrganizingJourney(MailCase):
+    def test_a_sender_is_moved_to_the_newsletters_and_back(self):
+        nora = self.new_user("nora.sorts")
+        self.deliver("nora.sorts@penncloud", ["Offers", "More offers"])
+        page = nora.page
+        page.goto(self.origin(nora) + "/mail")
+        page.get_by_role("button", name="List options").click()
+        page.get_by_role("switch", name="Newsletters and notifications apart").click()
+        rows, newsletters = page.locator(".message-row"), page.locator("[data-folder=newsletters]")
+        expect(newsletters).to_be_visible()
+        page.wait_for_load_state()
+        self.line(page, "Offers").click(button="right")
+        page.get_by_role("button", name="Move sender to Newsletters").click()
+        expect(newsletters).to_contain_text("2")
+        expect(rows).to_have_count(0)
+        newsletters.click()
+        self.line(page, "Offers").drag_to(page.locator(".mail-folders [data-folder=inbox]"))
+        expect(page.locator("#unread")).to_have_text("2")
+        expect(rows).to_have_count(0)
+        self.check_page(nora)
+
     def test_a_message_is_labelled_and_those_like_it_are_filed(self):
         olga = self.new_user("olga.organizes")
         self.deliver("olga.organizes@penncloud", ["Invoice", "Receipt"])

@@ -248,6 +248,7 @@ class ViewTests(OrganizingCase):
         for first in (100, 0):
             await self.fill(first, 60)
             await self.cloud.mail.index(self.box).update()
+            await self.cloud.mail.conversations(self.box).page(await self.box.folders(), "inbox")
             await views.keep_up_views(self.box)
             reads.clear()
             self.assertEqual((await self.listed("/mail/unread"))[0], 159)
