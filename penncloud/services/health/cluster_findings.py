@@ -120,9 +120,9 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
         yield Finding(
             "warn",
             _COORDINATORS,
-            tr("1: no failover if it fails")
+            tr("there is only one, so none can take over if it fails")
             if count == 1
-            else tr("{count}: too few for a failover", count=count),
+            else tr("{count} are too few to go on if one fails", count=count),
             _growth_advice(view) or tr("run three coordinators on three hosts"),
             "few",
         )

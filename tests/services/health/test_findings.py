@@ -103,7 +103,7 @@ class MachineTests(SynchronousTestCase):
         view = on_machines(healthy(), 1, 2, 2)
         view = replace(view, coordinators=view.coordinators[:2], tablets=[tablet(1, members=2)])
         found = {x.subject: x for x in check_cluster(view, 3)}
-        self.assertEqual(found["coordinators"].text, "2: too few for a failover")
+        self.assertEqual(found["coordinators"].text, "2 are too few to go on if one fails")
         self.assertEqual(found["copies"].text, "1 tablet has fewer than 3 copies: 1")
         for subject in ("coordinators", "copies"):
             self.assertIn("`penncloud node invite`", found[subject].advice)
