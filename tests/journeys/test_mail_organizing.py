@@ -55,6 +55,7 @@ class OrganizingJourney(MailCase):
         page.get_by_label("Apply to existing mail").check()
         page.get_by_role("button", name="Save").click()
         expect(notice).to_contain_text("The filter has changed 2 messages.")
+        page.get_by_role("navigation", name="Main").get_by_role("link", name="Mail").click()
         sidebar.get_by_role("link", name="Money").click()
         expect(page.locator(".message-row")).to_have_count(1)
         self.check_page(olga)

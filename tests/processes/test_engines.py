@@ -95,7 +95,7 @@ class PostgresTests(SynchronousTestCase):
         admin.log_in("password")
         page = admin.get("/admin").decode()
         self.assertIn("http-2", page)
-        self.assertNotIn("Tablets", page)
+        self.assertNotIn("Tablets", page + admin.get("/admin/servers").decode())
 
 
 @second_tier

@@ -59,6 +59,13 @@ class PageTests(OverviewCase):
             )
         )
         self.assertIn("/admin/backups", tabs)
+        for path in "/admin/users", "/admin/settings", "/admin/mail-queue", "/admin/servers":
+            bar = (
+                (await self.translated(path))
+                .partition('<nav class="tabs"')[2]
+                .partition("</nav>")[0]
+            )
+            tabs.update(re.findall(r'href="([^"]+)"[^>]*>([^<]+)', bar))
         del tabs["/admin/dns"]
         for path, name in tabs.items():
             self.assertIn("⟦", name)

@@ -131,8 +131,8 @@ class OverviewTests(OverviewCase):
         self.frontend.table.unavailable = self.frontend.directory.unavailable = True
         page = await self.page()
         self.assertIn("1 serious problem", text_of(page, "summary"))
-        self.assertIn("no coordinator answers", page)
-        self.assertRegex(page, "not possible for .*the mail queue")
+        self.assertIn("No coordinator answers", page)
+        self.assertRegex(page, "Not possible for .*the mail queue")
 
     async def test_the_page_does_not_wait_for_a_check_that_hangs(self):
         """Meanwhile it shows the last problem, and does not say that all is well."""

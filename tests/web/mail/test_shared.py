@@ -36,7 +36,8 @@ class SharedMailboxPageTests(MailCase):
             main = answer.text.partition('<nav class="sidebar')[2]
             self.assertIn("Folders" if page == "/settings" else "Opening hours", main)
             personal = set(re.findall(r'(?:href|action|src)="(/mail(?!/@info)[^"]*)"', main))
-            self.assertEqual(personal, {"/mail"}, page)
+            way_back = "/mail/settings" if page == "/settings" else "/mail"
+            self.assertEqual(personal, {"/mail", way_back}, page)
         self.assertEqual((await self.bob.get(f"{INFO}/inbox/1/attachments/1")).body, b"the plan")
 
     async def test_home_page_tells_members_about_unread_mail(self):
