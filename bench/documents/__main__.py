@@ -72,9 +72,8 @@ def main() -> None:
 
 
 def _measure_cloud(arguments: argparse.Namespace, directory: Path, revision: Revision) -> None:
-    # Frontends have workers as on machines of their own.
-    setup, settings = ("single", []) if arguments.single else ("cluster", ["http.workers=auto"])
-    options = [f"--set={each}" for each in (*settings, *arguments.set)]
+    setup = "single" if arguments.single else "cluster"
+    options = [f"--set={each}" for each in arguments.set]
     directory.mkdir()
     with start(setup, directory, revision, options) as servers:
         cluster, prepared = servers.cluster, directory / "people.json"
