@@ -155,6 +155,7 @@ EXECUTED_BY = {
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks_of_files",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
     r"python -m bench\.day( .*)?": "tests.bench.test_day.DayTests",
+    r"python -m bench\.pages( .*)?": "tests.bench.test_pages.PagesTests",
     r"python -m bench\.(grown|mail_disk|moving) .*": "tests.bench.test_real_mail.RealMailTests",
     r"python -m bench\.failover( .*)?": "tests.bench.test_failover.RealClientsTests",
     r"scripts/translations": "tests.languages.test_catalogues.CatalogueTests",
