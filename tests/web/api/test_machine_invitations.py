@@ -45,7 +45,7 @@ class MachineInvitationTests(ApiCase):
         await self.admin.call("DELETE", f"{PATH}/{made['id']}")
         refusal = await self.admin.refusal("DELETE", f"{PATH}/{made['id']}")
         self.assertEqual(refusal, (404, "no_such_invitation"))
-        actions = [entry.action for entry in (await self.cloud.audit.page("", 2, "all")).entries]
+        actions = [entry.action for entry in (await self.cloud.audit.page(limit=2)).entries]
         self.assertEqual(actions, ["revoke machine invitation", "invite machine"])
 
     async def test_page(self):

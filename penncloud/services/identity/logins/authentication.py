@@ -152,7 +152,6 @@ class Authenticator:
         offered: Callable[[], Iterable[Way]] = tuple,
     ) -> None:
         self._offered = offered
-        self._passwords = TypedPasswords(accounts, offered)
         self.login_watches = LoginWatches(table)
         self._table = table
         self._clock = environment.reactor
@@ -165,6 +164,7 @@ class Authenticator:
         self.logins = LoginLog(table, environment)
         self.app_passwords = AppPasswords(table, environment)
         self.two_factor = TwoFactor(table, environment, accounts)
+        self._passwords = TypedPasswords(accounts, self.two_factor, offered)
         self._known = KnownClients(table, environment)
         # What programs have sent for a version of an account: by name and network, and by name and MAC.
         self._accepted: Cache[tuple[str, str], _Accepted] = Cache(

@@ -12,7 +12,6 @@ from functools import partial
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.secrets import Held, Secret
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.credentials import RESET_LINK
@@ -43,14 +42,6 @@ class LoginSecrets:
         return [
             Secret("signing-key", tr("the key that signs cookies"), key.find, key.replace),
             *(each for way in self._authenticator.ways for each in way.secrets(theft)),
-            Secret(
-                "authenticators",
-                tr("the secrets of authenticator apps"),
-                self._apps,
-                self._remove_app,
-                effect="Users have to set up their apps again. Until then, those without a passkey log in"
-                " with the password alone.",
-            ),
             # These two are stored as hashes, but mails on the disk have the links.
             Secret(
                 "password-links",
@@ -67,16 +58,6 @@ class LoginSecrets:
                 effect="Unused invitations end.",
             ),
         ]
-
-    async def _apps(self) -> AsyncIterator[Held]:
-        async for name in self._accounts.names():
-            if secret := (await self._authenticator.two_factor.get(name)).app_secret:
-                yield Held(secret, name)
-
-    async def _remove_app(self, held: Held) -> None:
-        title = tr("Please set up your authenticator app again")
-        await tell_of_theft(self._ways_in, held.holder, title, "/account/two-factor")
-        await self._authenticator.two_factor.remove_app(held.holder, SYSTEM)
 
     async def _reset_links(self) -> AsyncIterator[Held]:
         async for name in self._accounts.names():

@@ -10,8 +10,10 @@ from twisted.logger import Logger
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.i18n import tr, trc
+from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.secrets import Held, Secret
 from penncloud.services.identity.accounts import Account, Accounts
+from penncloud.services.identity.logins.two_factor import TwoFactor
 from penncloud.services.identity.logins.ways import (
     Checker,
     Client,
@@ -45,8 +47,11 @@ class TypedPasswords(Checker[TypedPassword]):
 
     _log = Logger()
 
-    def __init__(self, accounts: Accounts, ways: Callable[[], Iterable[Way]]) -> None:
+    def __init__(
+        self, accounts: Accounts, two_factor: TwoFactor, ways: Callable[[], Iterable[Way]]
+    ) -> None:
         self._accounts = accounts
+        self._two_factor = two_factor
         self._ways = ways
 
     @cached_property
@@ -108,9 +113,28 @@ class TypedPasswords(Checker[TypedPassword]):
                 effect="Users are asked to change their passwords, which work until then.",
                 remedy=tr("each of them has to choose a new password"),
             ),
+            # Their codes complete a login with a password.
+            Secret(
+                "authenticators",
+                tr("the secrets of authenticator apps"),
+                self._apps,
+                partial(self._remove_app, theft),
+                effect="Users have to set up their apps again. Until then, those without a passkey log in"
+                " with the password alone.",
+            ),
         ]
 
     async def _hashes(self, *, of_administrators: bool) -> AsyncIterator[Held]:
         async for account in self._accounts.all():
             if account.has_local_password and (account.is_admin or not of_administrators):
                 yield Held(account.password_hash, account.name)
+
+    async def _apps(self) -> AsyncIterator[Held]:
+        async for name in self._accounts.names():
+            if secret := (await self._two_factor.get(name)).app_secret:
+                yield Held(secret, name)
+
+    async def _remove_app(self, theft: Theft, held: Held) -> None:
+        title = tr("Please set up your authenticator app again")
+        await theft.tell(held.holder, title, "/account/two-factor")
+        await self._two_factor.remove_app(held.holder, SYSTEM)
