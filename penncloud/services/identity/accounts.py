@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -388,6 +388,8 @@ class Accounts:
         self._index = USER_INDEX_ROW.open(table)
         self._environment = environment
         self.passwords = Passwords(environment.hash_in_thread, hasher)
+        # They get the name of an account whose change has ended its sessions. Revocations have a hook.
+        self.logout_listeners: list[Callable[[str], Awaitable[None]]] = []
         self._administrators: list[Account] = []
         self._administrators_expire_s = 0.0
 
@@ -844,6 +846,9 @@ class Accounts:
         if end_sessions:
             operations.extend(await self._end_sessions(name))
         result = await self._row(name).mutate(operations)
+        if end_sessions and not revocation:
+            for listener in self.logout_listeners:
+                await listener(name)
         return msgspec.structs.replace(changed, version=result.version)
 
     async def _changeable(self, name: str) -> Account:

@@ -86,6 +86,9 @@ _PARTS: Final = SETTINGS_ROW.column(
     json_of(dict[str, bool]),
     "whether parts are on, where the console differs from `disabled_parts`",
 )
+HAS_APPLICATIONS: Final = SETTINGS_ROW.column(
+    "has-applications", json_of(bool), "whether users can log in to any application"
+)
 _LOGO: Final = SETTINGS_ROW.column(
     "logo", json_of(Logo), "the organisation's logo in several sizes"
 )
@@ -132,6 +135,7 @@ class CloudSettings:
         self.configured_sign_up, self.configured_quota_bytes = configured
         self.appearance = STANDARD  # according to the last `refresh`
         self.switched_parts: Mapping[str, bool] = {}  # likewise
+        self.seems_to_have_applications = False  # likewise
         self.switch_listeners: list[Callable[[], None]] = []
         self._follower = Follower(table, environment.reactor, self._read_changed)
         self._is_following = False
@@ -325,11 +329,21 @@ class CloudSettings:
         """Return the settings, and the conditions that they are unchanged."""
         row = self._row.with_deadline(deadline_s)
         found = await row.load(
-            (_SETTINGS, _MEETING_SERVICE, _LANGUAGE, _APPEARANCE, _OLD_SERVER, _GUESTS, _PARTS)
+            (
+                _SETTINGS,
+                _MEETING_SERVICE,
+                _LANGUAGE,
+                _APPEARANCE,
+                _OLD_SERVER,
+                _GUESTS,
+                _PARTS,
+                HAS_APPLICATIONS,
+            )
         )
         slot, service, language = found[_SETTINGS], found[_MEETING_SERVICE], found[_LANGUAGE]
         self._old_server = found[_OLD_SERVER].value_or("")
         self.appearance = found[_APPEARANCE].value_or(STANDARD)
+        self.seems_to_have_applications = found[HAS_APPLICATIONS].value_or(False)
         self._note_switches(found[_PARTS].value_or({}))
         accounts = slot.value_or(_AccountSettings())
         self._kept = Settings(

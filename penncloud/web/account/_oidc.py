@@ -21,7 +21,7 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.security import host_name, is_same_token, local_path
+from penncloud.web.core.security import host_name, is_same_token, local_path, needs_new_login
 
 # Time to log in at the provider, and to accept a new account.
 VISIT_S: Final = 900.0
@@ -72,7 +72,7 @@ class ProviderPages(LoginSteps):
             # The provider sends the browser to this host, so the cookie has to be there.
             query = urlencode({"next": target, "moved": 1})
             return see_other(request, f"{cloud_url}/login/oidc?{query}")
-        if request.session is not None:
+        if request.session is not None and not needs_new_login(target):
             return see_other(request, target)
         try:
             return see_other(request, await self._begin(request, "login", target))
@@ -202,7 +202,8 @@ class ProviderPages(LoginSteps):
     async def _begin(self, request: WebRequest, purpose: _Purpose, target: str) -> str:
         """Remember a visit in the browser, and return the address at the provider. Raises WebError."""
         self._require_provider()
-        attempt = Attempt(self._context.environment.entropy(32).hex(), purpose == "confirm")
+        asks_again = purpose == "confirm" or needs_new_login(target)
+        attempt = Attempt(self._context.environment.entropy(32).hex(), asks_again)
         try:
             url = await self._provider.login_url(attempt, client_key(request.client_address))
         except ProviderError as error:

@@ -18,7 +18,7 @@ from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
-from penncloud.web.core.security import local_path
+from penncloud.web.core.security import local_path, needs_new_login
 
 _PROBE_DEADLINE_S: Final = 2.0
 
@@ -41,7 +41,7 @@ class AccountPages(LoginSteps):
 
     async def login_form(self, request: WebRequest) -> bytes:
         target = local_path(request.query.text("next", "/"))
-        if request.session is not None:
+        if request.session is not None and not needs_new_login(target):
             return see_other(request, target)
         await self._cloud.settings.refresh()
         return self._login_page(request, target)

@@ -27,6 +27,7 @@ class HomeCard:
 
     row: "top" has the whole width. "news" and "recent" have columns, in the order of `position`.
     varies_with: what the HTML depends on, besides its rows and the user with their locale and zone.
+    is_shown: reads nothing. While it is false, the card costs nothing.
     styles, scripts: paths below `static/`.
     """
 
@@ -36,6 +37,7 @@ class HomeCard:
     varies_with: Callable[[Visit], Hashable] = lambda _: None
     styles: Sequence[str] = ()
     scripts: Sequence[str] = ()
+    is_shown: Callable[[], bool] = lambda: True
 
 
 @define(eq=False)
@@ -48,4 +50,5 @@ class HomeCards:
         self._cards.sort(key=lambda each: each[0].position)
 
     def shown(self) -> list[HomeCard]:
-        return [card for card, gate in self._cards if not gate.names or gate.is_open]
+        cards = [card for card, gate in self._cards if not gate.names or gate.is_open]
+        return [card for card in cards if card.is_shown()]

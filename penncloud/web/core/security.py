@@ -6,7 +6,7 @@ import hmac
 import re
 from collections.abc import Iterable
 from typing import Final
-from urllib.parse import quote
+from urllib.parse import parse_qs, quote
 
 from penncloud.platform.addresses import normal_host
 
@@ -30,6 +30,8 @@ SECURITY_HEADERS: Final = (
     (b"cache-control", b"no-store"),
 )
 
+# A parameter of the page that follows a login: an existing session is not enough for that page.
+NEW_LOGIN: Final = "new_login"
 SAFE_METHODS: Final = frozenset({b"GET", b"HEAD", b"OPTIONS"})
 
 # Types that a page could load as a script or style sheet, or that a browser shows as a page.
@@ -103,6 +105,10 @@ def _without_default_port(netloc: bytes, scheme: bytes) -> bytes:
 def is_same_token(given: str, expected: str) -> bool:
     """Compare secrets in constant time."""
     return hmac.compare_digest(given.encode(), expected.encode())
+
+
+def needs_new_login(target: str) -> bool:
+    return NEW_LOGIN in parse_qs(target.partition("?")[2])
 
 
 def local_path(target: str) -> str:

@@ -27,7 +27,7 @@ from penncloud.web.core.context import Pages
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
-from penncloud.web.core.security import local_path
+from penncloud.web.core.security import local_path, needs_new_login
 
 # The page to open after the login. It is not in the mail, because a stranger can choose it.
 _TARGET_COOKIE: Final = "penncloud_guest_next"
@@ -47,7 +47,8 @@ class GuestLogin(Pages):
         target = local_path(
             request.query.text("next", "") or unquote(request.cookie(_TARGET_COOKIE))
         )
-        if request.session is not None and request.session.name == name:
+        is_logged_in = request.session is not None and request.session.name == name
+        if is_logged_in and not needs_new_login(target):
             return see_other(request, target)
         if not name:
             return self._page(request, "address", target)

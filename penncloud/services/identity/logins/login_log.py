@@ -57,8 +57,8 @@ class LoginLog:
             row: AuditWriter(row.open(table), environment.reactor, limit)
             for row, limit in ((LOGINS_ROW, max_entries), (FAILURES_ROW, max_failures))
         }
-        # For each row and user, the times and sources of the entries of the last day.
-        self._recent: Cache[tuple[RowKind, str], list[tuple[float, str]]] = Cache(
+        # For each row, user and verb, the times and sources of the entries of the last day.
+        self._recent: Cache[tuple[RowKind, str, str], list[tuple[float, str]]] = Cache(
             "recent_logins", _RECENT_BYTES
         )
 
@@ -71,6 +71,9 @@ class LoginLog:
     async def program_logged_in(self, name: str, address: str, secret: str) -> None:
         """`secret` is the kind of the program's secret, such as "app password"."""
         await self._record(LOGINS_ROW, name, address, f"a program's {secret}", _DAY_S)
+
+    async def application_used(self, name: str, address: str, application: str) -> None:
+        await self._record(LOGINS_ROW, name, address, application, _DAY_S, verb="log in to")
 
     def failed(self, name: str, address: str, secret: str) -> None:
         """Record a wrong secret in the background, so that no delay tells whether the account exists."""
@@ -90,18 +93,25 @@ class LoginLog:
         await self._record(FAILURES_ROW, user, address, f"{article} {secret}", _BROWSER_PAUSE_S)
 
     async def _record(
-        self, row: RowKind, name: str, address: str, means: str, pause_s: float
+        self,
+        row: RowKind,
+        name: str,
+        address: str,
+        means: str,
+        pause_s: float,
+        *,
+        verb: str = "log in with",
     ) -> None:
         now, source = self._environment.now(), f"{client_key(address)} {means}"
-        recent = self._recent.get((row, name)) or []
+        recent = self._recent.get((row, name, verb)) or []
         if any(each == source and abs(now - at) < pause_s for at, each in recent):
             return
         recent = [(at, each) for at, each in recent if abs(now - at) < _DAY_S]
         if len(recent) >= MAX_LOGINS_PER_DAY:
             return
         recent.append((now, source))
-        self._recent.put((row, name), recent, size_bytes=len(recent) * _BYTES_PER_LOGIN)
-        await self._write(row, name, f"log in with {means}", address)
+        self._recent.put((row, name, verb), recent, size_bytes=len(recent) * _BYTES_PER_LOGIN)
+        await self._write(row, name, f"{verb} {means}", address)
 
     async def _write(self, row: RowKind, name: str, action: str, address: str) -> None:
         outcome = "failed" if row == FAILURES_ROW else "done"

@@ -49,6 +49,7 @@ _ENDED: Final[Mapping[str, str]] = {
     "webhooks": trc("ended", "webhooks"),
     "scheduled_messages": trc("ended", "scheduled messages"),
     "forwarding_addresses": trc("ended", "forwarding addresses"),
+    "application_logins": trc("ended", "logins to applications"),
     "push_devices": trc("ended", "push devices"),
     "moves": trc("ended", "moves from old systems"),
 }

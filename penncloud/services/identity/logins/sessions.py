@@ -20,7 +20,7 @@ from __future__ import annotations
 import hashlib
 import math
 import re
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 import msgspec
@@ -137,6 +137,8 @@ class Sessions:
         self._clock = environment.reactor
         self.lifetime_s = lifetime_s
         self._renew_after_s = min(_RENEW_AFTER_S, lifetime_s / 10)
+        # They get the name of a user after a logout in this process.
+        self.end_listeners: list[Callable[[str], Awaitable[None]]] = []
         # By username and id.
         self._cache: Cache[tuple[str, str], _CachedRecord] = Cache("sessions", _CACHE_BYTES)
 
@@ -244,6 +246,8 @@ class Sessions:
         """Log out. Ending a session twice is no error."""
         self._cache.discard((session.name, session.id))
         await self._row(session.name).delete(SESSIONS[session.id])
+        for listener in self.end_listeners:
+            await listener(session.name)
 
     async def all(self, name: str) -> list[ActiveSession]:
         """Return the sessions of a user, the latest first."""
@@ -272,6 +276,8 @@ class Sessions:
         await self._row(name).mutate([*gone, TRUSTED_DEVICES.delete()])
         for id_ in ids:
             self._cache.discard((name, id_))
+        for listener in self.end_listeners:
+            await listener(name)
 
     async def _renew(self, session: Session, record: StoredSession, version: int) -> Session | None:
         expires = self._environment.now() + self.lifetime_s
