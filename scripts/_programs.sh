@@ -47,6 +47,8 @@ need_for_second_tier() {
     for each in openssl rsync slowhttptest; do
         need $each $each "skipping a test of documented commands"
     done
+    [ -e /usr/lib/apache2/modules/mod_auth_openidc.so ] ||
+        need mod_auth_openidc "apache2-bin libapache2-mod-auth-openidc" "skipping the login to Apache"
     need keepalived keepalived "skipping tests of the floating address"
     need iptables iptables "skipping a test with a firewall"
     need patroni patroni "skipping a test of PostgreSQL's failover"

@@ -61,6 +61,7 @@ _MODULES: Final = (
     "data.share",
     "data.link",
     "people.oidc",
+    "people.app",
     "data.note",
     "data.channel",
     "data.calendar",

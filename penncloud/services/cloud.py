@@ -10,6 +10,7 @@ from argon2 import PasswordHasher
 from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
 from penncloud.platform.http.outside_http import Outside
+from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.feature import BaseFeature
@@ -45,6 +46,7 @@ FEATURES: Final = (
     FormsFeature,
     NotificationsFeature,
     PushFeature,
+    ApplicationsFeature,
     ClusterFeature,
     BackupPlanFeature,
     HealthFeature,

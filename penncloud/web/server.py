@@ -39,6 +39,7 @@ from penncloud.web import (
     account,
     admin,
     api,
+    applications,
     certificates,
     dav,
     guests,
@@ -72,6 +73,7 @@ _PACKAGES: Final = (
     nextcloud,
     account,
     guests,
+    applications,
     people,
     meetings,
     search,
@@ -84,7 +86,7 @@ _PACKAGES: Final = (
     legacy,
 )
 # The feature without which a package has nothing to serve.
-_NEEDS: Final = ((nextcloud, "files"), (moving, "moving"))
+_NEEDS: Final = ((nextcloud, "files"), (moving, "moving"), (applications, "applications"))
 
 
 class Connection(Protocol):

@@ -50,6 +50,10 @@ EXECUTED_BY = {
     r"penncloud (user admin|group delete) NAME": "tests.cli.people.test_accounts.AuditLogTests",
     r"penncloud (folder|share) \w+ (USER|OWNER).*": "tests.cli.data.test_team_files.TeamFileTests",
     r"penncloud notification \w+ USER.*": "tests.cli.data.test_notification.NotificationTests",
+    r"penncloud app (list|[\w-]+ Wiki.*)": "tests.cli.people.test_app.AppTests",
+    r"penncloud app add (Gitea|Dashboard|Intranet) .*|gitea admin .*": (
+        "tests.journeys.test_applications.ApplicationJourney"
+    ),
     r"penncloud oidc (list|link USER SUBJECT|unlink USER)": "tests.cli.data.test_notes_and_links.LinkTests",
     r"penncloud (user import FILE\.csv|user list --csv|settings( --meeting-service \S+)?|audit( --csv)?)": (
         "tests.cli.people.test_joining.JoiningCommandTests"

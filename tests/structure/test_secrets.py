@@ -19,6 +19,7 @@ _WORDS = re.compile(
 )
 # The columns, each with a kind that covers it.
 _SECRETS = {
+    "applications keys": "application-keys",
     "backup/cluster move/person/ID/NAME": "moves",
     "backup/cluster move/system/ID": "moves",
     "backup/cluster plan": "recovery-key",
@@ -45,6 +46,8 @@ _SECRETS = {
 }
 # Hashes of values that nobody can guess, and that the cloud neither mails nor derives from a key.
 _HASHES = (
+    "application-logins/{owner} login/CLIENT/ID",
+    "applications client/ID",
     "chat/{channel} webhook/ID",
     "thefts stolen/DIGEST",
     "user/{owner} known-clients",

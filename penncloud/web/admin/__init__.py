@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from penncloud.platform.i18n import tr
+from penncloud.services.applications.clients import NoSuchApplication
 from penncloud.services.base.causes import translate_cause
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cluster.admin import NotApplicable
@@ -19,6 +20,7 @@ from penncloud.store.client.directory import NoSuchNode
 from penncloud.web.admin._activity import AuditPages, JobPages
 from penncloud.web.admin._addresses import AddressPages, RoomPages
 from penncloud.web.admin._appearance import AppearancePages
+from penncloud.web.admin._applications import ApplicationPages
 from penncloud.web.admin._backups import BackupPages
 from penncloud.web.admin._cluster import AddMachinePages, ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
@@ -41,6 +43,7 @@ _Route = Callable[..., Any]
 
 _ERRORS: Final = {
     NoSuchAccount: 404,
+    NoSuchApplication: 404,
     NoSuchGroup: 404,
     NoSuchGuest: 404,
     NoSuchNode: 404,
@@ -60,6 +63,7 @@ def mount(app: Application, context: WebContext) -> None:
     )
     get = partial(app.route, access="admin", errors=_ERRORS)
     post = partial(get, methods=["POST"])
+    _mount_applications(get, post, context)
     _mount_machines(get, post, context)
     _mount_data(get, post, context)
     _mount_guests(get, post, context)
@@ -74,6 +78,18 @@ def _mount_guests(get: _Route, post: _Route, context: WebContext) -> None:
     post("/admin/guests/<name>/limit")(guests.limit)
     post("/admin/guests/<name>/promote")(guests.promote)
     post("/admin/guests/<name>/remove")(guests.remove)
+
+
+def _mount_applications(get: _Route, post: _Route, context: WebContext) -> None:
+    applications = ApplicationPages(context)
+    get("/admin/applications")(applications.show_all)
+    get("/admin/add-application")(applications.new)
+    post("/admin/add-application")(applications.add)
+    get("/admin/applications/<client_id>")(applications.show)
+    post("/admin/applications/<client_id>")(applications.save)
+    post("/admin/applications/<client_id>/secret")(applications.replace_secret)
+    post("/admin/applications/<client_id>/release")(applications.release_name)
+    post("/admin/applications/<client_id>/remove")(applications.remove)
 
 
 def _mount_machines(get: _Route, post: _Route, context: WebContext) -> None:

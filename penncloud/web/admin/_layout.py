@@ -63,6 +63,7 @@ def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Entry]]:
         _Tab("settings", tr("General")),
         _Tab("parts", trc("of the product", "Parts")),
         _Tab("appearance", tr("Appearance")),
+        _Tab("applications", tr("Applications")),
     ]
     mail = [
         _Tab("mail-queue", tr("Mail queue")),

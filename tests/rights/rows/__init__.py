@@ -2,6 +2,7 @@
 
 from tests.rights.rows import (
     accounts,
+    applications,
     calendars,
     chat,
     console,
@@ -39,6 +40,7 @@ FEATURES = (
     lists,
     polls,
     trash,
+    applications,
 )
 SECTIONS = [section for feature in FEATURES for section in feature.SECTIONS]
 THINGS = list(dict.fromkeys(thing for section in SECTIONS for thing in section.things))

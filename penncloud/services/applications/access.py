@@ -1,0 +1,97 @@
+"""Decides who may use an application, and whether a login still holds. Nothing here is cached."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.platform.scheduling.wall_clock import is_pending
+from penncloud.services.applications.rows import Client, Login
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import ACCOUNT, account_in
+from penncloud.services.identity.cloud_settings import find_admitted_guest
+from penncloud.services.identity.credentials import (
+    PASSWORD_SET,
+    REVOCATION_ID,
+    SESSIONS,
+    hash_token,
+)
+from penncloud.services.identity.profiles import PROFILE, Person, person_of
+from penncloud.services.identity.rows import USER_ROWS, Group, is_guest
+
+CODE_S: Final = 120.0
+OFFLINE_S: Final = 90 * 86400.0
+
+
+@frozen
+class Standing:
+    """A user or guest who may log in at this moment.
+
+    subject: differs from that of any other owner of the name. It depends on no key, so it never changes.
+    epoch: changes with each revocation and each new password.
+    sessions: the start of those that were asked for and have not ended, by their ids.
+    """
+
+    person: Person
+    address: str
+    subject: str
+    epoch: str
+    groups: Sequence[Group]
+    sessions: Mapping[str, float]
+
+    def may_use(self, client: Client) -> bool:
+        if client.is_removed:
+            return False
+        if self.person.is_guest:
+            return client.settings.allows_guests
+        is_member = any(each.identity in client.groups for each in self.groups)
+        return is_member or client.settings.allows_all_users
+
+    def upholds(self, login: Login, client: Client, now: float) -> bool:
+        if (login.subject, login.epoch) != (self.subject, self.epoch) or not self.may_use(client):
+            return False
+        if is_abandoned(login, now):
+            return False
+        is_valid_offline = login.is_offline and is_pending(login.used + OFFLINE_S, now, OFFLINE_S)
+        return login.session_id in self.sessions or is_valid_offline
+
+
+def is_abandoned(login: Login, now: float) -> bool:
+    """Return whether the code has expired unused."""
+    return not login.is_redeemed and not is_pending(login.used + CODE_S, now, CODE_S)
+
+
+def username_of(name: str) -> str:
+    """Return the name for applications, many of which refuse the underscore at the start of a guest's."""
+    return f"guest-{name[1:]}" if is_guest(name) else name
+
+
+async def find_standing(
+    common: Common, name: str, session_ids: Iterable[str] = ()
+) -> Standing | None:
+    """Return None for somebody who is unknown, disabled or lapsed. Raises Unavailable."""
+    now = common.environment.now()
+    columns = [SESSIONS[each] for each in sorted(set(session_ids)) if each]
+    row = USER_ROWS.open(common.table, name)
+    cells = await row.load([ACCOUNT, PROFILE, REVOCATION_ID, PASSWORD_SET, *columns])
+    account = account_in(name, cells[ACCOUNT])
+    if account is not None and not account.disabled and not account.has_lapsed(now):
+        origin = f"{account.identity} {account.created:.3f}"
+        address = f"{name}@{common.cluster.domain}"
+        candidates = await common.groups.find_all(await common.groups.candidates(name))
+    elif guest := await find_admitted_guest(common.table, name, now):
+        origin = name
+        address = guest.address
+        candidates = []
+    else:
+        return None
+    return Standing(
+        person_of(name, cells[PROFILE].value),
+        address,
+        subject=hash_token(f"subject {origin}")[:32],
+        epoch=f"{cells[REVOCATION_ID].value_or(b'').hex()} {cells[PASSWORD_SET].value_or(0)}",
+        groups=[each for each in candidates if name in each.members],
+        sessions={x.key: x.value.created for x in cells.within(SESSIONS) if x.value.expires > now},
+    )

@@ -1,0 +1,246 @@
+"""The applications, and what administrators do with them."""
+
+from __future__ import annotations
+
+import hmac
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import asdict, replace
+
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.http.public_address import PublicAddress
+from penncloud.platform.i18n import tr, trc
+from penncloud.services.applications.rows import (
+    CLIENT_ROWS,
+    CLIENTS,
+    FAILURES,
+    KNOWN_USERS,
+    PROVIDER_ROW,
+    REVISION,
+    TELL_CLIENT,
+    Client,
+    ClientSettings,
+)
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import Base, members_of
+from penncloud.services.base.migrations import VERSION_OF_0_7
+from penncloud.services.base.records import Identity, name_of
+from penncloud.services.common import Common
+from penncloud.services.identity.cloud_settings import HAS_APPLICATIONS, SETTINGS_ROW
+from penncloud.services.identity.credentials import hash_token
+from penncloud.store.table import Unavailable
+
+MAX_CLIENTS: Final = 100
+MAX_NAME_CHARACTERS: Final = 60
+MAX_URIS: Final = 20
+_MAX_URI_CHARACTERS: Final = 500
+_ID: Final = re.compile("[0-9a-f]{24}")
+# It has no user, fragment or wildcard (RFC 6749, 3.1.2; RFC 9700, 2.1).
+_URI: Final = re.compile(r"https?://[\w.:\[\]-]+([/?][\w.~:/?@!$&()+,;=%\[\]-]*)?", re.ASCII)
+
+
+class BadApplication(PennCloudError):
+    """The settings cannot be used. The message tells why."""
+
+
+class NoSuchApplication(PennCloudError):
+    """There is no application with this name or id."""
+
+    def __init__(self) -> None:
+        super().__init__(tr("there is no such application"))
+
+
+def base_of(settings: ClientSettings, groups: Sequence[str]) -> Base:
+    return Base.of(asdict(settings) | members_of("groups", groups))
+
+
+class Clients:
+    """Methods raise Unavailable. Changes also raise BadApplication, NoSuchApplication and NoSuchGroup."""
+
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self._row = PROVIDER_ROW.open(common.table)
+
+    async def all(self) -> list[Client]:
+        present = [each for each in await self._row.values(CLIENTS) if not each.is_removed]
+        return sorted(present, key=lambda each: each.name.casefold())
+
+    async def find(self, client_id: str) -> Client | None:
+        """The id can be any text."""
+        client = await self._row.get(CLIENTS[client_id]) if _ID.fullmatch(client_id) else None
+        return None if client is None or client.is_removed else client
+
+    async def get(self, name_or_id: str) -> Client:
+        if client := await self.find(name_or_id):
+            return client
+        for each in await self.all():
+            if each.name.casefold() == name_or_id.casefold():
+                return each
+        raise NoSuchApplication
+
+    async def authenticate(self, client_id: str, secret: str) -> Client | None:
+        client = await self.find(client_id)
+        if client is None or not hmac.compare_digest(client.secret_hash, hash_token(secret)):
+            return None
+        return client
+
+    async def group_names(self, client: Client) -> list[str]:
+        """Return the groups that may use an application, without those that have been deleted."""
+        groups = await self._common.groups.find_all([name_of(each) for each in client.groups])
+        return [each.name for each in groups if each.identity in client.groups]
+
+    async def failures(self) -> dict[str, str]:
+        """Return why applications have not taken their latest logout, by their ids."""
+        return {each.key: each.value async for each in self._row.scan(FAILURES)}
+
+    async def add(
+        self, actor: str, settings: ClientSettings, groups: Sequence[str]
+    ) -> tuple[Client, str]:
+        """Return the new application and its secret. Raises UpgradePending."""
+        common = self._common
+        _check(settings, groups)
+        await common.migrations.require_upgrade(
+            trc("what older servers would ignore", "these settings"), VERSION_OF_0_7
+        )
+        client_id = common.environment.entropy(12).hex()
+        secret = common.environment.entropy(32).hex()
+        client = Client(client_id, hash_token(secret), settings, await self._identities(groups))
+        await self._store(client_id, lambda _: client)
+        # The secret has to reach the caller. The job makes up for a failure.
+        with suppress(Unavailable):
+            await self.update_presence()
+        await common.audit.record(actor, "add application", _describe(client))
+        return client, secret
+
+    async def change(
+        self,
+        actor: str,
+        client_id: str,
+        settings: ClientSettings,
+        groups: Sequence[str],
+        base: Base,
+    ) -> None:
+        """Merge an edit, see `base_of`. Raises EditConflict."""
+        _check(settings, groups)
+        typed = dict(zip(groups, await self._identities(groups), strict=True))
+
+        def merge(old: Client) -> Client:
+            stored = {name_of(each): each for each in old.groups}
+            identities = stored | typed
+            names = sorted(base.merge_members("groups", typed, stored))
+            return replace(
+                old,
+                settings=base.merge_fields(settings, old.settings, asdict(settings)),
+                groups=tuple(identities[name] for name in names),
+                needs_review=True,
+            )
+
+        await self._change(actor, "change application", client_id, merge)
+
+    async def replace_secret(self, actor: str, client_id: str) -> str:
+        secret = self._common.environment.entropy(32).hex()
+        await self._change(
+            actor,
+            "replace application secret",
+            client_id,
+            lambda old: replace(old, secret_hash=hash_token(secret)),
+        )
+        return secret
+
+    async def remove(self, actor: str, client_id: str) -> None:
+        await self._change(
+            actor,
+            "remove application",
+            client_id,
+            lambda old: replace(old, is_removed=True, needs_review=True),
+        )
+
+    async def release_name(self, actor: str, client: Client, username: str) -> None:
+        """Let the next owner of a deleted user's name log in to an application."""
+        row = CLIENT_ROWS.open(self._common.table, client.id)
+        known = await row.get(KNOWN_USERS[username])
+        if known is None or known.name:
+            raise BadApplication(
+                tr("no deleted user with the name {name} has used this application", name=username)
+            )
+        await row.delete(KNOWN_USERS[username])
+        target = f"{client.name}: {username}"
+        await self._common.audit.record(actor, "release name in application", target)
+
+    @retry_on_conflict
+    async def update_presence(self) -> None:
+        """Note in the cloud's settings whether there are applications. Frontends keep those in memory."""
+        row = SETTINGS_ROW.open(self._common.table)
+        slot = await row.read(HAS_APPLICATIONS)
+        await row.mutate(slot.replace(await self._row.has_any(CLIENTS)))
+        await self._common.settings.stored()
+
+    async def _identities(self, groups: Sequence[str]) -> tuple[Identity, ...]:
+        return tuple([(await self._common.groups.get(name)).identity for name in groups])
+
+    async def _change(
+        self, actor: str, action: str, client_id: str, change: Callable[[Client], Client]
+    ) -> None:
+        def change_existing(old: Client | None) -> Client:
+            if old is None:
+                raise NoSuchApplication
+            return change(old)
+
+        client = await self._store(client_id, change_existing)
+        await self._common.audit.record(actor, action, _describe(client))
+        if client.needs_review:
+            with suppress(Unavailable):
+                await self._common.jobs.schedule(TELL_CLIENT, client_id)
+
+    @retry_on_conflict
+    async def _store(self, client_id: str, make: Callable[[Client | None], Client]) -> Client:
+        revision = await self._row.read(REVISION)
+        others = {each.id: each for each in await self.all()}
+        client = make(others.pop(client_id, None))
+        if any(each.name.casefold() == client.name.casefold() for each in others.values()):
+            raise BadApplication(tr("there is already an application {name}", name=client.name))
+        if len(others) >= MAX_CLIENTS:
+            raise BadApplication(tr("a cloud has at most {limit} applications", limit=MAX_CLIENTS))
+        operations = [
+            *revision.replace(client_id),
+            CLIENTS[client_id].put(client),
+            FAILURES[client_id].delete(),
+        ]
+        await self._common.jobs.mutate(self._row, operations, TELL_CLIENT, client_id)
+        return client
+
+
+def _check(settings: ClientSettings, groups: Sequence[str]) -> None:
+    if settings.allows_all_users and groups:
+        raise BadApplication(tr("choose either all users or some groups"))
+    if not 0 < len(settings.name) <= MAX_NAME_CHARACTERS or not settings.name.isprintable():
+        raise BadApplication(
+            tr("the name of an application has 1 to {limit} characters", limit=MAX_NAME_CHARACTERS)
+        )
+    redirects = (*settings.redirect_uris, *settings.post_logout_redirect_uris)
+    if not settings.redirect_uris or len(redirects) > MAX_URIS:
+        raise BadApplication(tr("an application has 1 to {limit} redirect URIs", limit=MAX_URIS))
+    optional = filter(None, (settings.home_url, settings.backchannel_logout_uri))
+    for uri in (*redirects, *optional):
+        origin = PublicAddress.of(uri)
+        if origin is None or len(uri) > _MAX_URI_CHARACTERS or not _URI.fullmatch(uri):
+            raise BadApplication(
+                tr("“{uri}” is not a complete web address without “#” and “*”", uri=uri[:100])
+            )
+        # RFC 9700, 2.6: codes do not cross a network unencrypted.
+        if uri in settings.redirect_uris and not origin.is_https and not is_loopback(origin.host):
+            raise BadApplication(tr("a redirect URI needs HTTPS, unless its host is localhost"))
+
+
+def _describe(client: Client) -> str:
+    settings = client.settings
+    people = ["all users"] if settings.allows_all_users else list(map(name_of, client.groups))
+    if settings.allows_guests:
+        people.append("all guests")
+    return (
+        f"{client.name}, for {', '.join(people) or 'nobody'}, at {' '.join(settings.redirect_uris)}"
+    )

@@ -1,0 +1,125 @@
+"""The declaration of the OpenID provider."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
+
+from penncloud.platform.i18n import tr
+from penncloud.services.applications.clients import Clients
+from penncloud.services.applications.keys import Keys
+from penncloud.services.applications.logins import Logins
+from penncloud.services.applications.logouts import Logouts
+from penncloud.services.applications.rows import (
+    CLIENT_ROWS,
+    LOGIN_ROWS,
+    LOGINS,
+    PROVIDER_ROW,
+    REVIEW_LOGINS,
+    TELL_CLIENT,
+)
+from penncloud.services.applications.tokens import Tokens
+from penncloud.services.base.declarations import (
+    ExportedFile,
+    Feature,
+    Inheritance,
+    Reached,
+    json_file,
+)
+from penncloud.services.base.findings import Finding
+from penncloud.services.base.jobs.queue import Handler, JobKind
+from penncloud.services.base.records import Row
+from penncloud.services.base.secrets import Secret
+from penncloud.services.common import Common
+from penncloud.services.formats.times import utc_time
+from penncloud.store.table import StorageFailed, Unavailable
+
+
+class ApplicationsFeature(Feature):
+    """Other programs to which users log in with their accounts of this cloud."""
+
+    name = "applications"
+    rows = (PROVIDER_ROW, CLIENT_ROWS, LOGIN_ROWS)
+    left_in_backup = ()
+
+    def __init__(self, common: Common) -> None:
+        super().__init__(common.table)
+        self._common = common
+        self.clients = Clients(common)
+        self.keys = Keys(common.table, common.environment)
+        logouts = Logouts(common, self.keys)
+        self.logins = Logins(common, self.clients, logouts)
+        self.tokens = Tokens(common, self.clients, self.keys, logouts)
+        common.sessions.end_listeners.append(self._sessions_ended)
+        common.accounts.logout_listeners.append(self._sessions_ended)
+
+    def jobs(self) -> Mapping[JobKind, Handler]:
+        return {REVIEW_LOGINS: self.logins.follow_user, TELL_CLIENT: self.logins.follow_client}
+
+    def secrets(self) -> Sequence[Secret]:
+        label = tr("the keys that sign logins to applications")
+        return [Secret("application-keys", label, self.keys.find, self.keys.withdraw)]
+
+    async def findings(self) -> Sequence[Finding]:
+        if not self._may_be_used or not (failures := await self.clients.failures()):
+            return ()
+        return [
+            Finding(
+                "warn",
+                "applications",
+                tr(
+                    "{name} could not be told of a logout: {reason}",
+                    name=each.name,
+                    reason=failures[each.id],
+                ),
+                tr("check that it runs, and its back-channel logout URI"),
+                key=each.id,
+                url=f"/admin/applications/{each.id}",
+            )
+            for each in await self.clients.all()
+            if each.id in failures
+        ]
+
+    async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        if not is_member:
+            await self._review(user)
+
+    async def account_disabled(self, user: str) -> None:
+        await self._review(user)
+
+    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+        return {"application_logins": await self._review(user)}
+
+    async def reached(self, guest: str) -> Sequence[Reached]:
+        clients = await self.logins.open_to(guest) if self._may_be_used else []
+        return [Reached(each.name, each.url, "globe") for each in clients]
+
+    async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        if uses := await self.logins.used_by(owner):
+            listed = [{"name": x.client.name, "last_login": utc_time(x.last_login)} for x in uses]
+            yield json_file("used.json", listed)
+
+    def inheritance(self) -> Inheritance:
+        return Inheritance()
+
+    async def delete(self, owner: str) -> None:
+        await self.logins.forget(owner)
+        await super().delete(owner)
+
+    async def repair_restored(self, row: bytes) -> None:
+        """End all codes and tokens, because they may have been used or revoked since the backup."""
+        restored = Row(self._table, row)
+        async for each in restored.scan(LOGINS):
+            await restored.put(each.column, each.value.without_tokens())
+
+    async def _sessions_ended(self, user: str) -> None:
+        with suppress(Unavailable, StorageFailed):  # The job makes up for it.
+            await self._review(user)
+
+    async def _review(self, user: str) -> int:
+        return await self.logins.review(user) if self._may_be_used else 0
+
+    @property
+    def _may_be_used(self) -> bool:
+        settings = self._common.settings
+        return settings.seems_to_have_applications or not settings.are_known

@@ -1,0 +1,154 @@
+"""The messages of OpenID Connect Core 1.0 and OAuth 2.0 (RFC 6749). Nothing here does I/O."""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+from urllib.parse import quote, urlencode
+
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.applications.keys import ALGORITHM
+from penncloud.services.formats import base64url
+
+CLAIMS_BY_SCOPE: Final = {
+    "openid": ("sub",),
+    "profile": ("name", "preferred_username", "nickname", "picture", "locale", "zoneinfo"),
+    "email": ("email", "email_verified"),
+    "groups": ("groups",),
+    "offline_access": (),
+}
+_MAX_NONCE_CHARACTERS: Final = 512
+_CHALLENGE: Final = re.compile(r"[A-Za-z0-9_-]{43}")
+_VERIFIER: Final = re.compile(r"[A-Za-z0-9._~-]{43,128}")
+_SECONDS: Final = re.compile(r"[0-9]{1,12}")
+
+
+class OAuthError(PennCloudError):
+    """A refusal for an application. Its text is English and ASCII (RFC 6749, 5.2)."""
+
+    def __init__(self, code: str, description: str) -> None:
+        super().__init__(description)
+        self.code = code
+
+    @property
+    def fields(self) -> dict[str, str]:
+        return {"error": self.code, "error_description": str(self)}
+
+
+@frozen
+class AuthorizationRequest:
+    redirect_uri: str
+    scopes: tuple[str, ...]
+    nonce: str
+    challenge: str
+    is_silent: bool  # the user must see no page
+    max_age_s: int | None  # 0: the user has to log in again
+
+
+def single_values(fields: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    """Return the parameters that have a value (RFC 6749, 3.1). Raises OAuthError."""
+    # RFC 8707 lets `resource` repeat.
+    if any(len(set(values)) > 1 for name, values in fields.items() if name != "resource"):
+        raise OAuthError("invalid_request", "a parameter has several values")
+    return {name: values[0] for name, values in fields.items() if values[0]}
+
+
+def required(values: Mapping[str, str], name: str) -> str:
+    if name not in values:
+        raise OAuthError("invalid_request", f"{name} is missing")
+    return values[name]
+
+
+def parse_authorization(values: Mapping[str, str]) -> AuthorizationRequest:
+    """Read a request (Core, 3.1.2.1). Unknown parameters and scopes are ignored. Raises OAuthError."""
+    for name in ("request", "request_uri", "registration"):
+        if name in values:
+            raise OAuthError(f"{name}_not_supported", f"the parameter {name} is not supported")
+    if required(values, "response_type") != "code":
+        raise OAuthError("unsupported_response_type", "response_type has to be code")
+    if values.get("response_mode", "query") != "query":
+        raise OAuthError("invalid_request", "response_mode has to be query")
+    scopes = values.get("scope", "").split()
+    if "openid" not in scopes:
+        raise OAuthError("invalid_scope", "scope has to include openid")
+    nonce = values.get("nonce", "")
+    if len(nonce) > _MAX_NONCE_CHARACTERS:
+        raise OAuthError("invalid_request", "nonce is too long")
+    prompts = set(values.get("prompt", "").split())
+    if "none" in prompts and len(prompts) > 1:
+        raise OAuthError("invalid_request", "prompt has none together with another value")
+    return AuthorizationRequest(
+        required(values, "redirect_uri"),
+        tuple(each for each in CLAIMS_BY_SCOPE if each in scopes),
+        nonce,
+        _challenge(values),
+        is_silent="none" in prompts,
+        max_age_s=0 if "login" in prompts else _max_age_s(values),
+    )
+
+
+def _challenge(values: Mapping[str, str]) -> str:
+    challenge = values.get("code_challenge", "")
+    method = values.get("code_challenge_method", "")
+    if (challenge or method) and not (method == "S256" and _CHALLENGE.fullmatch(challenge)):
+        raise OAuthError("invalid_request", "PKCE needs a code_challenge with the method S256")
+    return challenge
+
+
+def _max_age_s(values: Mapping[str, str]) -> int | None:
+    if "max_age" not in values:
+        return None
+    if not _SECONDS.fullmatch(values["max_age"]):
+        raise OAuthError("invalid_request", "max_age is not a number of seconds")
+    return int(values["max_age"])
+
+
+def is_right_verifier(verifier: str, challenge: str) -> bool:
+    """Check PKCE (RFC 7636, 4.6). A verifier without a challenge is a downgrade (RFC 9700, 4.8.2)."""
+    if not challenge:
+        return not verifier
+    expected = base64url.encode(hashlib.sha256(verifier.encode()).digest())
+    return bool(_VERIFIER.fullmatch(verifier)) and hmac.compare_digest(expected, challenge)
+
+
+def with_query(uri: str, values: Mapping[str, str]) -> str:
+    """Add the values that are not empty to an address, which keeps its own query."""
+    query = urlencode({name: value for name, value in values.items() if value}, quote_via=quote)
+    separator = "&" if "?" in uri else "?"
+    return uri + separator + query if query else uri
+
+
+def metadata(issuer: str) -> dict[str, object]:
+    """Return the document of OpenID Connect Discovery 1.0."""
+    methods = ["client_secret_basic", "client_secret_post"]
+    claims = [name for names in CLAIMS_BY_SCOPE.values() for name in names]
+    return {
+        "issuer": issuer,
+        "authorization_endpoint": f"{issuer}/oauth/authorize",
+        "token_endpoint": f"{issuer}/oauth/token",
+        "userinfo_endpoint": f"{issuer}/oauth/userinfo",
+        "revocation_endpoint": f"{issuer}/oauth/revoke",
+        "end_session_endpoint": f"{issuer}/oauth/logout",
+        "jwks_uri": f"{issuer}/oauth/keys",
+        "scopes_supported": list(CLAIMS_BY_SCOPE),
+        "claims_supported": [*claims, "iss", "auth_time", "sid"],
+        "response_types_supported": ["code"],
+        "response_modes_supported": ["query"],
+        "grant_types_supported": ["authorization_code", "refresh_token"],
+        "subject_types_supported": ["public"],
+        "id_token_signing_alg_values_supported": [ALGORITHM],
+        "token_endpoint_auth_methods_supported": methods,
+        "revocation_endpoint_auth_methods_supported": methods,
+        "code_challenge_methods_supported": ["S256"],
+        "authorization_response_iss_parameter_supported": True,
+        "backchannel_logout_supported": True,
+        "backchannel_logout_session_supported": True,
+        "claims_parameter_supported": False,
+        "request_parameter_supported": False,
+        "request_uri_parameter_supported": False,
+    }

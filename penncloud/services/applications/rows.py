@@ -1,0 +1,134 @@
+"""What the provider stores, and its jobs. Times are Unix seconds."""
+
+from __future__ import annotations
+
+from typing import Final
+from urllib.parse import urljoin
+
+import msgspec
+
+from penncloud.services.base.jobs.queue import MARGIN_S, JobKind
+from penncloud.services.base.records import TEXT, Identity, RowKind, digest, json_of
+
+
+class ClientSettings(msgspec.Struct, frozen=True):
+    """What an administrator chooses for an application."""
+
+    name: str = ""
+    redirect_uris: tuple[str, ...] = ()
+    home_url: str = ""
+    backchannel_logout_uri: str = ""
+    post_logout_redirect_uris: tuple[str, ...] = ()
+    allows_all_users: bool = False
+    allows_guests: bool = False
+
+
+class Client(msgspec.Struct, frozen=True, omit_defaults=True):
+    """An application. A removed one stays until it has been told of its users' logouts."""
+
+    id: str
+    secret_hash: str
+    settings: ClientSettings
+    groups: tuple[Identity, ...] = ()
+    needs_review: bool = False  # some logins may have lost their right
+    is_removed: bool = False
+
+    @property
+    def name(self) -> str:
+        return self.settings.name
+
+    @property
+    def url(self) -> str:
+        return self.settings.home_url or urljoin(self.settings.redirect_uris[0], "/")
+
+
+class SigningKey(msgspec.Struct, frozen=True):
+    id: str
+    created: float
+    pem: str
+
+
+class KnownUser(msgspec.Struct, frozen=True):
+    """Whom an application knows under a username. `name` is empty after the account's deletion."""
+
+    subject: str
+    name: str = ""
+
+
+class Logout(msgspec.Struct, frozen=True):
+    subject: str
+    created: float
+
+
+class Code(msgspec.Struct, frozen=True):
+    hash: str
+    redirect_uri: str
+    challenge: str
+    nonce: str
+
+
+class TokenHashes(msgspec.Struct, frozen=True, omit_defaults=True):
+    access: dict[str, float] = {}  # with the expiry of each
+    refresh: tuple[str, ...] = ()  # several, if the previous one was sent again
+    previous: str = ""
+    rotated: float = 0.0  # the first use of `previous`
+
+
+class Login(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One login to an application, from its code to its last refresh."""
+
+    subject: str
+    epoch: str  # see `Standing`
+    session_id: str  # in the cloud; empty once an offline login has outlasted it
+    sid: str  # the application's name for that session
+    scopes: tuple[str, ...]
+    auth_time: int
+    used: float
+    code: Code | None
+    is_redeemed: bool = False
+    tokens: TokenHashes = TokenHashes()
+
+    @property
+    def is_offline(self) -> bool:
+        return "offline_access" in self.scopes and bool(self.tokens.refresh)
+
+    def without_tokens(self) -> Login:
+        """Return a login that gives no access. The application is still told of its end."""
+        return msgspec.structs.replace(self, code=None, tokens=TokenHashes())
+
+
+PROVIDER_ROW: Final = RowKind("applications", "The applications to which users log in.")
+CLIENTS: Final = PROVIDER_ROW.columns(
+    "client/ID", json_of(Client), "addresses, groups, and the SHA-256 of the secret"
+)
+REVISION: Final = PROVIDER_ROW.column(
+    "changed", TEXT, "the application that was changed last; its version keeps the names unique"
+)
+FAILURES: Final = PROVIDER_ROW.columns(
+    "failure/ID", TEXT, "why the application has not taken the latest logout"
+)
+KEYS: Final = PROVIDER_ROW.column(
+    "keys", json_of(tuple[SigningKey, ...]), "the private keys that sign, the newest last"
+)
+
+CLIENT_ROWS: Final = RowKind("application/{id}", "What one application knows, or has to be told.")
+KNOWN_USERS: Final = CLIENT_ROWS.columns(
+    "user/NAME", json_of(KnownUser), "who has logged in under a username", key=digest(32)
+)
+LOGOUTS: Final = CLIENT_ROWS.columns("logout/SID", json_of(Logout), "a logout that waits")
+
+LOGIN_ROWS: Final = RowKind("application-logins/{owner}", "A user's logins to applications.")
+LOGINS: Final = LOGIN_ROWS.columns(
+    "login/CLIENT/ID",
+    json_of(Login),
+    "a login, with the SHA-256 of its code and tokens",
+    key=(TEXT, TEXT),
+)
+LAST_USES: Final = LOGIN_ROWS.columns("last/CLIENT", json_of(float), "the time of the latest login")
+
+REVIEW_LOGINS: Final = JobKind(
+    "applications-logins", "Removes a user's ended logins to applications.", delay_s=900.0
+)
+TELL_CLIENT: Final = JobKind(
+    "applications-logouts", "Tells an application who has been logged out.", delay_s=2 * MARGIN_S
+)
