@@ -48,6 +48,7 @@ from penncloud.web import (
     meetings,
     moving,
     nextcloud,
+    offline,
     people,
     proxy_check,
     search,
@@ -186,6 +187,7 @@ class SiteServer:
         app = Application(self.context)
         statics.mount(app, self.context.environment.run_in_thread)
         mount_app(app, self.context, statics)
+        offline.mount(app, self.context, statics)
         certificates.mount(app, self.context, proxy_token)
         app.route("/events", checks_login=True, guests=True)(self.context.events.serve)
         for feature in cloud.features:

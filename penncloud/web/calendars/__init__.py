@@ -11,6 +11,7 @@ from penncloud.web.calendars._dates import date_text, days_of_week
 from penncloud.web.calendars._event import EventPages
 from penncloud.web.calendars._form import EventForm
 from penncloud.web.calendars._listing import EventLists, color_of
+from penncloud.web.calendars._offline import CalendarCopies
 from penncloud.web.calendars._public import mount_public
 from penncloud.web.calendars._rooms import mount_rooms
 from penncloud.web.calendars._settings import PreferencePages, SettingsPages
@@ -29,6 +30,7 @@ __all__ = ["mount"]
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.offline.add("calendars", CalendarCopies(context))
     api.mount(app, context)
     context.navigation.add(tr("Calendar"), "/calendar", icon="calendar", guests=True)
     context.navigation.add(tr("Tasks"), _results.TASKS_PATH, icon="tasks")

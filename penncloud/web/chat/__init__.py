@@ -19,11 +19,13 @@ from penncloud.web.chat import (
     _webhooks,
     legacy,
 )
+from penncloud.web.chat._offline import ChatCopies
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.offline.add("chat", ChatCopies(context))
     context.navigation.add(tr("Chat"), "/chat", icon="chat", guests=True)
     _api_channels.api.mount(app, context)
     _api_channels.admin_api.mount(app, context)

@@ -20,6 +20,7 @@ from penncloud.web.contacts._api import api
 from penncloud.web.contacts._books import BookPages
 from penncloud.web.contacts._cards import CardPages
 from penncloud.web.contacts._lists import ListPages
+from penncloud.web.contacts._offline import ContactCopies
 from penncloud.web.core.application import FORM_BYTES, Application
 from penncloud.web.core.context import WebContext
 
@@ -36,6 +37,7 @@ _CARD: Final = "/contacts/books/<key>/cards/<name>"
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.offline.add("contacts", ContactCopies(context))
     context.templates.globals["contact_path"] = contact_path
     context.navigation.add(tr("Contacts"), "/contacts", icon="people")
     api.mount(app, context)

@@ -91,7 +91,7 @@ class CardPages(Pages):
                 "/mail/compose?"
                 + urlencode({"to": as_typed([NamedAddress(fields.full_name, address)])})
             ),
-            phone_url=_phone_url,
+            phone_url=phone_url,
             shown_label=shown_label,
             website_url=_website_url,
             done=_DONE.get(request.query.text("done", ""), ""),
@@ -247,7 +247,7 @@ def _photo_url(contact: Contact) -> str:
     return f"{contact_path(contact.book.key, contact.name)}/photo?id={photo}" if photo else ""
 
 
-def _phone_url(number: str) -> str:
+def phone_url(number: str) -> str:
     """Return "" for a number with words, such as an extension. In +49 (0)30, the zero is not dialled."""
     number = unicodedata.normalize("NFKC", number)
     if not re.fullmatch(r"\+?[0-9 ()./\u00a0\u2010-\u2013-]*[0-9]", number[:100]):

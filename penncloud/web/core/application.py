@@ -50,6 +50,7 @@ from penncloud.web.core.errors import (
 )
 from penncloud.web.core.gates import STATUS_FOR_APPS, Gate, SwitchedOff
 from penncloud.web.core.languages import locale_of, translate_message
+from penncloud.web.core.offline import is_from_outbox, respond_once
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.security import SAFE_METHODS
 from penncloud.web.core.time_zones import reader_zone, time_zone
@@ -201,7 +202,10 @@ class Application(Klein):
                     await self._context.address_reader(request)
                 if route.gate.names:
                     await self._pass_gate(route)
-                result: Any = execute(endpoint, request, *args, **kwargs)()
+                call = execute(endpoint, request, *args, **kwargs)
+                if is_from_outbox(request):
+                    call = partial(respond_once, self._context.table, request, call)
+                result: Any = call()
                 if isinstance(result, Awaitable):
                     result = await result
                 return self._complete(request, result)

@@ -31,6 +31,7 @@ from penncloud.web.core.gates import Gate, Gates
 from penncloud.web.core.help_links import help_url, role_of
 from penncloud.web.core.home_cards import HomeCards
 from penncloud.web.core.languages import locale_of, note_browser
+from penncloud.web.core.offline import OfflineSources
 from penncloud.web.core.rendering import create_templates, in_language
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.settings import Entry, SettingsSection, SettingsSections
@@ -135,6 +136,7 @@ class WebContext:
     dns: DnsClient | None = None
     navigation: Navigation = field(init=False)
     endpoints: list[Endpoint] = field(factory=list)  # of the JSON API
+    offline: OfflineSources = field(init=False)
     link_previews: LinkPreviews = field(init=False)
     home_cards: HomeCards = field(init=False)
     settings_sections: SettingsSections = field(init=False)
@@ -145,6 +147,7 @@ class WebContext:
         self._templates[ENGLISH].globals["static_version"] = self.static_version
         icons: Any = self.templates.get_template("icons.html").module
         self.navigation = Navigation(icons.shapes, self.gates)
+        self.offline = OfflineSources(self.gates)
         self.link_previews = LinkPreviews(self.gates)
         self.home_cards = HomeCards(self.gates)
         self.settings_sections = SettingsSections(self.gates)

@@ -133,6 +133,7 @@ BY_TEMPLATE: Final = {
     "mail/list_": "using/mailing-lists",
     "mail/search": "using/search#find-mail",
     "moving/": "using/move-in",
+    "offline/": "using/offline",
     "notifications/": "using/notifications",
     "people/": "using/account#change-your-profile",
     "push/": "using/phone#turn-on-push-messages",

@@ -49,6 +49,7 @@ from penncloud.web.files._home_card import home_card
 from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._notes import mount_notes
 from penncloud.web.files._office import ViewedContent
+from penncloud.web.files._offline import FileCopies
 from penncloud.web.files._previews import picture_response, viewer_page
 from penncloud.web.files._search import FilePicker, SearchPages, Stars
 from penncloud.web.files._share_edits import parse_day
@@ -80,6 +81,7 @@ __all__ = [
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.offline.add("files", FileCopies(context))
     context.home_cards.add(home_card(context))
     context.navigation.add(tr("Files"), "/files", icon="files", guests=True)
     # Pages reload the list of files after changes by other tabs and devices.

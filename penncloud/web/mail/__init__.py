@@ -34,6 +34,7 @@ from penncloud.web.mail._home_card import home_card
 from penncloud.web.mail._later import LaterPages
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._messages import following_moves
+from penncloud.web.mail._offline import MailCopies
 from penncloud.web.mail._organizing import OrganizingPages
 from penncloud.web.mail._places import MailboxTopic, OwnMailboxTopic, Places, folder_path, place_of
 from penncloud.web.mail._recipients import ATTENDEES, RecipientPages, read_recipients
@@ -47,6 +48,7 @@ __all__ = ["ATTENDEES", "Correspondents", "folder_path", "mount", "read_recipien
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.offline.add("mail", MailCopies(context))
     context.home_cards.add(home_card(context))
     context.navigation.add(tr("Mail"), "/mail", icon="mail")
     context.events.add("mail", OwnMailboxTopic(context.cloud.table))

@@ -2,7 +2,7 @@
 
 import { userName } from "../core/http.js";
 import { language } from "../core/i18n.js";
-import { forgotten, SHARED_SEEN } from "./privacy.js";
+import { COPY, forgotten, hasOutbox, prepareLogout, SHARED_SEEN } from "./privacy.js";
 import { CHOSEN_CHANNEL, waitingItems } from "./shared-items.js";
 
 let resolveMover;
@@ -36,9 +36,21 @@ async function followShared() {
   }
 }
 
+/** Start the service worker. Only a device with a copy or an outbox loads the scripts for them, so they are in no bundle. */
+export async function startBackground() {
+  await forgotten;
+  const hasCopy = localStorage.getItem(COPY) !== null;
+  if ((hasCopy || hasOutbox()) && !frameElement) {
+    const src = `/static/${document.querySelector('meta[name="static-version"]').content}/js/offline/background.js`;
+    document.head.append(Object.assign(document.createElement("script"), { type: "module", src }));
+  }
+  await navigator.serviceWorker?.register(`/service-worker.js?language=${language}${hasCopy ? "&copy" : ""}`);
+}
+
 followShared().catch(() => {});
 if (userName) {
   forgotten.then(() => localStorage.getItem("push") && import("./push.js")).catch(() => {});
   // After the page is loaded, so that the two do not compete. Private windows can refuse it.
-  addEventListener("load", () => navigator.serviceWorker?.register(`/service-worker.js?language=${language}`).catch(() => {}));
+  addEventListener("load", () => startBackground().catch(() => {}));
+  addEventListener("submit", (event) => event.target.getAttribute("action") === "/logout" && prepareLogout(event));
 }

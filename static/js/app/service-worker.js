@@ -1,12 +1,18 @@
 // The service worker: the offline page, files that other apps share, and push messages.
 //
 // The server sends this script as /service-worker.js, after the constant SETTINGS. It is not a module, because older
-// versions of Firefox load none here. It caches no page and no data of a user.
+// versions of Firefox load none here. It stores nothing of a user: pages keep the copy for reading offline, see offline/copy.js.
 
 /* global SETTINGS, clients, registration, skipWaiting */
 
 const OFFLINE_CACHE = `offline-${SETTINGS.version}`;
 const SHARED_CACHE = "shared"; // read by shared-items.js
+const COPY_CACHE = "device-copy";
+const KEPT = "/offline/kept/";
+// The worker has to know this before it can read any storage, so pages put it into the address.
+const HAS_COPY = location.search.endsWith("&copy");
+const PATIENCE_MS = 2_000;
+const NO_SERVER = [502, 503, 504];
 const IS_ON_THIS_DEVICE = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
 /** @type {Set<string>} */
 const unanswered = new Set();
@@ -22,6 +28,7 @@ async function addRoutes(event) {
   try {
     await event.addRoutes([
       { condition: { urlPattern: { pathname: "/static/*", search: "offline" } }, source: "fetch-event" },
+      { condition: { urlPattern: { pathname: `${KEPT}*` } }, source: "fetch-event" },
       { condition: { urlPattern: { pathname: "/share" }, requestMethod: "POST" }, source: "fetch-event" },
       // A race with the network would be faster, but a reload does not cancel its request. See `fetchPage`.
       { condition: { requestMode: "navigate", requestMethod: "GET" }, source: "fetch-event" },
@@ -50,31 +57,61 @@ addEventListener("fetch", (event) => {
     event.respondWith(receiveShare(request));
   } else if (SETTINGS.offlineFiles.includes(pathname + search)) {
     event.respondWith(caches.match(request, { ignoreVary: true }).then((cached) => cached ?? fetch(request)));
+  } else if (pathname.startsWith(KEPT)) {
+    event.respondWith(fromCopy(request.url).then((kept) => kept ?? new Response(null, { status: 404 })));
   } else if (request.mode === "navigate" && request.method === "GET") {
-    // Other addresses can be downloads, which must not depend on a worker that the browser may stop.
-    if (SETTINGS.startPages.includes(pathname) || (!navigator.onLine && !IS_ON_THIS_DEVICE)) {
-      event.respondWith(fetchPage(request));
+    const mayShowCopy = HAS_COPY && request.destination === "document" && pathname !== "/share";
+    const isPage = SETTINGS.startPages.includes(pathname) || (mayShowCopy && !mayBeDownload(pathname, search));
+    // Downloads must not depend on a worker that the browser may stop.
+    if (isPage || (!navigator.onLine && !IS_ON_THIS_DEVICE)) {
+      const page = mayShowCopy ? fetchPageOrCopy(request) : fetchPage(request);
+      event.respondWith(page.catch(() => new Response(SETTINGS.offlinePage, { headers: SETTINGS.pageHeaders })));
     }
   }
 });
 
+const fromCopy = (address) => caches.match(address, { cacheName: COPY_CACHE }).catch(() => undefined);
+
+function mayBeDownload(pathname, search) {
+  if (pathname.startsWith("/files/")) {
+    return /[?&]download=/.test(search) || !/[?&](id|preview|open)=/.test(search);
+  }
+  const isOfCopy = /^\/(mail|chat|calendar|contacts|f|offline|search|notifications)(\/|$)|^\/account$/.test(pathname);
+  return !isOfCopy || /\/(attachments|raw|files|download|export)\b/.test(pathname);
+}
+
+/** Return a page, or the reader of the copy if no server answers. A page that is only slow gets its time. */
+async function fetchPageOrCopy(request) {
+  const page = fetchPage(request);
+  let hasEnded = false;
+  const isAnswered = page.then(({ status }) => !NO_SERVER.includes(status), () => false).finally(() => (hasEnded = true));
+  const pause = () => new Promise((resolve) => { setTimeout(resolve, PATIENCE_MS, false); });
+  const isReachable = () => Promise.race([fetch("/healthz").then(({ ok }) => ok, () => false), pause()]);
+  async function untilSilent() {
+    do {
+      await pause();
+    } while (!hasEnded && (await isReachable()));
+    return false;
+  }
+  if (await Promise.race([isAnswered, untilSilent()])) {
+    return page;
+  }
+  return (await fromCopy(`${KEPT}reader`)) ?? page;
+}
+
 /**
- * Return a page, or the offline page. A request to a dead machine stays open for minutes, also after a reload. Meanwhile,
+ * Return a page. A request to a dead machine stays open for minutes, also after a reload. Meanwhile,
  * Chromium's cache delays each request for the same address by 20 seconds, so these bypass it.
  * @param {Request} request
  * @returns {Promise<Response>}
  */
-async function fetchPage(request) {
+function fetchPage(request) {
   const [address] = request.url.split("#");
-  try {
-    if (unanswered.has(address)) {
-      return await fetch(request, { cache: "no-store" });
-    }
-    unanswered.add(address);
-    return await fetch(request).finally(() => unanswered.delete(address));
-  } catch {
-    return new Response(SETTINGS.offlinePage, { headers: SETTINGS.pageHeaders });
+  if (unanswered.has(address)) {
+    return fetch(request, { cache: "no-store" });
   }
+  unanswered.add(address);
+  return fetch(request).finally(() => unanswered.delete(address));
 }
 
 // Sharing. The items wait in the browser until the user, who may have to log in first, chooses a place for them.

@@ -10,8 +10,8 @@ let styles = null; // resolves when the stylesheet is loaded
 let isOpen = false;
 
 /** Let the user select files. Return their { id, name, url, size, type, path }. `url` is the lasting address. */
-export async function pickFiles() {
-  return (await run(new FilePicker(tr("Attach from Files"), tr("Attach")), "root")) ?? [];
+export async function pickFiles({ title = tr("Attach from Files"), action = tr("Attach") } = {}) {
+  return (await run(new FilePicker(title, action), "root")) ?? [];
 }
 
 /**

@@ -178,6 +178,7 @@ EVENTS = [
     sees("GET /calendar?view=week&date=2023-11-15", READ),
     sees(f"GET ({PAGE}|{API})/(events/$event|export)", READ),
     sees(f"GET {API}/events?{DAYS}", READ),
+    sees("GET /offline/items/calendars?key=(agenda|tasks)", READ),
     sees(f"GET {DAV}/$event", READ),
     sees(f"REPORT {DAV} ({QUERY}|{MULTIGET}|{sync(DATA)})", READ),
     sees("GET /public/calendars/$my_link(|.ics)", VISIT),

@@ -38,6 +38,7 @@ def build(world):
 
 ROWS = [
     sees("GET /contacts(|/books|/new)", HOLD),
+    sees("GET /offline/items/contacts?key=$key", HOLD),
     sees(f"GET {PAGE}/cards/$card(|/download|/edit)", HOLD),
     does(f"GET {PAGE}/cards/$card/photo", HOLD),
     sees(f"GET ({PAGE}|{API})/export", HOLD),

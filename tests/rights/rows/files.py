@@ -185,6 +185,7 @@ PAGES = [
     does(f"GET /file/(entry|details)?{FILE}", READ),
     sees(f"GET /file/(edit|version)?{FILE}&number=$version&plain=1", READ),
     sees("GET /file/search?q=$word", READ),
+    sees("GET /offline/items(?files|/files?key)=$address", READ, shows="a.txt"),
     sees(f"POST /file/zip {ITEM}", READ),
     does(f"POST /file/selection {ITEM}&do=copy", READ),
     does('POST /file/edit/preview {"folder": "$folder", "name": "a.md"}', READ),

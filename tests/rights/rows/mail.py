@@ -86,6 +86,7 @@ PAGES = [
     changes("POST $mail/settings/filters field=subject&text=a&mark_read=1", EDIT),
     sees("GET $mail/inbox/1/(reply|reply-all|forward|edit)", EDIT),
     sees("GET $mail/drafts/1", READ),
+    sees("GET /offline/items/mail?key=$box/inbox(|/1)", READ),
     sees("GET $mail/compose/image?key=$attachment&token=a&folder=drafts&uid=1", EDIT),
     changes(f"POST $mail/(send|save|convert) {DRAFT}&html=Hello", EDIT),
     changes(f"POST $mail/discard {DRAFT}&folder=drafts&uid=1", EDIT),

@@ -46,6 +46,7 @@ FILES = [
     public("GET /colours/990000.css"),
     public("GET /static/0/languages/de.js"),
     public("POST /share"),
+    does("GET /offline/(session|reader|outbox)", USERS, status=200),
     public("GET (|/.well-known/autoconfig)/mail/config-v1.1.xml"),
     public(f"POST /(Autodiscover/Autodiscover|autodiscover/autodiscover).xml {DISCOVER}"),
     public("(GET|OPTIONS|PROPFIND|PROPPATCH|REPORT) /.well-known/(caldav|carddav)"),

@@ -1,0 +1,63 @@
+"""The contacts, for reading offline. A key is that of an address book."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.services.base.rights import Read
+from penncloud.services.contacts.books import AddressBook
+from penncloud.services.contacts.fields import fields_of
+from penncloud.services.contacts.finding import find_contacts
+from penncloud.services.contacts.vcard import read_card
+from penncloud.web.contacts._cards import birthday_text, phone_url
+from penncloud.web.contacts._form import shown_label
+from penncloud.web.core.context import Pages
+from penncloud.web.core.offline import OfflineItem
+from penncloud.web.core.request import WebRequest
+
+MAX_BOOKS: Final = 10
+MAX_IN_BOOK: Final = 2000
+_CARDS_AT_ONCE: Final = 20
+_MAX_BOOK_CHARS: Final = 5_000_000
+
+
+class ContactCopies(Pages):
+    async def items(self, request: WebRequest) -> list[OfflineItem]:
+        books = await self._books(request)
+        titles = [(each.key, each.title) for each in books]
+        items = []
+        for each in books:
+            places = [f"/contacts/books/{each.key}", f"/contacts?book={each.key}"]
+            if each is books[0]:
+                places.append("/contacts")
+            items.append(OfflineItem(each.key, (titles, each.collection.token), places))
+        return items
+
+    async def render(self, request: WebRequest, key: str) -> str:
+        book = await self._cloud.address_books.open(request.login.name, key)
+        listing = await find_contacts([book], "", MAX_IN_BOOK)
+        names = [each.name for each in listing.contacts]
+        rows = await self._rows(book, names)
+        return self._context.macro("contacts/offline.html", "book")(
+            book,
+            await self._books(request),
+            [rows[name] for name in names if name in rows],
+            is_cut=bool(listing.next) or len(rows) < len(names),
+        )
+
+    async def _rows(self, book: AddressBook[Read], names: list[str]) -> dict[str, str]:
+        render = self._context.macro("contacts/offline.html", "contact")
+        rows: dict[str, str] = {}
+        for some in chunks(names, _CARDS_AT_ONCE):
+            async for each in paced(self._context.environment, await book.objects(some)):
+                fields = fields_of(read_card(each.data))
+                birthday = birthday_text(fields.birthday)
+                rows[each.name] = render(book, each.name, fields, birthday, shown_label, phone_url)
+            if sum(map(len, rows.values())) > _MAX_BOOK_CHARS:
+                break
+        return rows
+
+    async def _books(self, request: WebRequest) -> list[AddressBook[Read]]:
+        *own, people = await self._cloud.address_books.of(request.login.name)
+        return [*own[: MAX_BOOKS - 1], people]

@@ -1,0 +1,149 @@
+"""The last weeks of mail, for reading offline. The keys are `OWNER/FOLDER` and `OWNER/FOLDER/UID`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, TRASH, Folder
+from penncloud.services.mail.mailbox.mailbox import MailboxMessage
+from penncloud.services.mail.settings.signatures import read_with_signatures
+from penncloud.web.core.offline import OfflineItem
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
+from penncloud.web.mail import _prefill as prefill
+from penncloud.web.mail import _replies as replies
+from penncloud.web.mail._correspondents import Correspondents
+from penncloud.web.mail._draft import Draft
+from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage
+from penncloud.web.mail._places import Place
+
+KEPT_DAYS: Final = 28
+MAX_FOLDERS: Final = 12
+MAX_IN_INBOX: Final = 300
+MAX_IN_FOLDER: Final = 50
+# A message with more HTML, including its images, is kept as text.
+_MAX_HTML_CHARS: Final = 1_000_000
+_COMPOSE: Final = "compose"
+
+
+@frozen
+class _KeptFolder:
+    place: Place
+    folder: Folder
+
+    @property
+    def key(self) -> str:
+        return f"{self.place.owner}/{self.folder.id}"
+
+    @property
+    def url(self) -> str:
+        return f"{self.place.url}/{self.folder.id}"
+
+
+class MailCopies(MessagePages):
+    async def items(self, request: WebRequest) -> list[OfflineItem]:
+        folders = await self._kept_folders(request.login.name)
+        places = {each.place.owner: each.place for each in folders}
+        writing = {owner: await self._writing_version(each) for owner, each in places.items()}
+        contents = await gather_limited(4, map(self._recent, folders))
+        names = [(each.key, each.folder.name) for each in folders]
+        lists = [OfflineItem(_COMPOSE, writing[request.login.name], ["/mail/compose"])]
+        messages = []
+        for kept, recent in zip(folders, contents, strict=True):
+            states = [(each.uid, each.entry.id, each.unread) for each in recent]
+            paths = [kept.url, kept.place.folder_path(kept.folder.id)]
+            lists.append(OfflineItem(kept.key, (names, states), paths))
+            for uid, *state in states:
+                version = state, writing[kept.place.owner]
+                messages.append(OfflineItem(f"{kept.key}/{uid}", version, [f"{kept.url}/{uid}"]))
+        return lists + messages
+
+    async def render(self, request: WebRequest, key: str) -> str:
+        user, shared = request.login.name, self._cloud.mail.shared
+        if key == _COMPOSE:
+            draft = await self._signed(Place(shared.own(user)), Draft())
+            return self._context.macro("mail/offline.html", "new_message")(draft)
+        match key.split("/"):
+            case [owner, folder_id, uid] if uid.isdecimal() and len(uid) <= 10:
+                place = Place(await shared.open(owner, user))
+                parsed = await self._messages.open(place.access.mailbox, folder_id, int(uid))
+                return await self._render_message(request, place, parsed)
+            case _:
+                return await self._render_folder(user, key)
+
+    async def _kept_folders(self, user: str) -> list[_KeptFolder]:
+        """Return the user's inbox, those of their groups, and then their other folders with messages."""
+        own = Place(self._cloud.mail.shared.own(user))
+        overview = await own.access.mailbox.overview()
+        inbox = next(each.folder for each in overview.folders if each.folder.id == INBOX)
+        shared = await self._cloud.mail.shared.of(user, overview, only_inbox=True)
+        kept = [_KeptFolder(own, inbox), *(_KeptFolder(Place(x.access), inbox) for x in shared)]
+        others = [
+            each
+            for each in overview.folders
+            if each.messages
+            and each.folder.id not in (INBOX, DRAFTS, JUNK, TRASH)
+            and not each.folder.is_in_trash
+        ]
+        by_change = sorted(others, key=lambda each: each.modseq, reverse=True)
+        chosen = by_change[: max(0, MAX_FOLDERS - len(kept))]
+        kept += [_KeptFolder(own, each.folder) for each in others if each in chosen]
+        return kept[:MAX_FOLDERS]
+
+    async def _recent(self, kept: _KeptFolder) -> list[MailboxMessage]:
+        is_own_inbox = kept.folder.id == INBOX and not kept.place.is_shared
+        limit = MAX_IN_INBOX if is_own_inbox else MAX_IN_FOLDER
+        newest, _ = await kept.place.access.mailbox.page(kept.folder.id, limit=limit)
+        since = self._context.environment.now() - KEPT_DAYS * 86400
+        return [each for each in newest if each.entry.date >= since and not each.is_deleted]
+
+    async def _writing_version(self, place: Place) -> object:
+        """Return what the forms for a mailbox depend on."""
+        _, signatures = await read_with_signatures(place.access.mailbox)
+        own = await self._cloud.mail.addresses.sender_addresses(place.owner)
+        return place.access.can_edit, [(each, signatures.of(each).text) for each in own]
+
+    async def _render_folder(self, user: str, key: str) -> str:
+        folders = await self._kept_folders(user)
+        kept = next((each for each in folders if each.key == key), None)
+        if kept is None:
+            raise MessageNotFound
+        recent = await self._recent(kept)
+        people = await Correspondents.of(self._cloud, recent)
+        return self._context.macro("mail/offline.html", "folder")(kept, folders, recent, people)
+
+    async def _render_message(
+        self, request: WebRequest, place: Place, parsed: ParsedMessage
+    ) -> str:
+        view = await self._messages.view(parsed, as_text=False)
+        text, is_cut = await self._messages.text(parsed)
+        html = ""
+        if view.shows_html:
+            safe = await self._messages.safe_html(parsed.contents, with_remote_images=False)
+            if len(safe.body) <= _MAX_HTML_CHARS:
+                html, is_cut = safe.body, safe.is_cut
+        drafts = await self._answers(request, place, parsed, text) if place.access.can_edit else []
+        return self._context.macro("mail/offline.html", "message")(
+            place, parsed, view.attachments, text, html, is_cut or view.is_cut, drafts
+        )
+
+    async def _answers(
+        self, request: WebRequest, place: Place, parsed: ParsedMessage, text: str
+    ) -> Sequence[Draft]:
+        """Return the reply to the sender, and the one to all if that reaches more people."""
+        own = await self._cloud.mail.addresses.sender_addresses(place.owner)
+        original, zone = prefill.OriginalText(text, ""), time_zone(request)
+        drafts = [prefill.reply(parsed, original, own, zone, to_all=False)]
+        if replies.offers_reply_to_all(parsed, own[0]):
+            drafts.append(prefill.reply(parsed, original, own, zone, to_all=True))
+        return [await self._signed(place, each) for each in drafts]
+
+    async def _signed(self, place: Place, draft: Draft) -> Draft:
+        _, signatures = await read_with_signatures(place.access.mailbox)
+        sender = draft.sender or f"{place.owner}@{self._context.cluster.domain}"
+        prefill.add_signature(draft, signatures.of(sender))
+        return draft

@@ -1,0 +1,33 @@
+// Ordinary pages load this only on a device that has a copy or an outbox. It keeps both going, and tells what waits.
+
+import { tr, trn } from "../core/i18n.js";
+import { allActions, permission } from "./actions.js";
+import { stayInContact } from "./contact.js";
+
+const notice = Object.assign(document.createElement("div"), { className: "notice", role: "status" });
+document.getElementById("notices")?.append(notice);
+let isOffline = false;
+
+function show() {
+  const actions = location.pathname === "/offline/outbox" ? [] : allActions();
+  const refused = actions.filter((each) => each.problem).length;
+  const parts = [];
+  if (actions.length) {
+    const textContent = refused
+      ? trn("{count} item in the outbox could not be sent", "{count} items in the outbox could not be sent", refused)
+      : trn("{count} item waits in the outbox", "{count} items wait in the outbox", actions.length);
+    parts.push(Object.assign(document.createElement("a"), { href: "/offline/outbox", textContent }));
+  }
+  if (isOffline && permission.read()) {
+    parts.push(Object.assign(document.createElement("button"), { textContent: tr("Read offline"), onclick: () => location.reload() }));
+  }
+  if (parts.map((each) => each.textContent).join("") !== notice.textContent) {
+    notice.replaceChildren(...parts);
+  }
+}
+
+addEventListener("outbox", show);
+stayInContact((outcome) => {
+  isOffline = outcome === "offline";
+  show();
+});

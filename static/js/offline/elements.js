@@ -1,0 +1,5 @@
+/** @type {(selector: string, root?: ParentNode) => any} */
+export const find = (selector, root = document) => root.querySelector(selector);
+
+/** @type {(selector: string, root?: ParentNode) => any[]} */
+export const findAll = (selector, root = document) => [...root.querySelectorAll(selector)];

@@ -1,0 +1,101 @@
+// The forms of the copy, see the macro `action` in offline/parts.html. What is typed is a draft, and what is sent waits in the outbox.
+
+import { drafts as chatDrafts } from "../chat/drafts.js";
+import { tr } from "../core/i18n.js";
+import { showNotice } from "../core/notice.js";
+import { allActions, isWaiting, keep, remove, takeBack } from "./actions.js";
+import { find, findAll } from "./elements.js";
+import { reporting } from "./outbox-list.js";
+
+const draftOf = (/** @type {HTMLFormElement} */ form) => allActions().findLast((each) => each.isDraft && each.name === form.dataset.name);
+/** Chat has the same drafts as its ordinary pages. */
+const chatDraftName = (/** @type {HTMLFormElement} */ form) => form.dataset.name?.match(/^chat (.*)/)?.[1];
+const typedFields = (/** @type {HTMLFormElement} */ form) => findAll("[name]", form);
+
+/** @param {HTMLFormElement} form */
+function wishOf(form) {
+  const wish = JSON.parse(form.dataset.action ?? "");
+  typedFields(form).forEach((each) => (wish.fields[each.name] = each.value));
+  return { ...wish, id: draftOf(form)?.id };
+}
+
+/** @param {HTMLFormElement} form */
+function saveDraft(form) {
+  const wish = wishOf(form);
+  const inChat = chatDraftName(form);
+  if (inChat) {
+    chatDrafts.save(inChat, { attachments: [], alsoToChannel: false, ...chatDrafts.read(inChat), text: wish.fields.text });
+  } else if (typedFields(form).some((each) => each.value !== each.defaultValue)) {
+    keep({ ...wish, isDraft: true });
+  } else if (wish.id) {
+    remove(wish.id);
+  }
+}
+
+/** @param {HTMLFormElement} form */
+function restoreDraft(form) {
+  const inChat = chatDraftName(form);
+  /** @type {Record<string, any> | null | undefined} */
+  const draft = inChat ? chatDrafts.read(inChat) : draftOf(form)?.fields;
+  // As on the ordinary page, the address can name the recipient of a new message.
+  const values = draft ?? { to: location.pathname === "/mail/compose" ? new URLSearchParams(location.search).get("to") : null };
+  typedFields(form).forEach((each) => (each.value = values[each.name] ?? each.value));
+  if (draft?.text) {
+    form.closest("details")?.setAttribute("open", "");
+  }
+}
+
+/** @param {HTMLFormElement} form */
+function submit(form) {
+  const wish = wishOf(form);
+  const id = keep(wish);
+  form.reset();
+  if (chatDraftName(form)) {
+    saveDraft(form);
+    find("textarea", form).focus();
+  } else if (typedFields(form).length) {
+    showNotice(tr("The message waits in the outbox."));
+  } else {
+    showNotice(wish.label, () => reporting(() => takeBack(id)));
+    find("main").focus({ preventScroll: true });
+  }
+}
+
+/** Show the item as it will be when the outbox is sent. */
+export function showWaiting() {
+  const actions = allActions().filter((each) => !each.isDraft);
+  const names = new Set(actions.filter(isWaiting).flatMap((each) => [each.name, ...(each.hides ?? [])]));
+  findAll("[data-gone-with]").forEach((each) => (each.hidden = names.has(each.dataset.goneWith)));
+  for (const list of findAll("[data-waiting]")) {
+    const own = actions.filter((each) => each.name === list.closest("form").dataset.name);
+    list.replaceChildren(...own.flatMap(({ fields, problem }) => [
+      Object.assign(document.createElement("small"), { textContent: problem || tr("Waits for a connection") }),
+      Object.assign(document.createElement("p"), { textContent: fields.text, className: "lines", dir: "auto" }),
+    ]));
+  }
+}
+
+/** Give the forms of a new item their behaviour. @param {(path: string) => void} go */
+export function connectForms(go) {
+  for (const form of findAll("form[data-action]")) {
+    form.onsubmit = (/** @type {Event} */ event) => {
+      event.preventDefault();
+      reporting(() => {
+        submit(form);
+        if (form.dataset.next) {
+          go(form.dataset.next);
+        }
+      });
+    };
+    if (typedFields(form).length) {
+      restoreDraft(form);
+      form.oninput = () => reporting(() => saveDraft(form));
+    } else {
+      form.onchange = () => {
+        form.reset();
+        form.requestSubmit();
+      };
+    }
+  }
+  showWaiting();
+}

@@ -1,0 +1,103 @@
+// Sends the outbox in its order. An action leaves it only when the server has confirmed it, or the user discards it.
+
+import { Drafts } from "../core/drafts.js";
+import { RequestFailed, userName } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { newId } from "../core/ids.js";
+import { allActions, findAction, isWaiting, keep, remove, store } from "./actions.js";
+
+/** @import { Action, Login } from "./actions.js" */
+
+const TIMEOUT_MS = 60_000;
+// Without a receipt, the server recognizes a repeated message for this long.
+const RECOGNIZED_MS = 2 * 24 * 3600_000;
+const CONFLICTS = [409, 410];
+
+/** @param {Action} action @param {string} csrf */
+function bodyOf({ id, idField, fields, encoding }, csrf) {
+  const all = idField ? { ...fields, [idField]: id } : fields;
+  if (encoding === "json") {
+    return new Blob([JSON.stringify(all)], { type: "application/json" });
+  }
+  const body = encoding === "multipart" ? new FormData() : new URLSearchParams();
+  for (const [name, values] of Object.entries({ ...all, csrf })) {
+    [values].flat().forEach((each) => body.append(name, each));
+  }
+  return body;
+}
+
+/** Throws if the action has to be tried again. @param {Action} action @param {string} csrf */
+async function deliver(action, csrf) {
+  store({ ...action, isTried: true });
+  const headers = { accept: "application/json", "x-csrf-token": csrf, "x-action-id": action.id };
+  const options = { method: "POST", headers, body: bodyOf(action, csrf), signal: AbortSignal.timeout(TIMEOUT_MS) };
+  // The login page of a proxy or a hotspot must not count as a confirmation.
+  const response = await fetch(action.url, { ...options, redirect: "error" });
+  if (response.ok) {
+    remove(action.id);
+    return;
+  }
+  const { status } = response;
+  const answer = await response.json().catch(() => null);
+  const error = new RequestFailed(status, answer?.error ?? tr("The server responded with status {status}.", { status }));
+  if (error.retryable || status === 401 || status === 408) {
+    throw error;
+  }
+  if (findAction(action.id)) {
+    store({ ...action, isTried: true, problem: error.message, status });
+  }
+}
+
+/** Send what waits. The token is that of `login`, so the server refuses it from anybody else. @param {Login & { csrf: string }} login */
+export async function sendWaiting({ account, session, csrf }) {
+  // A new account can have the name of a deleted one.
+  allActions().filter((each) => each.account !== account).forEach((each) => remove(each.id));
+  for (let action; (action = allActions().find(isWaiting)); ) {
+    if (action.session !== session) {
+      store({ ...action, problem: tr("Your session ended before this was sent.") });
+    } else if (action.doubtMs && Date.now() - action.doubtMs > RECOGNIZED_MS) {
+      store({ ...action, problem: tr("This may already have been sent. Please check that first.") });
+    } else {
+      await deliver(action, csrf);
+    }
+  }
+}
+
+/** Return an action with the fields that the user has changed. @param {Action} action @param {Record<string, string>} changes */
+export function edited(action, changes) {
+  const fields = { ...action.fields, ...changes };
+  if ("text" in changes) {
+    delete fields.html;
+  }
+  return { ...action, fields };
+}
+
+/**
+ * Let a draft or a refused action wait. If it is the same request as before, it keeps its id.
+ * @param {Action} action @param {Record<string, string>} changes @param {string} session
+ */
+export function sendAgain(action, changes, session) {
+  const hasConflict = CONFLICTS.includes(action.status ?? 0);
+  const id = hasConflict || Object.keys(changes).length ? newId() : action.id;
+  const next = edited(action, hasConflict ? { ...changes, ...action.afterConflict } : changes);
+  remove(action.id);
+  try {
+    store({ ...next, id, session, isDraft: false, problem: "", status: 0, doubtMs: 0 });
+  } catch (error) {
+    store(action);
+    throw error;
+  }
+}
+
+/** Take over what a page of the chat has left unsent. Otherwise it would wait unseen until the chat is opened again. */
+export function adoptChatMessages() {
+  const left = new Drafts(`chat-outbox/${userName}/`);
+  for (const entry of left.names().flatMap((name) => left.read(name) ?? [])) {
+    const { id, channel, thread, text, createdMs } = entry;
+    const attachments = entry.attachments.map((/** @type {{ id: string }} */ each) => each.id);
+    const fields = { thread, text, attachments, also_to_channel: entry.alsoToChannel };
+    const place = { url: `/chat/c/${channel}/messages`, name: `chat ${channel}-${thread}`, label: tr("Chat") };
+    keep({ ...place, fields, encoding: "json", idField: "id", id, createdMs, doubtMs: createdMs });
+    left.remove(id);
+  }
+}

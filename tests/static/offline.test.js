@@ -1,0 +1,167 @@
+// The copy and the outbox of a device, with storages and a network in memory.
+
+import assert from "node:assert/strict";
+import { beforeEach, test } from "node:test";
+import { KEPT, itemAt, readIndex, updateCopy } from "../../static/js/offline/copy.js";
+
+class MemoryStorage {
+  getItem(key) { return this[key] ?? null; }
+  setItem(key, value) { this[key] = value; }
+  removeItem(key) { delete this[key]; }
+  clear() { Object.keys(this).forEach((key) => delete this[key]); }
+}
+
+function memoryCache() {
+  const texts = new Map();
+  return {
+    texts,
+    keys: async () => [...texts.keys()].map((address) => ({ url: `https://cloud.test${address}` })),
+    match: async (address) => texts.get(address) && new Response(texts.get(address)),
+    put: async (address, response) => texts.set(address, await response.text()),
+    delete: async (address) => texts.delete(address),
+  };
+}
+
+const deletedCaches = [];
+const page = {
+  localStorage: new MemoryStorage(),
+  sessionStorage: new MemoryStorage(),
+  document: { querySelector: () => ({ content: "ada" }) },
+  navigator: { onLine: true, locks: { request: (_, run) => Promise.resolve().then(run) } },
+  caches: { has: async () => false, open: async () => memoryCache(), delete: async (name) => deletedCaches.push(name) },
+  addEventListener() {},
+  dispatchEvent() {},
+};
+Object.entries(page).forEach(([name, value]) => Object.defineProperty(globalThis, name, { value }));
+const { allActions, keep, permission, sendOrKeep, takeBack } = await import("../../static/js/offline/actions.js");
+const { adoptChatMessages, sendAgain } = await import("../../static/js/offline/sending.js");
+const { contact } = await import("../../static/js/offline/contact.js");
+const { prepareLogout } = await import("../../static/js/app/privacy.js");
+
+let login, answers, posted;
+const json = (value, status = 200) => new Response(JSON.stringify(value), { status });
+const message = (text) => ({ url: "/chat", fields: { text }, encoding: "json", idField: "id", label: "Chat" });
+
+globalThis.fetch = async (url, { method, headers, body }) => {
+  if (method !== "POST") {
+    return login ? json(url === "/offline/session" ? login : []) : json({}, 401);
+  }
+  posted.push({ ...JSON.parse(await body.text()), receipt: headers["x-action-id"] });
+  const status = answers.shift() ?? 200;
+  return status ? json({ error: "No." }, status) : Promise.reject(new TypeError("lost"));
+};
+
+beforeEach(() => {
+  login = { account: "ada", session: "1", csrf: "token" };
+  answers = [];
+  posted = [];
+  deletedCaches.length = 0;
+  page.localStorage.clear();
+  page.localStorage.user = "ada";
+  permission.save("", { account: "ada", session: "1", files: [] });
+});
+
+test("after a lost answer, an action is repeated with its id before later ones, and cannot be taken back", async () => {
+  const [first, second] = ["one", "two"].map((text) => keep(message(text)));
+  answers = [0, 503];
+  assert.equal(await contact(), "offline");
+  assert.throws(() => takeBack(first), /already been sent/);
+  assert.deepEqual([await contact(), await contact()], ["offline", "online"]);
+  assert.deepEqual(posted.map(({ id, receipt }) => id === receipt && id), [first, first, first, second]);
+  assert.deepEqual(allActions(), []);
+});
+
+test("a refused action keeps its text and holds up nothing, and gets a new id when it is changed", async () => {
+  ["one", "two"].forEach((text) => keep(message(text)));
+  answers = [403];
+  await contact();
+  await contact();
+  assert.deepEqual(allActions().map(({ fields, problem }) => [fields.text, problem]), [["one", "No."]]);
+  sendAgain(allActions()[0], { text: "three" }, "1");
+  await contact();
+  assert.deepEqual(posted.map(({ text }) => text), ["one", "two", "three"]);
+  assert.notEqual(posted[2].id, posted[0].id);
+});
+
+test("the copy goes with its session, and the next session sends only what the user confirms", async () => {
+  const id = keep(message("one"));
+  login = null;
+  assert.equal(await contact(), "ended");
+  assert.deepEqual([permission.read(), deletedCaches], [null, ["device-copy"]]);
+  login = { account: "ada", session: "2" };
+  await contact();
+  assert.deepEqual(posted, []);
+  sendAgain(allActions()[0], {}, "2");
+  await contact();
+  assert.deepEqual(posted.map((each) => each.id), [id]);
+});
+
+test("another account gets neither the copy nor the outbox", async () => {
+  keep(message("one"));
+  login = { account: "ada, a namesake", session: "2" };
+  assert.equal(await contact(), "ended");
+  await contact();
+  assert.deepEqual([posted, allActions(), permission.read()], [[], [], null]);
+});
+
+test("messages of an open chat keep their ids, and are not repeated after the server has forgotten them", async () => {
+  for (const [id, createdMs] of [["old", 1], ["new", Date.now()]]) {
+    page.localStorage[`chat-outbox/ada/${id}`] = JSON.stringify({ id, createdMs, text: id, attachments: [] });
+  }
+  adoptChatMessages();
+  await contact();
+  assert.deepEqual(posted.map(({ id }) => id), ["new"]);
+  assert.match(allActions()[0].problem, /may already/);
+});
+
+test("an ordinary page keeps only what got no answer, and does not overtake it", async () => {
+  await assert.rejects(sendOrKeep(message("refused"), () => Promise.reject(new Error("No."))));
+  await sendOrKeep(message("one"), () => Promise.reject(Object.assign(new Error(), { retryable: true })));
+  await sendOrKeep(message("two"), assert.fail);
+  assert.deepEqual(allActions().map(({ fields }) => fields.text), ["one", "two"]);
+});
+
+test("a full outbox says so, and a logout asks before it deletes it", () => {
+  assert.throws(() => Array.from({ length: 201 }, () => keep(message("x"))), /full/);
+  for (const isConfirmed of [false, true]) {
+    const event = new Event("submit", { cancelable: true });
+    globalThis.confirm = () => isConfirmed;
+    prepareLogout(event);
+    assert.deepEqual([event.defaultPrevented, allActions().length], isConfirmed ? [false, 0] : [true, 200]);
+  }
+});
+
+const listed = (versions) => Object.entries(versions).map(([name, version]) => ({ address: KEPT + name, url: name + version, version, places: [`/${name}`] }));
+const contents = (cache) => [...cache.texts].filter(([address]) => !address.endsWith("index")).map(([, text]) => text).sort();
+const echo = async (url) => new Response(url);
+const cut = () => Promise.reject(new TypeError("lost"));
+
+test("what is no longer listed goes first, and an interrupted update goes on with what is missing", async () => {
+  const cache = memoryCache();
+  await updateCopy(cache, listed({ a: "1", b: "1", c: "1" }), echo, { nowMs: 1 });
+  const next = listed({ a: "1", b: "2" });
+  await assert.rejects(updateCopy(cache, next, cut, { nowMs: 2 }));
+  assert.deepEqual(contents(cache), ["a1", "b1"]);
+  const index = await readIndex(cache);
+  const found = ["/a", "/b/7", "/bc"].map((path) => itemAt(index, new URL(path, "https://cloud.test")));
+  assert.deepEqual(found.map(({ item, isAbove }) => [item?.checkedMs, isAbove]), [[2, false], [1, true], [undefined, true]]);
+  await updateCopy(cache, next, (url) => (url === "b2" ? echo(url) : cut()));
+  assert.deepEqual(contents(cache), ["a1", "b2"]);
+});
+
+test("an item that no longer fits is deleted and counted", async () => {
+  const cache = memoryCache();
+  await updateCopy(cache, listed({ a: "1" }), echo);
+  await updateCopy(cache, listed({ a: "large", b: "1" }), echo, { maxBytes: 5 });
+  assert.deepEqual([contents(cache), (await readIndex(cache)).missing], [["b1"], 1]);
+});
+
+test("the old reader works until the new one has its files", async () => {
+  const cache = memoryCache();
+  await updateCopy(cache, listed({ "static/1": "", reader: "1" }), echo);
+  const next = listed({ "static/2": "", reader: "2" });
+  await updateCopy(cache, next, async (url) => new Response(url, { status: url === "static/2" ? 404 : 200 }));
+  assert.deepEqual(contents(cache), ["reader1", "static/1"]);
+  await updateCopy(cache, next, echo);
+  assert.deepEqual(contents(cache), ["reader2", "static/2"]);
+});

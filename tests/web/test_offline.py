@@ -1,0 +1,141 @@
+"""What a device gets for reading offline, and the actions that it sends later."""
+
+import html
+import json
+import re
+
+from penncloud.services.base.edits import NO_BASE
+from penncloud.services.identity.receipts import MAX_RECEIPTS, Receipts
+from penncloud.web.files._offline import MAX_FILE_BYTES
+from penncloud.web.mail._offline import KEPT_DAYS
+from tests.web.api.case import DAY_S, ApiCase, basic
+
+ID = "a" * 32
+
+
+class OfflineCase(ApiCase):
+    async def create_accounts(self):
+        await super().create_accounts()
+        self.browser = self.frontend.browser()
+        await self.browser.log_in("ada")
+
+    async def receive(self, **fields):
+        await self.client(basic("grace")).call("POST", "/mail/send", {"to": ["ada"], **fields})
+
+    async def listing(self, query=""):
+        return json.loads((await self.browser.get(f"/offline/items{query}")).body)
+
+    async def by_place(self):
+        return {place: each for each in await self.listing() for place in each["places"]}
+
+    async def item(self, place):
+        return (await self.browser.get((await self.by_place())[place]["url"])).text
+
+    async def send(self, url, body, action_id=ID):
+        csrf = json.loads((await self.browser.get("/offline/session")).body)["csrf"]
+        headers = {
+            "x-csrf-token": csrf,
+            "x-action-id": action_id,
+            "content-type": "application/json",
+        }
+        return await self.browser.send("POST", url, body.encode(), headers)
+
+    async def unread(self):
+        return (await self.cloud.mail.shared.own("ada").mailbox.folder("inbox")).unread
+
+
+class CopyTests(OfflineCase):
+    async def test_everything_that_is_listed_loads_and_marks_nothing_as_read(self):
+        await self.receive(subject="<b>Hi", html='<p>Look<img src="https://example.org/a.png">')
+        await self.admin.call("POST", "/chat/channels/general/messages", {"text": "<i>News"})
+        before = await self.listing()
+        for each in before:
+            self.assertEqual((await self.browser.get(each["url"])).status, 200, each)
+        self.assertEqual(await self.listing(), before)
+        self.assertEqual(await self.unread(), 1)
+        message = await self.item("/mail/inbox/1")
+        self.assertIn("&lt;b&gt;Hi", message)
+        frame = html.unescape(re.search('srcdoc="([^"]*)"', message)[1])
+        self.assertIn("Look", frame)
+        self.assertNotIn('src="https:', frame)
+        self.assertIn("&lt;i&gt;News", await self.item("/chat"))
+
+    async def test_reader_needs_only_listed_files_and_has_no_token(self):
+        reader = (await self.browser.get("/offline/reader")).text
+        used = set(re.findall('"(/[^"]+\\.(?:js|css|svg))"', reader))
+        self.assertTrue(used)
+        self.assertLessEqual(used, {each["address"] for each in await self.listing()})
+        csrf = json.loads((await self.browser.get("/offline/session")).body)["csrf"]
+        self.assertNotIn(csrf, reader)
+
+    async def test_only_changed_items_get_new_versions(self):
+        await self.receive(subject="First")
+        before = await self.by_place()
+        await self.receive(subject="Second")
+        await self.ada.call("POST", "/contacts/books/default/contacts", {"full_name": "Bo"})
+        changed = {x for x, item in (await self.by_place()).items() if item != before.get(x)}
+        contacts = {"/contacts", "/contacts/books/default", "/contacts?book=default"}
+        self.assertEqual(changed, {"/mail", "/mail/inbox", "/mail/inbox/2", *contacts})
+
+    async def test_old_mail_and_parts_that_are_off_drop_out(self):
+        await self.receive(subject="Old")
+        places = {"/mail/inbox/1", "/chat"}
+        self.assertLessEqual(places, set(await self.by_place()))
+        parts = self.cloud.parts
+        wanted = parts.states | {"chat": False}
+        await self.cloud.settings.switch_parts("admin", wanted, parts.configured, NO_BASE)
+        self.now += (KEPT_DAYS + 1) * DAY_S
+        await self.browser.log_in("ada")
+        self.assertFalse(places & set(await self.by_place()))
+        self.assertEqual((await self.browser.get("/offline/items/chat")).status, 404)
+
+    async def test_file_that_is_too_large_is_named_but_not_kept(self):
+        for name, size in (("small.txt", 1), ("large.txt", MAX_FILE_BYTES + 1)):
+            await self.ada.browser.send("PUT", f"/dav/{name}", bytes(size))
+        picker = (await self.browser.get("/file/picker?folder=root")).text
+        chosen = "+".join(re.findall('data-url="(/f/[^"]+)" data-size', picker))
+        urls = [each["url"] for each in await self.listing(f"?files={chosen}+nonsense")]
+        self.assertEqual([x for x in urls if x.startswith("/files")], ["/files/small.txt?view=1"])
+        page = await self.browser.get(f"/offline/items/files?key={chosen}")
+        self.assertIn("are not kept", page.text)
+
+    async def test_unknown_keys_are_not_found(self):
+        for name in ("mail", "chat", "contacts", "other"):
+            for key in ("x", "ada/x", "ada/inbox/9", "ada/inbox/9999999999", "//1", "ada/%00/1"):
+                answer = await self.browser.get(f"/offline/items/{name}?key={key}")
+                self.assertEqual(answer.status, 404, (name, key))
+
+
+class ActionTests(OfflineCase):
+    READ = '{"action": "read", "messages": [["inbox", 1]]}'
+
+    async def test_repetition_after_days_does_not_undo_a_later_change(self):
+        await self.receive(subject="Hi")
+        await self.send("/mail/change", self.READ)
+        self.assertEqual(await self.unread(), 0)
+        await self.send("/mail/change", self.READ.replace("read", "unread"), "b" * 32)
+        self.now += 10 * DAY_S
+        self.assertEqual((await self.send("/mail/change", self.READ)).status, 204)
+        self.assertEqual(await self.unread(), 1)
+
+    async def test_refusal_is_not_taken_for_a_success_when_it_is_repeated(self):
+        message = json.dumps({"id": ID, "text": "Hello"})
+        for _ in range(2):
+            self.assertEqual((await self.send("/chat/c/gone/messages", message)).status, 404)
+
+    async def test_interrupted_action_is_repeated_only_while_that_is_safe(self):
+        await self.receive(subject="Hi")
+        for each in "ab":
+            await Receipts(self.cloud.table, self.cloud.environment, "ada").begin(each * 32)
+        self.now += DAY_S
+        self.assertEqual((await self.send("/mail/change", self.READ)).status, 200)
+        self.now += 2 * DAY_S
+        self.assertEqual((await self.send("/mail/change", self.READ, "b" * 32)).status, 409)
+
+    async def test_receipts_are_limited(self):
+        self.assertEqual((await self.send("/mail/change", self.READ, "a" * 33)).status, 400)
+        receipts = Receipts(self.cloud.table, self.cloud.environment, "ada")
+        for number in range(MAX_RECEIPTS + 1):
+            await receipts.begin(str(number))
+            await receipts.complete(str(number))
+        self.assertEqual([await receipts.begin(each) for each in "10"], [False, True])
