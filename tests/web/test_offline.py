@@ -68,6 +68,26 @@ class CopyTests(OfflineCase):
         csrf = json.loads((await self.browser.get("/offline/session")).body)["csrf"]
         self.assertNotIn(csrf, reader)
 
+    async def test_items_and_reader_are_in_the_language_of_the_user(self):
+        english = (await self.by_place())["/tasks"]
+        self.browser.headers |= {"accept-language": "de", "accept": "application/json"}
+        self.assertNotEqual((await self.by_place())["/tasks"]["version"], english["version"])
+        self.assertIn("Aufgaben", await self.item("/tasks"))
+        await self.test_reader_needs_only_listed_files_and_has_no_token()
+
+    async def test_details_of_contacts_threads_and_replies_to_all_are_kept(self):
+        card = {"full_name": "Bo", "phones": [{"value": "+1 555"}], "emails": [{"value": "b@c.de"}]}
+        await self.ada.call("POST", "/contacts/books/default/contacts", card)
+        self.assertIn('href="tel:+1555"', await self.item("/contacts"))
+        messages = "/chat/channels/general/messages"
+        root = await self.admin.call("POST", messages, {"text": "Lunch?"})
+        before = (await self.by_place())["/chat"]
+        await self.admin.call("POST", messages, {"text": "At noon", "thread": root["id"]})
+        self.assertNotEqual((await self.by_place())["/chat"], before)
+        self.assertIn("At noon", await self.item("/chat"))
+        await self.receive(cc=["admin"], text="Plain")
+        self.assertRegex(await self.item("/mail/inbox/1"), '(?s)Reply all.*value="[^"]*admin@')
+
     async def test_only_changed_items_get_new_versions(self):
         await self.receive(subject="First")
         before = await self.by_place()

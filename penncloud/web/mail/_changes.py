@@ -32,6 +32,7 @@ from penncloud.services.mail.sharing.exchange import MailFolder
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import parse_number
+from penncloud.web.core.offline import is_from_outbox
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._layout import MailPages
 from penncloud.web.mail._places import Place, place_of
@@ -144,11 +145,15 @@ class ChangePages(MailPages):
         changes = BulkChanges(mailbox, elsewhere)
         try:
             is_new = not change.id
+            is_selection = bool(change.messages)
             if is_new:
                 change = await changes.start(change)
             # The browser gets the id of a long change before it begins, so that it can continue and undo all
             # of it if this server fails.
             if change.messages or not is_new:
+                change = await changes.run(change, _SECONDS)
+            # An outbox sends each request once, and does not continue it.
+            while is_selection and is_from_outbox(request) and not change.is_complete:
                 change = await changes.run(change, _SECONDS)
         except NoSuchFolder as error:
             raise WebError(404, tr("There is no such folder.")) from error

@@ -86,7 +86,11 @@ async function fetchPageOrCopy(request) {
   let hasEnded = false;
   const isAnswered = page.then(({ status }) => !NO_SERVER.includes(status), () => false).finally(() => (hasEnded = true));
   const pause = () => new Promise((resolve) => { setTimeout(resolve, PATIENCE_MS, false); });
-  const isReachable = () => Promise.race([fetch("/healthz").then(({ ok }) => ok, () => false), pause()]);
+  function isReachable() {
+    const probe = new AbortController();
+    const isHealthy = fetch("/healthz", { cache: "no-store", signal: probe.signal }).then(({ ok }) => ok, () => false);
+    return Promise.race([isHealthy, pause()]).finally(() => probe.abort());
+  }
   async function untilSilent() {
     do {
       await pause();

@@ -3,20 +3,37 @@
 import { requestOnce } from "../core/http.js";
 import { hideNotice, showNotice } from "../core/notice.js";
 import { persisting } from "../core/upload.js";
+import { permission, sendOrKeep, takeBack } from "../offline/actions.js";
+import { changeOfMessages } from "../offline/mail.js";
 import { find, get, mailUrl } from "./page.js";
 
-/** @typedef {{ text: string, opposite: { total?: number, threads?: unknown[] }, areGone: boolean }} Result */
+/** @typedef {{ text: string, opposite: { total?: number, threads?: unknown[], waiting?: string }, areGone: boolean }} Result */
 
-/** Send a change and return the server's notice. If a server fails, another one continues. @param {object} json */
-async function send(json) {
-  const response = await persisting(() => requestOnce(`${mailUrl}/change`, { method: "POST", json, isRepeatable: true, keepalive: true }));
+const post = (/** @type {object} */ json) => requestOnce(`${mailUrl}/change`, { method: "POST", json, isRepeatable: true, keepalive: true });
+
+/** Send a change and return the server's notice. If a server fails, another one continues. @param {object} json @param {typeof persisting} insist */
+async function send(json, insist) {
+  const response = await insist(() => post(json));
   return get("[data-next]", new DOMParser().parseFromString(await response.text(), "text/html"));
 }
 
-/** Run a change to its end. The server tells after each second how far it is. @param {object} change @returns {Promise<Result>} */
+/** Run a change. On a device with a copy, one of single messages waits in the outbox if it has to. @param {any} change @returns {Promise<Result>} */
 export async function run(change) {
+  if (change.waiting) {
+    takeBack(change.waiting);
+    return { text: "", opposite: {}, areGone: false };
+  }
+  if (!permission.read() || change.id || !change.messages?.length) {
+    return runToEnd(change, persisting);
+  }
+  const { result, waiting } = await sendOrKeep(changeOfMessages(mailUrl, change), () => runToEnd(change, (attempt) => attempt(() => {})));
+  return result ?? { text: "", opposite: { total: change.messages.length, waiting }, areGone: false };
+}
+
+/** The server tells after each second how far it is. @param {object} change @param {typeof persisting} insist @returns {Promise<Result>} */
+async function runToEnd(change, insist) {
   for (;;) {
-    const notice = await send(change);
+    const notice = await send(change, insist);
     const progress = find("progress", notice);
     change = JSON.parse(notice.dataset.next ?? "");
     if (!progress) {

@@ -11,8 +11,8 @@ import { sendWaiting } from "./sending.js";
 
 const ANSWER_MS = 15_000;
 const TRANSFER_MS = 300_000;
-const MIN_RETRY_MS = 2_000;
-const MAX_RETRY_MS = 30_000;
+const MIN_RETRY_MS = 1_000;
+const MAX_RETRY_MS = 15_000;
 const UPDATE_MS = 120_000;
 
 /** @typedef {"online" | "offline" | "ended"} Outcome */
@@ -111,10 +111,12 @@ export function stayInContact(onOutcome) {
       return;
     }
     running += 1;
+    const before = waitingIds().length;
     const outcome = await contact();
     running -= 1;
     onOutcome(outcome);
-    retryMs = outcome === "offline" ? Math.min(2 * retryMs, MAX_RETRY_MS) : MIN_RETRY_MS;
+    const isStuck = outcome === "offline" && waitingIds().length >= before;
+    retryMs = isStuck ? Math.min(2 * retryMs, MAX_RETRY_MS) : MIN_RETRY_MS;
     const isUrgent = outcome === "offline" || (outcome === "online" && waitingIds().length);
     clearTimeout(timer);
     timer = setTimeout(() => (!document.hidden || waitingIds().length) && run(), isUrgent ? retryMs : UPDATE_MS);

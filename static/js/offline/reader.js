@@ -45,13 +45,13 @@ function showState() {
   find("#refused").hidden = !actions.some((each) => each.problem) || Boolean(find("#outbox"));
 }
 
-/** Show the links to the parts that have an item, and return the first. @param {import("./copy.js").Index} index */
+/** Show the links to the parts that have an item, and return the one to begin with. @param {import("./copy.js").Index} index */
 function showParts(index) {
   for (const link of findAll("#parts a")) {
     link.hidden = !itemAt(index, link).item;
     link.ariaCurrent = `${location.pathname}/`.startsWith(`${link.pathname}/`) ? "page" : null;
   }
-  return find("#parts a:not([hidden])");
+  return find('#parts [href="/mail"]:not([hidden])') ?? find("#parts a:not([hidden])");
 }
 
 /** @param {HTMLIFrameElement} frame */

@@ -3,6 +3,7 @@
 import { postForm, repeating } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { act, showNotice } from "../core/notice.js";
+import { permission, sendOrKeep, takeBack } from "../offline/actions.js";
 
 /** @typedef {{message: string, undo: string, url: string}} Result */
 
@@ -27,20 +28,29 @@ export function showResult({ message, undo }, onUndo) {
  * @param {URLSearchParams} body
  * @param {string} text
  * @param {(isApplied: boolean) => void} show changes the page, or takes that back
+ * @param {string} label with one, the change can wait in the outbox of a device that has a copy
  * @returns {Promise<boolean>}
  */
-export function change(url, body, text, show = () => {}) {
+export function change(url, body, text, show = () => {}, label = "") {
+  async function sendNowOrLater() {
+    if (!label || !permission.read()) {
+      return { result: await send(url, body) };
+    }
+    const fields = { ...Object.fromEntries(body), csrf: "" };
+    const name = body.has("is_done") ? new URL(url, location.href).pathname : "";
+    return sendOrKeep({ url, fields, encoding: "form", label, name }, () => postForm(url, body));
+  }
   return act({
     apply: () => show(true),
     revert: () => show(false),
     text,
     async send() {
-      const { message, undo } = await send(url, body);
-      if (!undo) {
-        showNotice(message);
+      const { result, waiting } = await sendNowOrLater();
+      if (result && !result.undo) {
+        showNotice(result.message);
       }
-      return undo;
+      return () => (waiting ? takeBack(waiting) : sendUndo(result.undo));
     },
-    undo: sendUndo,
+    undo: (/** @type {() => unknown} */ reverse) => reverse(),
   });
 }

@@ -49,7 +49,7 @@ function tick(box, form) {
       showGone(isDone ? familyOf(row) : [row], isApplied);
     }
     refresh();
-  });
+  }, isDone ? box.ariaLabel ?? "" : tr("Task reopened"));
 }
 
 /** Send a form with `data-adds-to`, and empty it for the next task. @param {HTMLFormElement} form */

@@ -12,6 +12,7 @@ function startWorker(query = "") {
   const [listeners, sent, location] = [{}, [], new URL(`https://cloud.test/${query}`)];
   runInNewContext(SCRIPT, {
     SETTINGS: { offlineFiles: [], startPages: ["/mail"], offlinePage: "offline" },
+    AbortController,
     Response,
     URL,
     location,

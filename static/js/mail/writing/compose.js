@@ -6,6 +6,8 @@ import { newId } from "../../core/ids.js";
 import { clickedLink } from "../../core/leaving.js";
 import "../../core/people-field.js";
 import { persisting, upload } from "../../core/upload.js";
+import { permission, sendOrKeep } from "../../offline/actions.js";
+import { writtenMessage } from "../../offline/mail.js";
 import { HEADER_FIELDS, changeKind, loadKinds, setLocked, summarize } from "./answer.js";
 import { Attachments } from "./attachments.js";
 import { Autosave } from "./autosave.js";
@@ -423,9 +425,18 @@ export class ComposeForm {
   async #finish(url) {
     if (!this.#hasNews) {
       const data = this.#draft();
-      const answer = await repeating(() => this.#post(url, data));
+      const answer = await this.#postOrKeep(url, data);
       return answer.merged ? this.#merge(data, answer.merged) : answer.location;
     }
+  }
+
+  /** On a device with a copy, a message waits in the outbox if no server answers. @param {string} url @param {FormData} data */
+  async #postOrKeep(url, data) {
+    if (!permission.read() || url !== `${this.url}/send`) {
+      return repeating(() => this.#post(url, data));
+    }
+    const { result } = await sendOrKeep(writtenMessage(url, data, find("#editor").innerText), () => this.#post(url, data));
+    return result ?? { location: this.url };
   }
 
   /** @param {{ status: number, message: string }} error */

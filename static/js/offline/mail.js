@@ -1,0 +1,29 @@
+// The requests of mail's ordinary pages, as they wait in the outbox.
+
+import { tr, trn } from "../core/i18n.js";
+import { newId } from "../core/ids.js";
+
+/** @import { Wish } from "./actions.js" */
+
+/** @param {string} mailUrl @param {{ action: string, target?: string, messages: [string, number][] }} change @returns {Wish} */
+export function changeOfMessages(mailUrl, change) {
+  const count = change.messages.length;
+  const label = change.target === "archive"
+    ? trn("Archive {count} message", "Archive {count} messages", count)
+    : trn("Change {count} message", "Change {count} messages", count);
+  const hides = change.messages.map(([folder, uid]) => `${change.action} ${mailUrl}/${folder}/${uid}`);
+  return { url: `${mailUrl}/change`, fields: change, encoding: "json", label, hides };
+}
+
+/** @param {string} url @param {FormData} data @param {string} plainText @returns {Wish} */
+export function writtenMessage(url, data, plainText) {
+  /** @type {Record<string, string | string[]>} */
+  const fields = { text: "" };
+  for (const name of data.keys()) {
+    const values = data.getAll(name).filter((each) => typeof each === "string");
+    fields[name] = values.length === 1 ? values[0] : values;
+  }
+  delete fields.csrf;
+  delete fields.shows_merged; // No form is left to show changes from elsewhere, so the server has to refuse.
+  return { url, fields, encoding: "multipart", label: tr("Mail"), plainText, afterConflict: { token: newId(), base: "" } };
+}
