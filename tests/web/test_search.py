@@ -56,12 +56,23 @@ class SearchCase(ApiCase):
 class PageTests(SearchCase):
     async def test_results_of_all_features_lead_to_their_pages(self):
         page = await self.page("/search?q=COM%C3%89T")
-        headings = ["People", "Files", "Mail", "Channels", "Messages"]
-        self.assertEqual(re.findall(r"<h2[^>]*>(\w+)", page), headings)
+        headings = ["Users and groups", "Files", "Mail", "Channels", "Chat messages"]
+        self.assertEqual(re.findall(r"<h2[^>]*>([^<]+)", page), headings)
         self.assertIn("A &lt;b&gt;<mark>comet</mark>&lt;/b&gt;!", page)
         self.assertEqual(len(links(page)), 6)
         for address in links(page):
             self.assertIn("comet", (await self.page(address)).lower())
+
+    async def test_related_kinds_share_a_tab(self):
+        for kind, sections in ("chat", ["channel", "message"]), ("message", ["message"]):
+            page = await self.page(f"/search?q=comet&kind={kind}")
+            tabs = page.partition('class="tabs"')[2].partition("</nav>")[0]
+            self.assertEqual(
+                re.findall(r">(\w+)</a>", tabs),
+                ["All", "People", "Files", "Mail", "Chat", "Calendar"],
+            )
+            self.assertIn('aria-current="page">Chat', tabs)
+            self.assertEqual(re.findall(r'<h2 id="kind-(\w+)', page), sections)
 
     async def test_suggestions_begin_with_the_feature_of_the_page(self):
         part = await self.page("/search/suggestions?q=comet&first=mail")

@@ -116,10 +116,11 @@ class Search:
         kind: str = "",
         after: str = "",
         scopes: Collection[str] | None = None,
+        among: Collection[str] = (),
     ) -> list[Section]:
         """Return up to `limit` results of each kind, or only of `kind`. `after` is a `Found.next`.
 
-        Raises BadQuery if there is no such kind.
+        `among` restricts the search to some kinds. Raises BadQuery if there is no such kind.
         """
         if kind not in (names := ["", *(each.name for each in self.kinds())]):
             raise BadQuery(tr("The kinds of results are {kinds}.", kinds=", ".join(names[1:])))
@@ -129,7 +130,7 @@ class Search:
         return await gather(
             self._wait(each, feature.search(user, query, limit, each, after if kind else ""))
             for each, feature in self.kinds(scopes).items()
-            if kind in ("", each.name)
+            if kind in ("", each.name) and (not among or each.name in among)
         )
 
     async def find_as(

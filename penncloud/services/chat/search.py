@@ -56,7 +56,7 @@ from penncloud.services.identity.profiles import Person, Persons
 from penncloud.services.identity.user_names import user_name
 
 CHANNEL: Final = ResultKind("channel", tr("Channels"), "channel")
-MESSAGE: Final = ResultKind("message", tr("Messages"), "chat")
+MESSAGE: Final = ResultKind("message", tr("Chat messages"), "chat")
 
 # Of the channels that the user has not joined, those among so many names are searched.
 MAX_CHANNELS: Final = 1000

@@ -6,6 +6,7 @@ place of each hit is checked before anything else of it is used, and what remain
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final, TypeVar
@@ -27,6 +28,7 @@ from penncloud.services.files.home.places import Place
 from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.search.word_index import document_id, is_complete
 from penncloud.services.files.service import Files
+from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import Entry, Folder
 from penncloud.services.files.tree.lookups import Locator, read_entries
 
@@ -44,6 +46,10 @@ _MIN_PAGE: Final = 16
 _MAX_PAGE: Final = 250
 _TEXTS_AT_ONCE: Final = 8
 _PART_CHARS: Final = 1000
+# A snippet is a piece of one line, which a parser of Markdown would not understand.
+_BLOCK_MARKS: Final = re.compile(r"(?<![^\s…])(?:#{1,6}|[-*] \[[ xX]\]|\||:?-{3,}:?|```\w*)(?: |$)")
+_EMPHASIS: Final = re.compile(r"(?<!\w)(\*{1,3}|_{1,2}|~~|`)(\S|\S.*?\S)\1(?!\w)")
+_LINK: Final = re.compile(r"!?\[([^\]]*)\]\([^)]*(?:\)|(?=…$))")
 
 _T = TypeVar("_T")
 # What an owner shares with the user, by id, as the user sees it in the root.
@@ -205,9 +211,18 @@ def _matching(candidates: Sequence[Hit], texts: Sequence[str], query: SearchQuer
     for each, text in zip(candidates, texts, strict=True):
         for part in (*_likely_part(text, query), text):
             if query.is_in(f"{each.entry.name} {part}"):
-                hits.append(Hit(each.folder, each.entry, snippet(part, query)))
+                hits.append(Hit(each.folder, each.entry, _snippet(each.entry, part, query)))
                 break
     return hits
+
+
+def _snippet(entry: Entry, text: str, query: SearchQuery) -> str:
+    line = snippet(text, query)
+    if not is_markdown(entry.name):
+        return line
+    plain = _EMPHASIS.sub(r"\2", _LINK.sub(r"\1", _BLOCK_MARKS.sub("", line)))
+    # The words can be in the address of a link.
+    return line if query.is_in(line) and not query.is_in(plain) else plain
 
 
 def _likely_part(text: str, query: SearchQuery) -> list[str]:

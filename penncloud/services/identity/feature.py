@@ -62,7 +62,7 @@ from penncloud.services.identity.rows import (
 from penncloud.services.identity.services import IdentityServices
 from penncloud.services.identity.user_names import user_name
 
-PERSON: Final = ResultKind("person", tr("People"), "account", scope=ACCOUNT_SCOPE)
+PERSON: Final = ResultKind("person", tr("Users and groups"), "account", scope=ACCOUNT_SCOPE)
 # Further people that a search reads, because some are disabled or lack one of the other words.
 _SPARE: Final = 40
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Final
 
-from attrs import evolve
+from attrs import evolve, frozen
 from msgspec import Meta
 
-from penncloud.platform.i18n import message_of, translate
+from penncloud.platform.i18n import message_of, tr, translate
 from penncloud.services.base.search import MAX_RESULTS, Report, report
+from penncloud.services.base.search_results import ResultKind
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery, highlight, parse_search
 from penncloud.web.core.api import ANY_SCOPE, Call, Endpoints
 from penncloud.web.core.application import Application
@@ -22,6 +23,23 @@ _ON_OVERVIEW: Final = 8
 _ON_PAGE: Final = 50
 _GUEST_SCOPES: Final = ("files", "chat", "calendars")
 
+
+@frozen
+class _Tab:
+    """Kinds of results that share a tab. Addresses have its `name` in the place of a kind."""
+
+    name: str
+    label: str
+    kinds: tuple[str, ...]
+    page: str = ""
+
+
+_SHARED_TABS: Final = (
+    _Tab("people", tr("People"), ("person", "contact")),
+    _Tab("chat", tr("Chat"), ("channel", "message")),
+    _Tab("calendar", tr("Calendar"), ("event", "task")),
+)
+
 api = Endpoints(ANY_SCOPE)
 
 
@@ -29,14 +47,24 @@ def _scopes(request: WebRequest) -> tuple[str, ...] | None:
     return _GUEST_SCOPES if request.login.is_guest else None
 
 
+def _tab_of(kind: ResultKind) -> _Tab:
+    own = _Tab(kind.name, kind.label, (kind.name,), kind.page)
+    return next((each for each in _SHARED_TABS if kind.name in each.kinds), own)
+
+
 class SearchPages(Pages):
     async def page(self, request: WebRequest) -> bytes:
-        """Return some results of each kind, or a page of one `kind`."""
+        """Return some results of each kind, or a page of one `kind` or tab."""
         kind, after = request.query.text("kind", ""), request.query.text("after", "")
         kinds = self._cloud.search.kinds(_scopes(request))
-        values = await self._find(request, _ON_PAGE if kind else _ON_OVERVIEW, kind, after)
+        tabs = list(dict.fromkeys(map(_tab_of, kinds)))
+        shared = next((each for each in _SHARED_TABS if each.name == kind), None)
+        if shared:
+            values = await self._find(request, _ON_PAGE, among=shared.kinds)
+        else:
+            values = await self._find(request, _ON_PAGE if kind else _ON_OVERVIEW, kind, after)
         return self._context.page(
-            request, "search/results.html", kinds=kinds, kind=kind, after=after, **values
+            request, "search/results.html", tabs=tabs, kind=kind, after=after, **values
         )
 
     async def suggestions(self, request: WebRequest) -> bytes:
@@ -47,7 +75,12 @@ class SearchPages(Pages):
         return self._context.page(request, "search/suggestions.html", **values)
 
     async def _find(
-        self, request: WebRequest, limit: int, kind: str = "", after: str = ""
+        self,
+        request: WebRequest,
+        limit: int,
+        kind: str = "",
+        after: str = "",
+        among: tuple[str, ...] = (),
     ) -> dict[str, Any]:
         text = request.query.text("q", "")
         try:
@@ -55,7 +88,13 @@ class SearchPages(Pages):
         except BadQuery as error:
             query, notes = parse_search(""), [message_of(error)]
         sections = await self._cloud.search.find(
-            request.login.name, query, limit, kind=kind, after=after, scopes=_scopes(request)
+            request.login.name,
+            query,
+            limit,
+            kind=kind,
+            after=after,
+            scopes=_scopes(request),
+            among=among,
         )
         return {
             "query": text,
