@@ -18,6 +18,11 @@ def row(page: Page, name: str) -> Locator:
     return page.locator(f'tr[data-name="{name}"]:visible')
 
 
+def choose_new(page: Page, item: str) -> None:
+    page.get_by_role("button", name="New", exact=True).click()
+    page.locator("#new-menu").get_by_role("button", name=item).click()
+
+
 def store_files(user: ScriptlessUser, files: Mapping[str, bytes]) -> None:
     """Store contents by their paths. A path with a final slash is a folder, and precedes its files."""
     ids = {"": ROOT}

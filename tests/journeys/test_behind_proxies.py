@@ -13,7 +13,7 @@ from playwright.sync_api import expect
 from tests.journeys.browser import wait_for
 from tests.journeys.chat_case import ChatCase, message, post
 from tests.journeys.document_case import DocumentJourney, wait_for_state
-from tests.journeys.files_case import row
+from tests.journeys.files_case import choose_new, row
 from tests.journeys.journey import PASSWORD
 from tests.journeys.scriptless import signed_up
 from tests.processes.cluster import RunningCluster
@@ -101,7 +101,7 @@ class ProxyJourney(DocumentJourney, ChatCase):
         (path := Path(self.mktemp()).with_name(name)).write_bytes(content)
         ann.page.goto(f"{self.url}/files/")
         with ann.page.expect_file_chooser() as chooser:
-            ann.page.get_by_role("button", name="Upload", exact=True).first.click()
+            choose_new(ann.page, "Upload files")
         chooser.value.set_files([path])
         expect(row(ann.page, name)).to_be_visible()
         self.assert_is_public(

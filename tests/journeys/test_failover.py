@@ -11,6 +11,7 @@ from pathlib import Path
 from playwright.sync_api import Page, expect
 
 from tests.journeys.browser import Visitor, wait_for
+from tests.journeys.files_case import choose_new
 from tests.journeys.journey import Journey
 from tests.journeys.relay import LosingRelay
 from tests.journeys.shared import VisitedCluster
@@ -84,7 +85,7 @@ class ProxyJourney(Journey):
                 file.write(chunk)
         self.addCleanup(path.unlink)
         with page.expect_file_chooser() as chooser:
-            page.get_by_role("button", name="Upload", exact=True).click()
+            choose_new(page, "Upload files")
         chooser.value.set_files([path])
         page.wait_for_function(_HAS_SENT_A_PART)
         return digest.hexdigest()

@@ -11,7 +11,7 @@ from zipfile import ZipFile
 from playwright.sync_api import Page, expect
 
 from tests.journeys.browser import Visitor
-from tests.journeys.files_case import FilesCase, row
+from tests.journeys.files_case import FilesCase, choose_new, row
 from tests.tiers import second_tier
 
 
@@ -215,7 +215,7 @@ class FilesJourney(FilesCase):
         for name, content in files.items():
             (folder / name).write_bytes(content)
         with page.expect_file_chooser() as chooser:
-            page.get_by_role("button", name="Upload", exact=True).click()
+            choose_new(page, "Upload files")
         chooser.value.set_files([folder / name for name in files])
 
     def download(self, visitor: Visitor, name: str) -> str:
@@ -236,7 +236,7 @@ class FilesJourney(FilesCase):
             return archive.namelist()
 
     def ask_for_folder(self, page: Page, name: str) -> None:
-        page.get_by_role("button", name="New folder").click()
+        choose_new(page, "New folder")
         page.get_by_role("dialog").get_by_role("textbox").fill(name)
         page.get_by_role("dialog").get_by_role("button", name="Create").click()
 

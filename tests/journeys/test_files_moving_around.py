@@ -8,7 +8,7 @@ from pathlib import Path
 from playwright.sync_api import Locator, Page, Route, expect
 
 from tests.journeys.browser import intercept
-from tests.journeys.files_case import FilesCase
+from tests.journeys.files_case import FilesCase, choose_new
 from tests.tiers import second_tier
 
 _DROP = """(target) => {
@@ -129,8 +129,7 @@ class MovingAroundJourney(FilesCase):
         (folder / "day 1" / "noon").mkdir(parents=True)
         (folder / "day 1" / "noon" / "lunch.txt").write_text("soup")
         with page.expect_file_chooser() as chooser:
-            page.get_by_role("button", name="Actions for this folder").click()
-            page.get_by_role("button", name="Upload folder").click()
+            choose_new(page, "Upload folder")
         chooser.value.set_files(folder)
         expect(row(page, "Trip").locator(".size")).to_have_text("4 B")
         stored = page.request.get(self.origin(visitor) + "/files/Box/Trip/day%201/noon/lunch.txt")

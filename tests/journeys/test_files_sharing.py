@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import FilePayload, expect
 
-from tests.journeys.files_case import FilesCase
+from tests.journeys.files_case import FilesCase, choose_new
 from tests.journeys.scriptless import (
     in_session_of,
 )
@@ -58,14 +58,14 @@ class SharingJourney(FilesCase):
             page.get_by_label("Access of max").select_option("view")
         expect(page.get_by_label("Access of max")).to_have_value("view")
         self.check_page(linda)
-        # Max sees the button only in folders that he can change.
-        upload = max_.page.get_by_role("button", name="Upload", exact=True)
+        # Max can use the button only in folders that he can change.
+        upload = max_.page.get_by_role("button", name="New", exact=True)
         max_.page.reload()
-        expect(upload).to_be_hidden()
+        expect(upload).to_be_disabled()
         max_.page.get_by_role("navigation", name="Folders").get_by_role("link").click()
-        expect(upload).to_be_visible()
+        expect(upload).to_be_enabled()
         max_.page.locator('tr[data-name="Regatta"] .name a').click()
-        expect(upload).to_be_hidden()
+        expect(upload).to_be_disabled()
         self.assertIn("start.txt", in_session_of(max_).go("/file/recent"))
 
         guest = self.new_visitor("guest")
@@ -87,7 +87,7 @@ class SharingJourney(FilesCase):
         self.cluster.penncloud("group", "set", "jury", "--folder")
         page = perpetua.page
         page.goto(self.origin(perpetua) + "/files/")
-        page.get_by_role("button", name="New folder").click()
+        choose_new(page, "New folder")
         page.get_by_label("Name", exact=True).fill("Drafts")
         page.keyboard.press("Enter")
         page.get_by_role("button", name="Share Drafts").click()

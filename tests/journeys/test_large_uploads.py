@@ -9,6 +9,7 @@ from pathlib import Path
 from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
+from tests.journeys.files_case import choose_new
 from tests.journeys.journey import Journey
 from tests.journeys.relay import LosingRelay
 from tests.tiers import second_tier
@@ -43,7 +44,7 @@ class LargeUploadJourney(Journey):
 
     def choose_file(self) -> None:
         with self.page.expect_file_chooser() as chooser:
-            self.page.get_by_role("button", name="Upload", exact=True).click()
+            choose_new(self.page, "Upload files")
         chooser.value.set_files([self.path])
 
     def start(self) -> None:

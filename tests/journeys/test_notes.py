@@ -5,6 +5,7 @@ from __future__ import annotations
 from playwright.sync_api import expect
 
 from tests.journeys.document_case import wait_for_state
+from tests.journeys.files_case import choose_new
 from tests.journeys.journey import Journey
 from tests.tiers import second_tier
 
@@ -21,7 +22,7 @@ class NotesJourney(Journey):
         page, files = visitor.page, self.origin(visitor) + "/files/"
         page.on("dialog", lambda dialog: dialog.accept())
         page.goto(files)
-        page.get_by_role("button", name="New document").click()
+        choose_new(page, "New document")
         page.get_by_role("dialog").get_by_label("Name").fill("Plan")
         page.keyboard.press("Enter")
         use_plain_editor(page)
@@ -52,7 +53,7 @@ class NotesJourney(Journey):
         self.assertIn("Tuesday", page.request.get(files + "Plan (version of notker).md").text())
 
         page.goto(files)
-        page.get_by_role("button", name="New document").click()
+        choose_new(page, "New document")
         page.get_by_role("dialog").get_by_label("Name").fill("Costs.csv")
         page.keyboard.press("Enter")
         use_plain_editor(page)

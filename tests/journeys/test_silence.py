@@ -4,6 +4,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
 from tests.journeys.editor_case import EditorJourney
+from tests.journeys.files_case import choose_new
 from tests.journeys.mail_case import MailCase
 from tests.journeys.relay import Relay
 from tests.tiers import second_tier
@@ -53,7 +54,7 @@ class SilenceJourney(MailCase):
         calendar.get_by_role("link", name="New event").click()
         calendar.get_by_label("Title").fill("Only once")
         with files.expect_file_chooser() as chooser:
-            files.get_by_role("button", name="Upload", exact=True).click()
+            choose_new(files, "Upload files")
 
         chooser.value.set_files({"name": "once.txt", "mimeType": "text/plain", "buffer": b"x"})
         mail.get_by_role("button", name="Send").click()

@@ -5,6 +5,7 @@ from playwright.sync_api import expect
 from tests.disasters import disaster
 from tests.journeys.browser import wait_for
 from tests.journeys.document_case import DocumentJourney, wait_for_state
+from tests.journeys.files_case import choose_new
 from tests.journeys.shared import SHARED
 from tests.services.sheets.workbooks import workbook
 from tests.tiers import second_tier
@@ -133,8 +134,7 @@ class SpreadsheetJourney(DocumentJourney):
     def open_new_spreadsheet(self, visitors):
         owner, page = visitors[0], visitors[0].page
         page.goto(self.origin(owner) + "/files")
-        page.get_by_role("button", name="Actions for this folder").click()
-        page.get_by_role("button", name="New spreadsheet").click()
+        choose_new(page, "New spreadsheet")
         page.get_by_role("textbox", name="Name").fill("Budget")
         page.keyboard.press("Enter")
         wait_for_grid(page)

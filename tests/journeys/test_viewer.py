@@ -135,7 +135,7 @@ class ViewerJourney(FilesCase):
             "silke", {"notes.txt": b"x", "Photographs of the summer/": b""}
         ).page
         page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
-        page.get_by_role("button", name="Actions for this folder").click()
+        page.get_by_role("button", name="New", exact=True).click()
         new, upload = (
             page.locator(f".menu [data-tool={tool}] svg").evaluate(_OUTLINE)
             for tool in ("new-folder", "upload-folder")

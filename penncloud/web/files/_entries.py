@@ -83,8 +83,12 @@ _ARCHIVES: Final = frozenset(
     {"zip", "gzip", "x-tar", "x-bzip2", "x-7z-compressed", "x-xz", "vnd.rar", "zstd"}
 )
 
-# By icon
+_ICONS_BY_SUFFIX: Final = {
+    **dict.fromkeys(("md", "markdown", "doc", "docx", "odt", "rtf"), "prose"),
+    **dict.fromkeys(("csv", "tsv", "xls", "xlsx", "xlsm", "ods"), "cells"),
+}
 ROOT_LABEL: Final = tr("Files")
+# By category
 _KINDS: Final = {
     "folder": tr("Folder"),
     "file": tr("File"),
@@ -270,6 +274,14 @@ def has_thumbnail(entry: Entry) -> bool:
 
 def icon(name: str, is_folder: bool) -> str:
     """Return the name of an entry's icon."""
+    _, dot, suffix = name.lower().rpartition(".")
+    if dot and not is_folder and suffix in _ICONS_BY_SUFFIX:
+        return _ICONS_BY_SUFFIX[suffix]
+    return category(name, is_folder)
+
+
+def category(name: str, is_folder: bool) -> str:
+    """Return folder, pdf, archive, text, image, audio, video or file."""
     if is_folder:
         return "folder"
     family, _, detail = media_type(name).partition("/")
@@ -288,7 +300,7 @@ def path_text(names: Sequence[str]) -> str:
 
 def kind_text(entry: Entry) -> str:
     """Return what an entry is, for example "Image (JPG)"."""
-    kind = translate(_KINDS[icon(entry.name, entry.is_folder)])
+    kind = translate(_KINDS[category(entry.name, entry.is_folder)])
     _, dot, extension = entry.name.rpartition(".")
     return f"{kind} ({extension.upper()})" if dot and not entry.is_folder else kind
 

@@ -46,8 +46,8 @@ from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import (
     FilePages,
+    category,
     describe,
-    icon,
     is_gallery,
     names_of,
     shows_tiles,
@@ -416,7 +416,7 @@ def _is_sheet(parts: Parts, entry: Entry) -> bool:
 
 def _is_text(entry: Entry) -> bool:
     """Return whether the name and size of a file suit the editor."""
-    return icon(entry.name, entry.is_folder) == "text" and entry.size <= MAX_NOTE_BYTES
+    return category(entry.name, entry.is_folder) == "text" and entry.size <= MAX_NOTE_BYTES
 
 
 def _url(opened: OpenLink[Read], names: Sequence[str] = ()) -> str:

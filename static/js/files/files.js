@@ -21,6 +21,8 @@ import { Uploads } from "./uploads.js";
 const REFRESH_MS = 250;
 
 const root = document.querySelector("[data-files]");
+// The button "New" of other pages leads here.
+const opensNewMenu = location.hash === "#new";
 const listing = new Listing(root);
 const folders = new Folders(listing, loadFailed);
 const changes = new Changes(listing, { showProblem, showProgress });
@@ -259,6 +261,20 @@ async function createAndOpen(url, title, value) {
   if (created) {
     location.assign(created.edit);
   }
+}
+
+const newButton = document.querySelector('.sidebar [popovertarget="new-menu"]');
+
+function followRights() {
+  newButton.disabled = root.matches('[data-read-only], [data-denied~="add"]');
+}
+
+followRights();
+listing.addEventListener("loaded", followRights);
+folders.addEventListener("chosen", followRights);
+if (opensNewMenu) {
+  newButton.focus();
+  newButton.click();
 }
 
 const activityUrl = () => `/file/activity?${new URLSearchParams({ folder: listing.folder })}`;

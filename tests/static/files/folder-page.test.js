@@ -143,7 +143,7 @@ test("a folder of another device appears, and its name is taken", async (t) => {
   const tab = await user.open("/files/");
   await user.call("MKCOL", "/dav/Plans");
   await tab.shows(NAMES, ["Plans"]);
-  await tab.write("«New folder»Plans«Create»");
+  await tab.write("«New»«New folder»Plans«Create»");
   await tab.find("dialog [role=alert]", "Plans");
   await tab.click("Cancel");
   await tab.shows(NAMES, ["Plans"]);
