@@ -231,7 +231,7 @@ def _task_result(
     if not _matches(item, "VTODO", query):
         return None
     task = Task.of(view, item)
-    place = [view.shown_title, trc("task", "Done")] if task.is_done else [view.shown_title]
+    place = [view.list_title, trc("task", "Done")] if task.is_done else [view.list_title]
     return Result(
         TASK.name,
         task.title or translate(tr("Untitled")),

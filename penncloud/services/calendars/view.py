@@ -263,6 +263,12 @@ class CalendarView(Generic[_Checked_co]):
         return given if title == given else title
 
     @property
+    def list_title(self) -> str:
+        """The title as a list of tasks."""
+        is_first = self.is_own and self.collection.name == DEFAULT
+        return tr("My tasks") if is_first and self.title == _DEFAULT_TITLE else self.shown_title
+
+    @property
     def has_birthdays(self) -> bool:
         return self.collection.properties.get(SOURCE) == FROM_CONTACTS
 

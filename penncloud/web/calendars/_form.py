@@ -303,6 +303,7 @@ class EventForm(Pages):
             nonce=self._context.environment.entropy(16).hex(),
             calendars=[each for each in views if each.can_write and "VEVENT" in each.kinds],
             rooms={} if request.login.is_guest else await rooms_by_address(self._context),
+            has_other_zone=typed.when.zone != str(time_zone(request)) and not typed.when.all_day,
             zones=city_zones(),
             has_meetings=not request.login.is_guest and await self._cloud.meetings.is_offered(),
             embedded=[x for x in attachments_of(event.component) if not x.url] if event else [],

@@ -92,7 +92,7 @@ class TaskLists(Pages):
             **await self.frame(overview, listed),
             view=view,
             key=key,
-            heading=shown[0].shown_title if key else _VIEWS[view],
+            heading=shown[0].list_title if key else _VIEWS[view],
             are_done=bool(are_done),
             groups=[(x, list(some)) for x, some in groupby(families(listed), overview.heading)],
             parents={row.id: row.title for some in overview.rows.values() for row in some},

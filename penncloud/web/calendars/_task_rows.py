@@ -89,7 +89,7 @@ def row_of(task: Task, zone: tzinfo, color: str, domain: str) -> TaskRow:
         due_s=due_s,
         priority=priority,
         assignees=tuple(todo_details.assignees_of(content, domain) if view.is_of_group else ()),
-        calendar=view.shown_title,
+        calendar=view.list_title,
         color=color,
         is_done=task.is_done,
         is_private=content.is_private,
@@ -138,7 +138,7 @@ def tasks_for_grid(rows: Sequence[TaskRow], today: date) -> list[dict[str, Any]]
             entries.append(entry)
         else:
             title = tr("More overdue tasks") if is_overdue else tr("More tasks")
-            same[-1].update(title=translate(title), url="/tasks")
+            same[-1].update(title=translate(title), url="/tasks", canReschedule=False)
     return entries
 
 
@@ -159,6 +159,7 @@ def _entry(row: TaskRow, due: Time, *, is_overdue: bool) -> dict[str, Any]:
         "note": ", ".join(map(translate, (kind, row.calendar))),
         "repeats": False,
         "canMove": False,
+        "canReschedule": row.can_tick and not row.repeats,
         "isTask": True,
         "url": row.url,
     }

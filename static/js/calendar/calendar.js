@@ -9,6 +9,7 @@ import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll
 import { showNotice } from "../core/notice.js";
 import { onSwipe } from "../core/swipe.js";
 import { openTask } from "../tasks/dialog.js";
+import { formThatSets } from "../tasks/edits.js";
 import { beginLoading, changes, expected, isSending, perform, presentOf, showResult } from "./changes.js";
 import { addDays, addMonths, startOfWeek } from "./dates.js";
 import { answering, changeOfForm, deletionOf, pathOf } from "./effects.js";
@@ -195,6 +196,12 @@ function locate(address) {
   return event ? presentPath(event, pathname) : address;
 }
 
+/** An overdue task is among those of the whole day, even if it has a time. */
+function reschedule({ url, allDay }, { start }) {
+  const time = allDay ? { keeps_time: "yes" } : { due_time: start.slice(11, 16) };
+  return postForm(url, formThatSets({ due_date: start.slice(0, 10), ...time }));
+}
+
 async function move(event, times) {
   const scope = (times.start !== event.start || times.end !== event.end) && (await scopeOf(event));
   if (!scope) {
@@ -203,8 +210,8 @@ async function move(event, times) {
   }
   perform({
     effects: [[event.url, event, { ...event, ...times }]],
-    send: () => post(event, event.moveUrl, { ...times, scope }),
-    text: tr("Event moved"),
+    send: () => (event.isTask ? reschedule(event, times) : post(event, event.moveUrl, { ...times, scope })),
+    text: event.isTask ? tr("Task saved") : tr("Event moved"),
     canUndo: true,
   });
 }
@@ -272,8 +279,6 @@ document.addEventListener("click", (event) => {
     panel.open(link.href, link.ariaLabel ?? (link.querySelector(".title") ?? link).textContent);
   }
 });
-
-byId("date").addEventListener("change", ({ target }) => target.validity.valid && target.value && goTo(target.value));
 
 onSwipe(period, {
   selector: "#grid, #agenda",

@@ -48,7 +48,7 @@ function forLibrary(event) {
     start,
     end,
     allDay,
-    startEditable: canMove,
+    startEditable: canMove || Boolean(event.canReschedule),
     durationEditable: canMove,
     classNames: [shape, ...event.state.split(" ")].filter(Boolean),
     styles: [`--color:${event.color}`],
@@ -267,7 +267,7 @@ export class Grid {
     } else if (event?.canMove && !this.#nudged && !press.ctrlKey && !press.metaKey && ["e", "Delete", "Backspace"].includes(press.key)) {
       press.preventDefault();
       this.#actions[press.key === "e" ? "edit" : "remove"](event);
-    } else if (event?.canMove && press.shiftKey && press.key.startsWith("Arrow")) {
+    } else if ((event?.canMove || (event?.canReschedule && !press.altKey)) && press.shiftKey && press.key.startsWith("Arrow")) {
       press.preventDefault();
       const times = afterKey(this.#nudged ?? event, press, this.#shown.view);
       if (times) {

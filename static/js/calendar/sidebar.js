@@ -32,8 +32,16 @@ export function connectSidebar(goTo) {
   drawCalendars();
   changes.addEventListener("expected", drawCalendars);
   sidebar.addEventListener("change", ({ target }) => target instanceof HTMLInputElement && target.dataset.color && setShown(target));
-  return new SmallMonth(document.getElementById("small-month"), (/** @type {string} */ day) => {
+  /** @param {string} day */
+  const choose = (day) => {
     /** @type {HTMLElement | null} */ (sidebar.closest(":popover-open"))?.hidePopover();
     goTo(day);
+  };
+  const field = /** @type {HTMLInputElement} */ (document.getElementById("date"));
+  field.form?.addEventListener("submit", (event) => {
+    event.preventDefault();
+    field.form?.togglePopover(false);
+    choose(field.value);
   });
+  return new SmallMonth(document.getElementById("small-month"), choose);
 }

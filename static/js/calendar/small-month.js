@@ -56,7 +56,7 @@ export class SmallMonth {
     const start = startOfWeek(`${cursor.slice(0, 7)}-01`);
     const week = (number) => Array.from({ length: 7 }, (_, offset) => addDays(start, 7 * number + offset));
     this.#cursor = cursor;
-    this.#root.querySelector("h2").textContent = dayText(cursor, { month: "long", year: "numeric" });
+    this.#root.querySelector("h2 button").textContent = dayText(cursor, { month: "long", year: "numeric" });
     this.#table.replaceChildren();
     const head = this.#table.createTHead().insertRow();
     for (const day of week(0)) {

@@ -148,6 +148,9 @@ addEventListener("keydown", (event) => {
   if (!menu || (closest(event, FIELDS) && !(closest(event, OPEN) && event.key.startsWith("Arrow")))) {
     return;
   }
+  if (closest(event, "[type='date']")) {
+    return; // Its arrow keys change the day.
+  }
   const items = itemsOf(menu);
   const index = items.findIndex((each) => each === document.activeElement);
   const next = { ArrowDown: (index + 1) % items.length, ArrowUp: Math.max(index, 0) - 1, Home: 0, End: -1 }[event.key];

@@ -12,10 +12,11 @@ import { enhanceTask } from "./form.js";
 import { refresh } from "./parts.js";
 import { change, showResult } from "./requests.js";
 import { deleteRow } from "./rows.js";
+import { followViews, titleField } from "./views.js";
 
 /** @param {string} id */
 const byId = (id) => document.getElementById(id);
-const [menu, task, title] = [byId("task-menu"), byId("task"), byId("task-name")];
+const [menu, task] = [byId("task-menu"), byId("task")];
 const listDialog = /** @type {HTMLDialogElement} */ (byId("list-dialog"));
 /** @type {Drafts<import("./requests.js").Result>} What the page of a task leaves for its list to tell. */
 const results = new Drafts("task-result", { isPerTab: true });
@@ -45,6 +46,7 @@ menu?.addEventListener("click", ({ target }) => {
 listDialog.addEventListener("reset", () => listDialog.close());
 
 document.addEventListener("keydown", (event) => {
+  const title = titleField();
   if (event.key === "Escape" && event.target === title && !isComposing(event)) {
     title?.blur();
   } else if (shortcutKey(event) === "c" && !isTyping(event) && !event.ctrlKey && !event.metaKey && !event.altKey) {
@@ -53,6 +55,9 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
+if (byId("task-view")) {
+  followViews();
+}
 if (task) {
   enhanceTask(task, (result) => {
     results.save("", result);
