@@ -41,7 +41,7 @@ def mount(app: Application, context: WebContext) -> None:
     editor = EditorPages(context, feature.forms, feature.trash())
     answering = AnswerPages(context, feature.forms, feature.answers, feature.dates)
     results = ResultPages(context, feature)
-    context.navigation.add(tr("Forms"), "/forms", icon="chart")
+    context.navigation.add(tr("Forms"), "/forms", icon="form")
     context.events.add("form", FormTopic(feature.forms), guests=True)
     context.link_previews.add("/forms/", answering.describe)
     api.mount(app, context)

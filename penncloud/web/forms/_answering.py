@@ -63,7 +63,7 @@ class AnswerPages:
     async def describe(self, request: WebRequest, url: SplitResult) -> LinkPreview:
         form = (await self._forms.open(request.login.name, url.path.split("/")[2])).form
         is_open = form.is_open(self._context.environment.now())
-        return LinkPreview("chart", form.design.title, "" if is_open else tr("Closed"))
+        return LinkPreview("form", form.design.title, "" if is_open else tr("Closed"))
 
     async def show(self, request: WebRequest, address: str) -> bytes:
         access, receipt = (

@@ -32,6 +32,7 @@ from penncloud.web.core.security import local_path, needs_new_login
 # The page to open after the login. It is not in the mail, because a stranger can choose it.
 _TARGET_COOKIE: Final = "penncloud_guest_next"
 _TARGET_S: Final = 3600.0
+_MAX_NAMED: Final = 3  # shared items on the page of a valid link
 _FIELDS: Final[dict[str, str | Shown]] = {
     "full_name": tr("Your name"),
     "language": Shown(tr("Language"), lambda tag: tag and names_of(tag)[0]),
@@ -104,6 +105,8 @@ class GuestLogin(Pages):
         self, request: WebRequest, guest: Guest, code: str, target: str, problem: str = ""
     ) -> bytes:
         person = await self._cloud.people.get(guest.name)
+        reached = await self._cloud.guests.reached(guest.name)
+        items = [each for each in reached if each.path == target] or reached[:_MAX_NAMED]
         return self._page(
             request,
             "confirm",
@@ -111,6 +114,8 @@ class GuestLogin(Pages):
             problem,
             address=guest.address,
             code=code,
+            items=items,
+            owners=await self._cloud.people.get_many(each.owner for each in items),
             is_first=not await self._cloud.accounts.last_login(guest.name),
             full_name="" if guest.address.startswith(f"{person.full_name}@") else person.full_name,
             max_name_chars=MAX_FULL_NAME_CHARS,
