@@ -59,6 +59,8 @@ class SheetJourney(DocumentJourney):
         wait_for_state(page, "saved")
         stored = self.call(visitor, "GET", "/api/v1/cells?path=/Sums.xlsx&range=A1:A2")
         self.assertEqual(stored.json()["values"], [[20], [40]])
+        press(page, "ArrowUp", "A2")
+        expect(page.locator("[data-formula]")).to_have_text("A2 =A1*2")
 
     @second_tier
     def test_deleting_a_sheet_with_a_chart_asks_once(self):

@@ -13,6 +13,7 @@ import { SheetSession } from "./session.js";
 
 const session = new SheetSession(documentUrl, storageKey);
 const returned = new Drafts(`returned:${storageKey}:`);
+const closedParts = new Drafts(`closed-parts:${storageKey}:`, { isPerTab: true });
 const returnedNotice = root.querySelector('[data-tells="returned"]');
 const damageDialog = root.querySelector('[data-dialog="ask"]');
 /** The damage that the user has accepted, see `questionBefore`. */
@@ -131,7 +132,13 @@ function showUnconfirmed() {
 function showParts() {
   const [line, names] = [root.querySelector("[data-parts]"), partNames(session.workbook, hasUnknownColors ? [{ kind: "conditional_format" }] : [])];
   line.firstElementChild.textContent = tr("Kept in the file, but not shown here: {parts}.", { parts: names.join(", ") });
-  line.hidden = !names.length;
+  line.hidden = !names.length || closedParts.read("")?.text === line.firstElementChild.textContent;
+}
+
+function closeParts() {
+  closedParts.save("", { text: root.querySelector("[data-parts] span").textContent });
+  showParts();
+  focusGrid();
 }
 
 function onUnknownColor() {
@@ -179,6 +186,7 @@ opened.catch((error) => {
 
 showState(session, (/** @type {string} */ address) => `/f/${address}`);
 followReturns();
+root.querySelector("[data-parts] button").addEventListener("click", closeParts);
 session.on("state", showUnconfirmed);
 session.on("workbook", showParts);
 session.on("notice", (/** @type {string} */ text) => showNotice(text));

@@ -9,7 +9,7 @@ import { markComments } from "./comment-marks.js";
 import { drawConditionalFormats } from "./conditional-formats.js";
 import { connectFilling } from "./filling.js";
 import { markIgnoredTexts } from "./ignored-texts.js";
-import { connectEditor } from "./input.js";
+import { connectEditor, typedText } from "./input.js";
 import { addKeys } from "./keys.js";
 import { core, library, override, sheets, unitId } from "./library.js";
 import { kindOf } from "./notation.js";
@@ -64,7 +64,9 @@ function formatCells(view) {
   const locale = [`${language}-${country}`, "en-US", "de-DE"].find((each) => core.numfmt.format("0.0", 1.5, { locale: each })[1] === view.notation.point);
   view.get(library("sheets-numfmt").SheetsNumfmtCellContentController).setNumfmtLocal(locale);
   override(view.get(ui.IStatusBarService), "setState", (setState, sums) => {
-    return setState(sums && { ...sums, pattern: `[$-${locale}]${kindOf(sums.pattern ?? "") ? sums.pattern : "General"}` });
+    const areDates = kindOf(sums?.pattern ?? "") === "date";
+    const values = sums?.values.filter((/** @type {{func: string}} */ { func }) => !areDates || !["SUM", "AVERAGE"].includes(func));
+    return setState(sums && { ...sums, values, pattern: `[$-${locale}]${kindOf(sums.pattern ?? "") ? sums.pattern : "General"}` });
   });
   view.get(sheets.SheetInterceptorService).intercept(sheets.INTERCEPTOR_POINT.CELL_CONTENT, {
     displayOnly: true,
@@ -89,9 +91,10 @@ function refreshSums(view) {
   view.commands.onCommandExecuted((/** @type {any} */ { id }) => id === sheets.SetWorksheetRowCountMutation.id && refresh());
 }
 
-/** Tell the others, and screen readers, which cell is active. @param {View} view @param {any} session @param {HTMLElement} root */
+/** Tell the others, screen readers and the formula line which cell is active. @param {View} view @param {any} session @param {HTMLElement} root */
 function followSelection(view, session, root) {
   const [spoken, kept] = /** @type {HTMLElement[]} */ ([root.querySelector("[data-active-cell]"), root.querySelector("[data-kept]")]);
+  const [address, content] = root.querySelectorAll("[data-formula] > *");
   let [cursor, isDue] = ["", false];
   function tell() {
     isDue = false;
@@ -102,6 +105,8 @@ function followSelection(view, session, root) {
       if (spoken.textContent !== text) {
         spoken.textContent = text;
       }
+      address.textContent = `${columnName(column)}${row + 1}`;
+      content.textContent = typedText(view, row, column);
       const note = view.results.noteAt(sheet.id, row, column);
       kept.hidden = !note;
       if (kept.textContent !== note) {

@@ -19,6 +19,18 @@ const OPEN_RANGE = /"[^"]*"|'[^']*'|\[[^\]]*\]|(?<![\p{L}\w.$])(\$?[A-Z]{1,3}\$?
 /** @param {any} worksheet @param {number} row @param {number} column @returns {string} */
 export const formatAt = (worksheet, row, column) => worksheet.getComposedCellStyle(row, column).n?.pattern ?? "";
 
+/** Return the formula or value of a cell of the open sheet, as it is typed. @param {View} view @param {number} row @param {number} column */
+export function typedText(view, row, column) {
+  const sheet = view.sheet();
+  const formula = sheet && cellAt(sheet, row, column)?.f;
+  if (formula) {
+    return `=${formula}`;
+  }
+  const worksheet = view.book.getActiveSheet();
+  const value = valueOf(worksheet.getCellRaw(row, column));
+  return value === null ? "" : view.notation.toText(value, formatAt(worksheet, row, column));
+}
+
 /** Translate "summe(" or "wahr", unless the workbook defines that name. @param {View} view @param {string} word */
 function inEnglish(view, word) {
   const [name, bracket = ""] = word.toUpperCase().split(/(?=\()/);

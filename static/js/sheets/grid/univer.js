@@ -33,6 +33,31 @@ const RARE = [
   ..."financial logical text date lookup math statistical engineering information database".split(" ").map((kind) => `formula-ui.operation.insert-function.${kind}`),
 ];
 
+/** Our words for the menu of a cell. A field for the number stands between a text and its suffix. */
+const menuTexts = () => ({
+  insertRowsAbove: tr("Insert rows above:"),
+  insertRowsAfter: tr("Insert rows below:"),
+  insertColsLeft: tr("Insert columns left:"),
+  insertColsRight: tr("Insert columns right:"),
+  insertRowsAboveSuffix: " ",
+  insertRowsAfterSuffix: " ",
+  insertColsLeftSuffix: " ",
+  insertColsRightSuffix: " ",
+  deleteSelectedRow: tr("Delete rows"),
+  deleteSelectedColumn: tr("Delete columns"),
+  hideSelectedRow: tr("Hide rows"),
+  hideSelectedColumn: tr("Hide columns"),
+  showHideRow: tr("Show hidden rows"),
+  showHideColumn: tr("Show hidden columns"),
+  fitContent: tr("Fit to the contents"),
+  pasteValue: tr("Paste only values"),
+  pasteFormat: tr("Paste only formats"),
+  pasteFormula: tr("Paste only formulas"),
+  pasteColWidth: tr("Paste only column widths"),
+  pasteBesidesBorder: tr("Paste without borders"),
+  cancelFreeze: tr("Unfreeze"),
+});
+
 /** Add what screen readers need, and Univer's elements lack. @param {HTMLElement} container */
 function nameControls(container) {
   const all = (/** @type {string} */ selector) => container.querySelectorAll(selector);
@@ -49,6 +74,7 @@ export function startUniver(container, isCsv, onSwitchedOff) {
   const dark = matchMedia("(prefers-color-scheme: dark)");
   new MutationObserver(() => nameControls(container)).observe(container, { childList: true, subtree: true });
   const locales = { [locale]: core.mergeLocales(...texts.names.map(texts.require)) };
+  Object.assign(locales[locale]["sheets-ui"].rightClick, menuTexts());
   const univer = new core.Univer({ locale, locales, darkMode: dark.matches, logLevel: core.LogLevel.ERROR, logCommandExecution: false, undoRedoHistoryLimit: 20 });
   const off = [...NEVER, ...(isCsv ? NOT_IN_CSV : [])];
   const menu = Object.fromEntries([...off, ...RARE].map((id) => [id, { hidden: true }]));
