@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 from tests.journeys.browser import PHONE
 from tests.journeys.scriptless import in_session_of
 from tests.journeys.test_calendar_planning import CalendarCase
+from tests.tiers import second_tier
 
 
 class TaskJourney(CalendarCase):
@@ -45,3 +46,26 @@ class TaskJourney(CalendarCase):
         ends = titles.evaluate_all("all => all.map(each => each.getBoundingClientRect().right)")
         self.assertLess(max(ends), PHONE[0])
         self.assertIn("X-APPLE-SORT-ORDER:7", self.exported(visitor))
+
+    @second_tier
+    def test_a_task_moves_in_the_week_and_views_change_without_a_reload(self):
+        visitor = self.new_user("tom.tasks")
+        page = visitor.page
+        self.add(in_session_of(visitor), "Taxes", "DUE;VALUE=DATE:20370304", kind="VTODO")
+        self.open_week(visitor)
+        page.get_by_role("button", name="Taxes").press("Shift+ArrowRight")
+        self.wait_until_stored(visitor, "DUE;VALUE=DATE:20370305")
+
+        page.locator(".apps").get_by_role("link", name="Tasks").click()
+        page.wait_for_url("**/tasks")
+        visitor.slow_down()
+        page.evaluate("window.isSamePage = true")
+        page.locator("#task-name").fill("Milk")
+        page.locator("#tasks-today").click()
+        expect(page.get_by_text("Nothing is due today")).to_be_visible()
+        page.locator("#task-name").press("Enter")
+        page.locator("#task-lists").get_by_role("link", name="My tasks").click()
+        expect(page.locator("#task-list .title")).to_have_text(["Milk", "Taxes"])
+        page.go_back()
+        expect(page.locator("#task-list .title")).to_have_text(["Milk"])
+        self.assertTrue(page.evaluate("window.isSamePage"))

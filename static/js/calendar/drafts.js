@@ -19,6 +19,8 @@ export function hasDraft(url) {
   return Boolean(draft) && !sending.has(draft);
 }
 
+const foldedValues = (form) => String([...form.querySelectorAll(".more-options [name]")].map(({ value, checked }) => [value, checked]));
+
 /** A draft also has the values on which it is based, so the server notices what others have changed since. */
 function restore(form, draft, skipped) {
   for (const field of form.elements) {
@@ -48,7 +50,11 @@ export function keepDraft(form, url) {
     save();
   } else if (hasDraft(url)) {
     const hasChosenTime = new URL(url, location.href).searchParams.has("start");
+    const before = foldedValues(form);
     restore(form, new URLSearchParams(drafts.read(key)), ["csrf", ...(hasChosenTime ? TIMES : [])]);
+    if (foldedValues(form) !== before) {
+      form.querySelector(".more-options").open = true;
+    }
     note.hidden = false;
   }
   // The field for people also reports input when it turns its first text into chips.

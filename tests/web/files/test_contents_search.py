@@ -68,6 +68,15 @@ class FindingTests(SearchCase):
         self.assertIn("The centrifuge in Zürich needs", result.snippet)
         self.assertIn("Q1 #1.docx", await self.words("sam", result.url))
 
+    async def test_snippet_of_a_document_has_no_marks(self):
+        text = b"# Plan\n- [x] **Buy** a [lens](https://shop.example) for `a_b_c`, 2 * 3 * 4 in C# now"
+        await self.put("sam", "a.md", text)
+        await self.wait()
+        [result] = (await self.search("sam", "plan")).results
+        self.assertEqual(result.snippet, "Plan Buy a lens for a_b_c, 2 * 3 * 4 in C# now")
+        [result] = (await self.search("sam", "shop")).results
+        self.assertIn("shop.example", result.snippet)
+
     async def test_page_marks_the_words_and_escapes_the_text(self):
         await self.put("sam", "a.txt", b"<i>cold</i> room")
         await self.wait()
