@@ -2,6 +2,7 @@
 
 import html
 import json
+import re
 from datetime import UTC, datetime
 from urllib.parse import quote
 
@@ -101,6 +102,13 @@ class FileTests(GuestCase):
         self.share(more="role=edit&note=See+page+2&expires=2099-05-04")
         [(_, _, text)] = self.mails
         self.assertRegex(text, "(?s)ends after .*2099.*Note from Ann Ash.*See page 2")
+
+    def test_only_a_valid_link_tells_who_has_shared_what(self):
+        self.share()
+        link = re.search(r"/guest/login\?\S+", self.mails[0][2])[0]
+        self.assertRegex(self.send("eve", f"GET {link}").body, "ann.* has shared <bdi>“Lab”")
+        wrong = link.replace("code=", "code=x")
+        self.assertNotIn("“Lab”", self.request("eve", f"GET {wrong}").body)
 
     def test_an_address_gets_one_mail_however_it_is_written(self):
         self.share("Gina Lee <GINA@Outside.example>; bob")

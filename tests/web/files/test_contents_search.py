@@ -69,7 +69,9 @@ class FindingTests(SearchCase):
         self.assertIn("Q1 #1.docx", await self.words("sam", result.url))
 
     async def test_snippet_of_a_document_has_no_marks(self):
-        text = b"# Plan\n- [x] **Buy** a [lens](https://shop.example) for `a_b_c`, 2 * 3 * 4 in C# now"
+        text = (
+            b"# Plan\n- [x] **Buy** a [lens](https://shop.example) for `a_b_c`, 2 * 3 * 4 in C# now"
+        )
         await self.put("sam", "a.md", text)
         await self.wait()
         [result] = (await self.search("sam", "plan")).results
