@@ -7,8 +7,9 @@ const OTHER_KEYS = [" ", "/", "?"];
 
 /** Return the field of the side panel if `element` is there, or if the panel covers the channel. */
 function fieldFor(element) {
+  const hasPanel = Boolean(document.querySelector(".side-panel"));
   const fields = [...document.querySelectorAll(".message-writing textarea")]
-    .filter((field) => getComputedStyle(field).visibility === "visible");
+    .filter((field) => !hasPanel || getComputedStyle(field).visibility === "visible");
   return element.closest(".side-panel") ? fields.at(-1) : fields[0];
 }
 

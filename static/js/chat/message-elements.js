@@ -100,7 +100,9 @@ export function arrange(list, firstUnread) {
       unused.delete(next);
     }
     message.classList.toggle("follows", wanted.length === 0 && continues(previous, message));
-    message.tabIndex = -1;
+    if (message.getAttribute("tabindex") !== "-1") {
+      message.tabIndex = -1;
+    }
     previous = message;
   }
   for (const separator of unused) {

@@ -37,6 +37,7 @@ export class MessageList extends EventTarget {
     this.position = new ScrollPosition(this.scroller, this.element, () => this.#moved(), signal);
     this.messages.forEach((message) => announceShown(personalize(message), channel));
     root.querySelector("[data-newest]").addEventListener("click", () => this.showNewest());
+    this.#arrange(); // before the first layout
     this.change(() => {});
   }
 
@@ -69,14 +70,18 @@ export class MessageList extends EventTarget {
     this.position.keep(() => {
       change();
       this.#trim();
-      arrange(this.element, this.firstUnread);
-      this.root.querySelector("[data-older-page]").hidden = !this.#older;
-      this.root.querySelector("[data-newer-page]").hidden = !this.#newer;
-      this.root.classList.toggle("is-past", Boolean(this.#newer));
-      this.root.querySelector("[data-empty]").hidden = Boolean(this.#older || this.#newer || this.element.querySelector(".message"));
+      this.#arrange();
       this.position.hasEnd = !this.#newer;
     });
     this.#moved();
+  }
+
+  #arrange() {
+    arrange(this.element, this.firstUnread);
+    this.root.querySelector("[data-older-page]").hidden = !this.#older;
+    this.root.querySelector("[data-newer-page]").hidden = !this.#newer;
+    this.root.classList.toggle("is-past", Boolean(this.#newer));
+    this.root.querySelector("[data-empty]").hidden = Boolean(this.#older || this.#newer || this.element.querySelector(".message"));
   }
 
   /** Show the changes of the feed that concern this list. */

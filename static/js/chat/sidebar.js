@@ -105,7 +105,8 @@ export class Sidebar extends EventTarget {
   #select(id, url) {
     this.#chosen = id;
     this.#markCurrent(url);
-    this.#root.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" });
+    // At once, it would cost a layout of a pane that is not finished.
+    requestAnimationFrame(() => this.#root.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" }));
   }
 
   #markCurrent({ pathname }) {
@@ -146,11 +147,14 @@ export class Sidebar extends EventTarget {
   #showCounts() {
     for (const link of this.links) {
       const { id } = link.dataset;
-      link.classList.toggle("has-news", this.#news.some((key) => key.startsWith(`chat/${id}/`)));
+      const news = this.#news.filter((key) => key.startsWith(`chat/${id}/`)).length;
+      link.classList.toggle("has-news", news > 0);
       if (id in this.#counts) {
         const { unread } = this.#counts[id];
         link.classList.toggle("unread", unread > 0);
-        link.querySelector("[data-count]").textContent = unread > MAX_COUNT ? `${MAX_COUNT}+` : unread;
+        // A blue badge counts the same as the one beside "Chat".
+        const count = unread && (news || unread);
+        link.querySelector("[data-count]").textContent = count > MAX_COUNT ? `${MAX_COUNT}+` : count;
       }
     }
   }
