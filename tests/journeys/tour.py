@@ -57,7 +57,7 @@ AREAS: Final = {
     "files": [
         *_pages("/files", "Photos/ lab/"),
         *_pages("/file", "recent shared shared-with-me storage trash search?q=turin"),
-        Stop("/files/", clicks=('[popovertarget="new-menu"]:visible', '[data-tool="new-folder"]')),
+        Stop("/files/", clicks=('[data-tool="new-folder"]',)),
         Stop("/files/budget-2026.csv?preview=1", ready=".viewer table"),
         Stop("/files/budget-2026.csv?open=1", ready='[data-grid][aria-busy="false"]'),
         Stop("/files/Photos/", clicks=('a[href*="turin-2"]',), opened=".viewer .next"),
