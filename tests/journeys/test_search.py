@@ -49,7 +49,7 @@ class SearchJourney(Journey):
         page.keyboard.press("Enter")
         expect(page.get_by_role("link", name="quokka is back")).to_be_visible()
         page.get_by_role("searchbox").fill("sabine.seeks@penncloud")
-        expect(page.get_by_role("heading", name="People")).to_be_visible()
+        expect(page.get_by_role("heading", name="Users and groups")).to_be_visible()
         self.check_page(sabine)
 
         page.goto(self.origin(sabine) + "/account")
