@@ -65,6 +65,10 @@ need_for_second_tier() {
         need dockerd docker.io "skipping the tests of the container"
         need nginx nginx-light "skipping the tests of the benchmarks and of proxies"
         need caddy caddy "skipping the test of proxies"
+        need slapd slapd "skipping the test with OpenLDAP"
+        need ldapmodify ldap-utils "skipping the tests with directories"
+        need samba "samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind" \
+            "skipping the test with Active Directory"
         need named bind9 "skipping tests with BIND"
         need unbound unbound "skipping the test of failing machines with real clients"
         need pdns_server "pdns-server pdns-backend-sqlite3" "skipping tests with PowerDNS"

@@ -62,6 +62,7 @@ _MODULES: Final = (
     "data.link",
     "people.oidc",
     "people.app",
+    "people.ldap",
     "data.note",
     "data.channel",
     "data.calendar",

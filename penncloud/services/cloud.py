@@ -25,6 +25,7 @@ from penncloud.services.health.feature import HealthFeature
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.public_links import LinkAdministration, LinkSource
 from penncloud.services.joining.feature import JoiningFeature
+from penncloud.services.ldap.feature import LdapFeature
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.list_feature import ListsFeature
@@ -51,6 +52,7 @@ FEATURES: Final = (
     BackupPlanFeature,
     HealthFeature,
     JoiningFeature,
+    LdapFeature,
     MovingFeature,
     LeavingFeature,
 )

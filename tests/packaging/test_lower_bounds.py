@@ -61,6 +61,7 @@ TESTS = {
     "web.dav.test_request_forms.PropertyFormTests": "defusedxml",
     "web.core.test_forms": "python-multipart",
     "web.admin.test_outdated_libraries.ComparisonTests": "packaging",
+    "web.admin.test_ldap": "sansldap",
     "web.nextcloud.test_push.SocketTests": "wsproto",
     "web.test_push.DeliveryTests": "http-ece joserfc",
     "web.account.test_two_factor": "jinja2 klein markupsafe segno werkzeug",

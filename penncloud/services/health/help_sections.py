@@ -69,6 +69,8 @@ SECTIONS: Final = {
     "cluster:DNS": "running/dns",
     "cluster:floating address": "running/floating-address",
     "health": "running/stolen#what-you-have-to-do",
+    "ldap": "running/ldap#if-something-fails",
+    "ldap:left-out": "running/ldap#names-that-are-taken",
     "mail": "running/mail-reports#warnings",
     "mail:smart host": "running/mail#smart-hosts",
     "moving": "running/move-in#if-something-fails",

@@ -31,6 +31,7 @@ from penncloud.services.identity.accounts import (
     NoSuchAccount,
     account_in,
     check_not_foreign,
+    get_account,
     is_valid_name,
 )
 from penncloud.services.identity.credentials import LAST_LOGIN
@@ -255,11 +256,16 @@ class UserAdministration:
         if name == actor and not enabled:
             raise OwnAccount
         account = await self._accounts.set_enabled(name, enabled)
-        await self._audit.record(actor, f"{'enable' if enabled else 'disable'} account", name)
-        await self._people.try_to_follow(name)
-        if not enabled:
-            await self._revocations.follow_disabling(account)
+        await self.follow_switch(actor, account)
         return account
+
+    async def follow_switch(self, actor: str, account: Account) -> None:
+        """Record that an account was enabled or disabled, and tell the features."""
+        action = "disable account" if account.disabled else "enable account"
+        await self._audit.record(actor, action, account.name)
+        await self._people.try_to_follow(account.name)
+        if account.disabled:
+            await self._revocations.follow_disabling(account)
 
     async def set_administrator(self, actor: str, name: str, administrator: bool) -> None:
         """Raises OwnAccount, AlwaysAdministrator."""
@@ -311,6 +317,7 @@ class UserAdministration:
         until then. Administrators who reset their own password stay logged in, to see the link.
         """
         if revokes and name != actor:
+            (await get_account(self._table, name)).check_password_is_local()
             await self.revoke(actor, name)
         token = await self._accounts.create_reset_token(name, actor, revokes=revokes)
         await self._audit.record(actor, "reset password", name)

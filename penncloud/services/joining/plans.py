@@ -412,6 +412,12 @@ class Planner:
             ) from error
 
 
+def name_for(text: str) -> str:
+    """Return the best name of a user or group for a name in another system, or ""."""
+    stems = [_stem(each) for each in latin_spellings(text) if as_name(each)]
+    return next(iter(_valid([text.lower(), *stems])), "")
+
+
 def _valid(names: Iterable[str]) -> list[str]:
     return list(filter(is_valid_name, dict.fromkeys(names)))
 

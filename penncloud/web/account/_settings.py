@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.edits import Base
-from penncloud.services.identity.accounts import AccountChanged
+from penncloud.services.identity.accounts import AccountChanged, ManagedByDirectory
 from penncloud.services.identity.logins.app_passwords import NewAppPassword, TooManyPasswords
 from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.identity.oidc.provider import plain_issuer
@@ -131,7 +131,7 @@ class AccountSettings(LoginSteps):
         revokes = bool(form.text("revoke", ""))
         try:
             account = await self._cloud.revocations.change_password(account, new, revokes=revokes)
-        except (AccountChanged, BadPassword) as error:
+        except (AccountChanged, BadPassword, ManagedByDirectory) as error:
             return await self._refuse(request, message_of(error))
         await self._begin_session(request, account)
         return see_other(request, f"/account?done={'revoked' if revokes else 'password-changed'}")

@@ -11,10 +11,11 @@ from penncloud.services.applications.clients import NoSuchApplication
 from penncloud.services.base.causes import translate_cause
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cluster.admin import NotApplicable
-from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
+from penncloud.services.identity.accounts import AccountLeaving, ManagedByDirectory, NoSuchAccount
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.services.joining.guests import NoSuchGuest
+from penncloud.services.ldap.settings import LdapRefused
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES
 from penncloud.store.client.directory import NoSuchNode
 from penncloud.web.admin._activity import AuditPages, JobPages
@@ -30,6 +31,7 @@ from penncloud.web.admin._groups import GroupPages
 from penncloud.web.admin._guests import GuestAdminPages
 from penncloud.web.admin._import import MAX_BODY_BYTES, ImportPages
 from penncloud.web.admin._layout import sidebar_groups
+from penncloud.web.admin._ldap import LdapPages
 from penncloud.web.admin._links import LinkPages
 from penncloud.web.admin._mail_queue import MailQueuePages
 from penncloud.web.admin._mail_reports import MailReportPages
@@ -52,6 +54,8 @@ _ERRORS: Final = {
     AlwaysAdministrator: 409,
     AccountLeaving: 409,
     NotApplicable: 409,
+    ManagedByDirectory: 409,
+    LdapRefused: 409,
 }
 
 
@@ -67,6 +71,17 @@ def mount(app: Application, context: WebContext) -> None:
     _mount_machines(get, post, context)
     _mount_data(get, post, context)
     _mount_guests(get, post, context)
+    _mount_ldap(get, post, context)
+
+
+def _mount_ldap(get: _Route, post: _Route, context: WebContext) -> None:
+    ldap = LdapPages(context)
+    get("/admin/ldap")(ldap.show)
+    post("/admin/ldap")(ldap.save)
+    get("/admin/ldap/preview")(ldap.preview)
+    post("/admin/ldap/start")(ldap.start)
+    post("/admin/ldap/discard")(ldap.discard)
+    post("/admin/ldap/disconnect")(ldap.disconnect)
 
 
 def _mount_guests(get: _Route, post: _Route, context: WebContext) -> None:

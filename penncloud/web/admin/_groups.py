@@ -12,6 +12,7 @@ from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.accounts import BadName, NoSuchAccount
 from penncloud.services.identity.groups import SET_FIELDS, BadGroup, GroupChanges
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.services.ldap.feature import LdapFeature
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
@@ -63,6 +64,7 @@ class GroupPages(AdminPages):
             "group",
             problem,
             group=group,
+            follows_directory=await cloud.feature(LdapFeature).admin.is_followed(group.name),
             base=base_to_show(values, request.form(), "quota"),
             members=await members_page(request, cloud.people, group),
             people=await cloud.people.get_many([*group.managers, *group.readers]),

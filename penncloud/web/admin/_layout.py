@@ -58,6 +58,7 @@ def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Entry]]:
         _Tab("users", tr("Users")),
         _Tab("guests", tr("Guests")),
         _Tab("addresses", tr("Addresses")),
+        _Tab("ldap", trc("LDAP", "Directory")),
     ]
     settings = [
         _Tab("settings", tr("General")),

@@ -7,7 +7,13 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from penncloud.services.identity.accounts import AccountLeaving, BadName, NameTaken, NoSuchAccount
+from penncloud.services.identity.accounts import (
+    AccountLeaving,
+    BadName,
+    ManagedByDirectory,
+    NameTaken,
+    NoSuchAccount,
+)
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount, User
 from penncloud.services.identity.logins.api_tokens import (
     ACCOUNT_SCOPE,
@@ -37,6 +43,7 @@ DELETION_REFUSED: Final = Refusal(409, "deletion_refused", DeletionRefused)
 _BAD_PASSWORD: Final = Refusal(409, "bad_password", BadPassword)
 _OWN_ACCOUNT: Final = Refusal(409, "own_account", OwnAccount)
 _LEAVING: Final = Refusal(409, "being_deleted", AccountLeaving)
+_MANAGED: Final = Refusal(409, "managed_by_directory", ManagedByDirectory)
 
 NewName = Annotated[
     str,
@@ -125,6 +132,7 @@ async def get_user(call: Call, name: Name) -> User:
     NO_SUCH_USER,
     _OWN_ACCOUNT,
     _LEAVING,
+    _MANAGED,
     Refusal(409, "always_administrator", AlwaysAdministrator),
 )
 async def change_user(call: Call, name: Name, body: UserChange) -> User:
@@ -143,7 +151,7 @@ async def change_user(call: Call, name: Name, body: UserChange) -> User:
     return await get_user(call, name)
 
 
-@api.route("PUT", "/users/{name}/password", NO_SUCH_USER, _BAD_PASSWORD, _LEAVING)
+@api.route("PUT", "/users/{name}/password", NO_SUCH_USER, _BAD_PASSWORD, _LEAVING, _MANAGED)
 async def set_password(call: Call, name: Name, body: NewPassword) -> None:
     """Set the password of a user, and end the user's sessions. Your own cannot be a common one."""
     await call.cloud.user_admin.set_password(
@@ -157,7 +165,7 @@ async def revoke_user(call: Call, name: Name) -> Revoked:
     return await call.cloud.user_admin.revoke(call.user, call.name(name))
 
 
-@api.route("POST", "/users/{name}/reset-link", NO_SUCH_USER, _LEAVING)
+@api.route("POST", "/users/{name}/reset-link", NO_SUCH_USER, _LEAVING, _MANAGED)
 async def create_reset_link(call: Call, name: Name) -> ResetLink:
     """Create a link with which a user can choose a new password within a day."""
     admin, cloud_url = call.cloud.user_admin, call.context.config.lb_url

@@ -82,6 +82,7 @@ from penncloud.web.files import _downloads
 from penncloud.web.nextcloud import _conditions, _parts
 from tests.harness.fuzzing import (
     calendars,
+    directories,
     lists_and_reports,
     moving,
     previews,
@@ -562,6 +563,7 @@ TARGETS = {
         Target(moving.outlook_item, moving.OUTLOOK_ITEMS, 64 * _KIB),
         Target(moving.imap_response, moving.IMAP_RESPONSES, 256 * _KIB),
         Target(moving.dav_listing, moving.DAV_LISTINGS, 64 * _KIB),
+        Target(directories.ldap_entry, directories.VALUES, 4 * _KIB),
         Target(lists_and_reports.member_file, lists_and_reports.MEMBERS, 64 * _KIB),
         Target(lists_and_reports.domain_report, lists_and_reports.DOMAIN_REPORTS, 256 * _KIB),
         Target(lists_and_reports.automatic_mail, lists_and_reports.AUTOMATIC_MAIL, 256 * _KIB),

@@ -73,6 +73,10 @@ PEOPLE = [
     only("POST /admin/settings sign_up=open&quota=1GB"),
     only("POST /admin/settings/meetings meeting_service=calls.test"),
     only("POST /admin/settings/parts chat=on"),
+    only("GET /admin/ldap(|/preview)"),
+    only("POST /admin/ldap( servers=127.0.0.1|/discard)"),
+    # This cloud has no directory, which only administrators get to know.
+    only("POST /admin/ldap/(start|disconnect)", status=409),
     only("GET /admin/appearance"),
     only("POST /admin/appearance name=Club&colour=990000"),
     only("POST /admin/settings/language language=de"),

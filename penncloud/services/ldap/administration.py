@@ -1,0 +1,203 @@
+"""What administrators do with the directory, in the console and with commands."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+from attrs import frozen
+
+from penncloud.platform.i18n import tr, trc
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.edits import Base
+from penncloud.services.base.migrations import VERSION_OF_0_7
+from penncloud.services.base.secrets import Held
+from penncloud.services.common import Common
+from penncloud.services.identity.groups import find_group
+from penncloud.services.ldap.entries import comparable
+from penncloud.services.ldap.following import FOLLOW_DIRECTORY
+from penncloud.services.ldap.links import Links
+from penncloud.services.ldap.plans import Plan, make_plan
+from penncloud.services.ldap.rows import (
+    CONSENT,
+    DRAFT,
+    GROUPS,
+    LDAP_ROW,
+    SETUP,
+    STATUS,
+    Consent,
+    Status,
+)
+from penncloud.services.ldap.settings import LdapRefused, Settings, Setup
+from penncloud.store.table import SubOperation
+
+
+@frozen
+class State:
+    """`version` changes with the setup and the draft."""
+
+    setup: Setup | None
+    draft: Setup | None
+    status: Status | None
+    version: str
+
+    @property
+    def latest(self) -> Setup | None:
+        return self.draft or self.setup
+
+
+class LdapAdministration:
+    """Methods raise LdapRefused and Unavailable, which is LdapUnavailable if the directory is the cause."""
+
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self._links = Links(common)
+        self._row = LDAP_ROW.open(common.table)
+
+    async def state(self) -> State:
+        setup, draft, status = await self._row.read_many((SETUP, DRAFT, STATUS))
+        return State(setup.value, draft.value, status.value, f"{setup.version}.{draft.version}")
+
+    async def setup(self) -> Setup:
+        if (setup := await self._row.get(SETUP)) is None:
+            raise LdapRefused(tr("no directory is set up"))
+        return setup
+
+    def prepare(self, settings: Settings, password: str, old: Setup | None) -> Setup:
+        """Check settings, and add the password. An empty one stands for that of `old`."""
+        settings = settings.tidied()
+        settings.check()
+        if not settings.bind_dn:
+            return Setup(settings)
+        if not password and _needs_password(settings, old):
+            raise LdapRefused(tr("enter the password of {name}", name=settings.bind_dn))
+        if old is not None and password in ("", old.password):
+            return Setup(settings, old.password, old.password_id)
+        return Setup(settings, password, self._common.environment.entropy(16).hex())
+
+    @retry_on_conflict
+    async def save_draft(self, typed: Settings, password: str, base: Base) -> None:
+        """Store settings that have no effect until `start`. Raises EditConflict."""
+        setup, draft = await self._row.read_many((SETUP, DRAFT))
+        old = draft.value or setup.value or Setup()
+        settings = base.merge_fields(typed, old.settings, Settings.__struct_fields__)
+        if password and _recipient(settings) != _recipient(typed):
+            raise LdapRefused(
+                tr("the server or the account was changed elsewhere; reload the page")
+            )
+        new = self.prepare(settings, password, old)
+        await self._row.mutate([setup.if_unchanged(), *draft.replace(new)])
+
+    async def discard_draft(self) -> None:
+        await self._row.delete(DRAFT)
+
+    async def preview(self, setup: Setup, consent: Consent) -> Plan:
+        return await make_plan(self._common, setup, consent)
+
+    async def start(self, actor: str, setup: Setup, consent: Consent) -> None:
+        """Follow a directory from now on, and request a run. Raises UpgradePending."""
+        common = self._common
+        # Version 0.6 would refuse the passwords, and would let users choose local ones.
+        await common.migrations.require_upgrade(
+            trc("what older servers would ignore", "these settings"), VERSION_OF_0_7
+        )
+        operations: list[SubOperation] = [SETUP.put(setup), CONSENT.put(consent)]
+        old = await self.state()
+        # A draft stays only if this is just another run with the present settings.
+        if setup == old.draft or setup != old.setup:
+            operations.append(DRAFT.delete())
+        await common.jobs.mutate(self._row, operations, FOLLOW_DIRECTORY, "")
+        await common.audit.record(actor, "follow directory", setup.settings.servers)
+        await common.jobs.schedule(FOLLOW_DIRECTORY)
+
+    async def run_now(self) -> Status:
+        """Run the job in this process."""
+        await self._common.job_runner.run_now(FOLLOW_DIRECTORY)
+        return await self._row.get(STATUS, Status())
+
+    async def disconnect(self, actor: str) -> None:
+        """Forget the settings. The job then makes all accounts local, without passwords."""
+        common = self._common
+        setup = await self.setup()
+        own = await common.accounts.get(actor)
+        if own is not None and own.ldap_id:
+            raise LdapRefused(
+                tr("you could not log in any more; use a local administrator's account")
+            )
+        deletions = [SETUP.delete(), DRAFT.delete(), CONSENT.delete()]
+        await common.jobs.mutate(self._row, deletions, FOLLOW_DIRECTORY, "")
+        await common.audit.record(actor, "disconnect directory", setup.settings.servers)
+        await common.jobs.schedule(FOLLOW_DIRECTORY)
+
+    async def link_user(self, actor: str, name: str, login: str) -> None:
+        """Give a person an account, which is created if it is missing. Raises BadName, NameTaken."""
+        from penncloud.services.ldap.reading import open_directory
+
+        account = await self._common.accounts.get(name)
+        if account is not None and account.is_admin and not account.ldap_id:
+            raise LdapRefused(tr("{name} is an administrator here, and stays local", name=name))
+        async with open_directory(self._common.environment, await self.setup()) as reader:
+            person = await reader.with_login(login)
+        if person is None:
+            raise _not_unique(login)
+        if other := await self._links.account_of(person.id):
+            raise _already_linked(login, other.name)
+        if account is None:
+            await self._links.create_account(actor, name, person)
+        else:
+            await self._links.link_account(actor, account, person)
+
+    async def link_group(self, actor: str, name: str, title: str) -> None:
+        """Like `link_user`, for a group."""
+        from penncloud.services.ldap.reading import open_directory
+
+        async with open_directory(self._common.environment, await self.setup()) as reader:
+            groups = (await reader.snapshot()).groups
+        found = [each for each in groups if comparable(each.title) == comparable(title)]
+        if len(found) != 1:
+            raise _not_unique(title)
+        other = await self._row.get(GROUPS[found[0].id])
+        if other is not None and await find_group(self._common.table, other.name):
+            raise _already_linked(title, other.name)
+        if group := await find_group(self._common.table, name):
+            await self._links.link_group(actor, group, found[0])
+        else:
+            await self._links.create_group(actor, name, found[0])
+
+    async def unlink(self, actor: str, name: str) -> None:
+        """Make an account or a group local."""
+        account = await self._common.accounts.get(name)
+        if account is not None and account.ldap_id:
+            if await self._links.account_of(account.ldap_id) == account:
+                await self._links.unlink(actor, account.ldap_id)
+                return
+            # The account was restored without its link.
+            await self._common.accounts.unlink_from_ldap(account)
+        elif not await self._links.forget_group(name):
+            raise LdapRefused(tr("{name} does not come from the directory", name=name))
+        await self._common.audit.record(actor, "unlink from directory", name)
+
+    async def is_followed(self, group: str) -> bool:
+        """Return whether the directory decides about the members of a group."""
+        return any([each.value.name == group async for each in self._row.scan(GROUPS)])
+
+    async def passwords(self) -> AsyncIterator[Held]:
+        stored = filter(None, await self._row.get_many([SETUP, DRAFT]))
+        for held in {Held(x.password_id, x.settings.bind_dn) for x in stored if x.password}:
+            yield held
+
+
+def _needs_password(settings: Settings, old: Setup | None) -> bool:
+    """Return whether a password must be typed. A stored one goes only where it has gone before."""
+    return old is None or _recipient(old.settings) != _recipient(settings)
+
+
+def _recipient(settings: Settings) -> tuple[str, ...]:
+    return settings.servers, settings.authority, settings.bind_dn
+
+
+def _not_unique(name: str) -> LdapRefused:
+    return LdapRefused(tr("the filters select no entry “{name}”, or several", name=name))
+
+
+def _already_linked(entry: str, name: str) -> LdapRefused:
+    return LdapRefused(tr("“{entry}” is already linked to {name}", entry=entry, name=name))

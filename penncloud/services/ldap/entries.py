@@ -1,0 +1,212 @@
+"""What the entries of a directory say about people and groups. Nothing here does I/O."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import unicodedata
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+from attrs import frozen
+
+# Those of Active Directory, 389 Directory Server and RFC 4530.
+ID_ATTRIBUTES: Final = ("objectGUID", "nsUniqueId", "entryUUID")
+_PASSWORD_TIMES: Final = ("pwdLastSet", "pwdChangedTime", "krbLastPwdChange")
+_ENTRY_TIMES: Final = ("entryCSN", "modifyTimestamp")
+_LOGIN_TIMES: Final = ("authTimestamp", "pwdLastSuccess", "pwdFailureTime")
+_ENDS: Final = ("pwdEndTime", "krbPrincipalExpiration")
+_ADDRESSES: Final = ("mail", "mailAlternateAddress", "mailLocalAddress")
+PERSON_ATTRIBUTES: Final = (
+    *ID_ATTRIBUTES,
+    *_PASSWORD_TIMES,
+    *_ENTRY_TIMES,
+    *_LOGIN_TIMES,
+    *_ENDS,
+    *_ADDRESSES,
+    *("proxyAddresses", "displayName", "cn", "uid", "gidNumber", "objectSid", "primaryGroupID"),
+    *("userAccountControl", "accountExpires", "shadowExpire"),
+    *("pwdAccountLockedTime", "nsAccountLock"),
+)
+GROUP_ATTRIBUTES: Final = (
+    *ID_ATTRIBUTES,
+    *("cn", "member", "uniqueMember", "memberUid", "gidNumber", "objectSid"),
+)
+_ACCOUNT_DISABLED: Final = 2  # a bit of userAccountControl
+_WINDOWS_EPOCH_S: Final = -11_644_473_600
+_WINDOWS_TICKS_PER_S: Final = 10_000_000
+_LOCKED_FOR_EVER: Final = "000001010000Z"
+_OF_PASSWORD: Final = "password:"
+_MAX_NAME_CHARS: Final = 256
+
+
+@frozen
+class Entry:
+    """The names of the attributes in `values` are in lower case."""
+
+    dn: str
+    values: dict[str, list[bytes]]
+
+    def first(self, attribute: str) -> bytes:
+        return next(iter(self.values.get(attribute.lower(), ())), b"")
+
+    def texts(self, *attributes: str) -> list[str]:
+        found = (each for name in attributes for each in self.values.get(name.lower(), ()))
+        return [each.decode(errors="replace").strip() for each in found]
+
+    def number(self, attribute: str) -> int:
+        value = self.first(attribute)
+        return int(value) if re.fullmatch(rb"-?\d{1,20}", value) else 0
+
+    def name(self, attribute: str) -> str:
+        """Return one value, whatever their order: that in the DN, or else the least."""
+        values = sorted(self.texts(attribute))
+        if len(values) > 1:
+            dn = comparable_dn(self.dn)
+            values.sort(key=lambda each: not dn.startswith(comparable(f"{attribute}={each}\0")))
+        return values[0][:_MAX_NAME_CHARS] if values else ""
+
+    @property
+    def id(self) -> str:
+        """`ATTRIBUTE:HEX`, which stays the same when the entry is renamed or moved, or ""."""
+        return next((f"{x}:{self.first(x).hex()}" for x in ID_ATTRIBUTES if self.first(x)), "")
+
+
+@frozen
+class LdapPerson:
+    """`login` is the username in the directory. `stamp` changes with the password."""
+
+    id: str
+    dn: str
+    login: str
+    full_name: str
+    addresses: Sequence[str]
+    is_active: bool
+    stamp: str
+
+
+@frozen
+class LdapGroup:
+    """`members` has the ids of people, also of those in its subgroups."""
+
+    id: str
+    title: str
+    members: frozenset[str]
+
+
+@frozen
+class Snapshot:
+    """The people and groups that the filters select, and what an administrator should know about them."""
+
+    people: Sequence[LdapPerson]
+    groups: Sequence[LdapGroup]
+    warnings: Sequence[str]
+
+
+def person_of(entry: Entry, name_attribute: str, now: float) -> LdapPerson:
+    proxies = [x[5:] for x in entry.texts("proxyAddresses") if x.lower().startswith("smtp:")]
+    return LdapPerson(
+        entry.id,
+        entry.dn,
+        entry.name(name_attribute),
+        entry.name("displayName") or entry.name("cn"),
+        sorted({each.lower() for each in (*entry.texts(*_ADDRESSES), *proxies)}),
+        not _is_disabled(entry) and not _has_expired(entry, now),
+        _stamp(entry),
+    )
+
+
+def _is_disabled(entry: Entry) -> bool:
+    """A lockout after wrong passwords does not count, because any stranger can cause it."""
+    return (
+        bool(entry.number("userAccountControl") & _ACCOUNT_DISABLED)
+        or _LOCKED_FOR_EVER in entry.texts("pwdAccountLockedTime")
+        or entry.first("nsAccountLock").lower() == b"true"
+    )
+
+
+def _has_expired(entry: Entry, now: float) -> bool:
+    present = f"{datetime.fromtimestamp(now, UTC):%Y%m%d%H%M%S}"
+    return (
+        0 < entry.number("accountExpires") <= (now - _WINDOWS_EPOCH_S) * _WINDOWS_TICKS_PER_S
+        or 0 < entry.number("shadowExpire") <= now / 86400
+        or any(each[:14] <= present for each in entry.texts(*_ENDS))
+    )
+
+
+def _stamp(entry: Entry) -> str:
+    """Without a time of the password, each change of the entry may be one of the password."""
+    times = entry.texts(*_PASSWORD_TIMES)
+    if not times and entry.texts(*_LOGIN_TIMES):
+        return "unknown"  # Each login changes the entry, and would end all others.
+    digest = hashlib.sha256(" ".join(times or entry.texts(*_ENTRY_TIMES)).encode()).hexdigest()
+    return (_OF_PASSWORD if times else "entry:") + digest[:16]
+
+
+def is_of_password(stamp: str) -> bool:
+    """Return whether a stamp changes with nothing but the password."""
+    return stamp.startswith(_OF_PASSWORD)
+
+
+def comparable(text: str) -> str:
+    return " ".join(unicodedata.normalize("NFKC", text).lower().split())
+
+
+def comparable_dn(dn: str) -> str:
+    """Return the same text for spellings of a DN that differ in case, spaces or escapes (RFC 4514)."""
+    parts = []
+    for part in re.findall(rb"(?:[^,\\]|\\.)+", dn.encode()):
+        plain = re.sub(rb"\\([0-9A-Fa-f]{2}|.)", _unescape, part).decode(errors="replace")
+        parts.append("=".join(map(comparable, plain.split("=", 1))))
+    return "\0".join(parts)
+
+
+def _unescape(escape: re.Match[bytes]) -> bytes:
+    return bytes.fromhex(escape[1].decode()) if len(escape[1]) == 2 else escape[1]
+
+
+class Memberships:
+    """Finds the people in groups. Add all people first, and then all groups."""
+
+    def __init__(self) -> None:
+        # Ids of people, by the kind and value of what a group can refer to.
+        self._people: defaultdict[tuple[str, object], set[str]] = defaultdict(set)
+        self._direct: dict[str, set[str]] = {}  # by the DN of a group
+        self._other_members: dict[str, list[str]] = {}
+
+    def add_person(self, entry: Entry) -> None:
+        keys: list[tuple[str, object]] = [("dn", comparable_dn(entry.dn))]
+        keys += [("uid", comparable(each)) for each in entry.texts("uid")]
+        # A primary group does not list its members. Its SID ends with its number in the person's domain.
+        if sid := entry.first("objectSid"):
+            number = entry.number("primaryGroupID") % 2**32
+            keys.append(("sid", sid[:-4] + number.to_bytes(4, "little")))
+        elif gid := entry.first("gidNumber"):
+            keys.append(("gid", gid))
+        for key in keys:
+            self._people[key].add(entry.id)
+
+    def add_group(self, entry: Entry) -> None:
+        # RFC 4517, 3.3.21: a uniqueMember can end with a string of bits.
+        unique = [re.sub("#'[01]*'B$", "", each) for each in entry.texts("uniqueMember")]
+        dns = [comparable_dn(each) for each in (*entry.texts("member"), *unique)]
+        keys: list[tuple[str, object]] = [("dn", each) for each in dns]
+        keys += [("uid", comparable(each)) for each in entry.texts("memberUid")]
+        keys += [("sid", entry.first("objectSid")), ("gid", entry.first("gidNumber"))]
+        own = comparable_dn(entry.dn)
+        self._direct[own] = {each for key in keys for each in self._people.get(key, ())}
+        self._other_members[own] = [each for each in dns if ("dn", each) not in self._people]
+
+    def group(self, entry: Entry) -> LdapGroup:
+        members: set[str] = set()
+        seen: set[str] = set()
+        waiting = [comparable_dn(entry.dn)]
+        while waiting:
+            dn = waiting.pop()
+            if dn in self._direct and dn not in seen:
+                seen.add(dn)
+                members |= self._direct[dn]
+                waiting += self._other_members[dn]
+        return LdapGroup(entry.id, entry.name("cn"), frozenset(members))

@@ -1,0 +1,123 @@
+"""The job that makes the cloud follow the directory, and its findings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, message_of, tr, trn
+from penncloud.services.base.findings import Finding, Level
+from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.common import Common
+from penncloud.services.ldap.links import ACTOR, Links
+from penncloud.services.ldap.plans import Plan, Problem, make_plan
+from penncloud.services.ldap.rows import (
+    CONSENT,
+    GROUPS,
+    LDAP_ROW,
+    PEOPLE,
+    SETUP,
+    STATUS,
+    Consent,
+    Status,
+)
+from penncloud.services.ldap.settings import LdapUnavailable
+from penncloud.store.table import Conflict
+
+FOLLOW_DIRECTORY: Final = JobKind("ldap", "Makes accounts and groups follow the LDAP directory.")
+INTERVAL_S: Final = 180.0
+_LATE_S: Final = 10 * INTERVAL_S
+
+
+class Following:
+    """Every method raises Unavailable if the store does not answer."""
+
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self._now = common.environment.now
+        self._row = LDAP_ROW.open(common.table)
+
+    async def run(self, _: str) -> float | None:
+        """Run `FOLLOW_DIRECTORY`. An outage there is no failure of the job, whose pauses would grow."""
+        setup, consent, last = await self._row.read_many((SETUP, CONSENT, STATUS))
+        if setup.value is None:
+            await self._unlink_all()
+            return None
+        if consent:
+            # It is for what the preview has shown, and so must not wait for the end of an outage.
+            with suppress(Conflict):
+                await self._row.mutate(consent.replace(None))
+        try:
+            plan = await make_plan(self._common, setup.value, consent.value_or(Consent()))
+        except LdapUnavailable as error:
+            advice = tr(
+                "until this is repaired, its people can only use open sessions and app passwords"
+            )
+            failure = _finding("bad", "unavailable", message_of(error), advice)
+            status = replace(last.value_or(Status()), findings=(failure,))
+        else:
+            await _execute(plan)
+            status = Status(
+                self._now(), plan.people, plan.groups, len(plan.problems), tuple(_findings(plan))
+            )
+        await self._row.put(STATUS, status)
+        return self._now() + INTERVAL_S
+
+    async def _unlink_all(self) -> None:
+        links = Links(self._common)
+        async for each in self._row.scan(PEOPLE):
+            await links.unlink(ACTOR, each.key)
+        await self._row.delete_all(GROUPS)
+        await self._row.delete(STATUS)
+
+    async def findings(self) -> list[Finding]:
+        setup, stored = await self._row.read_many((SETUP, STATUS))
+        if not setup or (status := stored.value) is None:
+            return []
+        found = list(status.findings)
+        if self._now() - status.read_at > _LATE_S and all(x.key != "unavailable" for x in found):
+            text = tr("has not been read for over half an hour")
+            found.append(_finding("warn", "late", text, tr("run `penncloud ldap sync`")))
+        if not any(x.has_local_password for x in await self._common.accounts.administrators()):
+            text = tr("no administrator can log in while the directory is down")
+            found.append(
+                _finding("warn", "administrator", text, tr("make a local user an administrator"))
+            )
+        text = tr(
+            "accounts: {people}, groups: {groups}", people=status.people, groups=status.groups
+        )
+        return found or [_finding("ok", "", text, "")]
+
+
+async def _execute(plan: Plan) -> None:
+    """Execute all steps. One that is refused becomes a problem, and does not stop the others."""
+    for step in plan.steps:
+        try:
+            await step.execute()
+        except PennCloudError as error:
+            if error.retryable:
+                raise
+            plan.problems.insert(0, Problem(step.name, message_of(error)))
+
+
+def _findings(plan: Plan) -> Iterator[Finding]:
+    if plan.losses:
+        advice = tr("if that is right, run `penncloud ldap sync --accept-losses`")
+        yield _finding("bad", "losses", Listed.of(plan.losses, "; "), advice)
+    if plan.problems:
+        first = plan.problems[0]
+        text = trn(
+            "{count} thing is left out: {problem}",
+            "{count} things are left out, such as {problem}",
+            len(plan.problems),
+            problem=Listed.of([each for each in (first.name, first.text) if each], ": "),
+        )
+        yield _finding("warn", "left-out", text, tr("see `penncloud ldap sync --dry-run`"))
+
+
+def _finding(level: Level, key: str, text: str, advice: str) -> Finding:
+    return Finding(level, "LDAP", text, advice, key, "/admin/ldap")

@@ -1,0 +1,169 @@
+"""The changes that the directory makes to accounts, addresses and groups. Each can be repeated."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import Account, AccountChanged, AccountLeaving
+from penncloud.services.identity.rows import Group
+from penncloud.services.ldap.entries import LdapGroup, LdapPerson, comparable, is_of_password
+from penncloud.services.ldap.rows import GROUPS, LDAP_ROW, LOGINS, PEOPLE, GroupLink, PersonLink
+from penncloud.services.mail.addresses.aliases import Aliases
+from penncloud.store.table import Conflict
+
+ACTOR: Final = "(directory)"
+
+
+class Links:
+    """Every method raises Unavailable, and the errors of `Accounts`, `Groups` and `Aliases`."""
+
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self._accounts = common.accounts
+        self._audit = common.audit
+        self._aliases = Aliases(common.table)
+        self._row = LDAP_ROW.open(common.table)
+
+    async def account_of(self, ldap_id: str) -> Account | None:
+        link = await self._row.get(PEOPLE[ldap_id])
+        account = await self._accounts.get(link.name) if link else None
+        return account if account and account.ldap_id == ldap_id else None
+
+    async def with_login(self, login: str) -> Account | None:
+        """Return the account of the person who had this username in the directory at the last run."""
+        ldap_id = await self._row.get(LOGINS[comparable(login)])
+        return await self.account_of(ldap_id) if ldap_id else None
+
+    async def create_account(self, actor: str, name: str, person: LdapPerson) -> None:
+        await self._accounts.check_name(name)
+        await self._store(person.id, PersonLink(name, person.login))
+        await self._accounts.create_from_ldap(name, person.id, person.stamp)
+        await self._audit.record(actor, "create account", name)
+
+    async def link_account(self, actor: str, account: Account, person: LdapPerson) -> None:
+        await self._store(person.id, PersonLink(account.name, person.login))
+        await self._accounts.link_to_ldap(account, person.id, person.stamp, end_sessions=True)
+        await self._audit.record(actor, "link to directory", f"{account.name}: {person.dn}")
+
+    @retry_on_conflict
+    async def unlink(self, actor: str, ldap_id: str) -> None:
+        if account := await self.account_of(ldap_id):
+            try:
+                with suppress(AccountLeaving):
+                    await self._accounts.unlink_from_ldap(account)
+            except AccountChanged as error:
+                raise Conflict(0, None) from error
+            await self._audit.record(actor, "unlink from directory", account.name)
+        await self._store(ldap_id, None)
+
+    async def follow_password(self, account: Account, person: LdapPerson) -> None:
+        """End the logins with an earlier password. `account` must have been read before `person`."""
+        # Somebody else may have stored a newer stamp. If not, the next run repeats this.
+        with suppress(AccountChanged, AccountLeaving):
+            await self._accounts.link_to_ldap(
+                account, person.id, person.stamp, end_sessions=is_of_password(person.stamp)
+            )
+
+    @retry_on_conflict
+    async def set_enabled(self, ldap_id: str, enabled: bool) -> None:
+        account = await self.account_of(ldap_id)
+        if account is None or not needs_switch(account, enabled):
+            return
+        try:
+            account = await self._accounts.set_enabled_by_ldap(account, enabled)
+        except AccountChanged as error:
+            raise Conflict(0, None) from error
+        await self._common.user_admin.follow_switch(ACTOR, account)
+
+    async def set_login(self, person: LdapPerson) -> None:
+        if link := await self._row.get(PEOPLE[person.id]):
+            await self._store(person.id, replace(link, login=person.login))
+
+    async def set_full_name(self, ldap_id: str, full_name: str) -> None:
+        if account := await self.account_of(ldap_id):
+            await self._common.people.update(account.name, full_name=full_name)
+            await self._row.update(PEOPLE[ldap_id], lambda x: x and replace(x, full_name=full_name))
+
+    async def add_alias(self, ldap_id: str, address: str) -> None:
+        if account := await self.account_of(ldap_id):
+            await self._row.update(
+                PEOPLE[ldap_id],
+                lambda x: x and replace(x, aliases=tuple(sorted({*x.aliases, address}))),
+            )
+            await self._aliases.put(address, [account.name])
+            await self._audit.record(ACTOR, "save alias", address)
+
+    async def remove_alias(self, ldap_id: str, address: str, *, deletes: bool) -> None:
+        if deletes:
+            await self._aliases.delete(address)
+            await self._audit.record(ACTOR, "delete alias", address)
+        await self._row.update(
+            PEOPLE[ldap_id],
+            lambda x: x and replace(x, aliases=tuple(sorted({*x.aliases} - {address}))),
+        )
+
+    async def create_group(self, actor: str, name: str, source: LdapGroup) -> None:
+        group = await self._common.user_admin.create_group(actor, name, source.title)
+        await self._row.put(GROUPS[source.id], GroupLink(name, group.identity, source.title))
+
+    async def link_group(self, actor: str, group: Group, source: LdapGroup) -> None:
+        await self.forget_group(group.name)
+        await self._row.put(GROUPS[source.id], GroupLink(group.name, group.identity, source.title))
+        await self._audit.record(actor, "link to directory", f"{group.name}: {source.title}")
+
+    async def set_title(self, source: LdapGroup) -> None:
+        if link := await self._row.get(GROUPS[source.id]):
+            await self._common.groups.update(link.name, description=source.title)
+            await self._row.put(GROUPS[source.id], replace(link, title=source.title))
+
+    async def add_members(self, group_id: str, people: Sequence[str]) -> None:
+        """It takes ids, because somebody else may have got a name that a plan has chosen."""
+        link = await self._row.get(GROUPS[group_id])
+        names = [account.name for each in people if (account := await self.account_of(each))]
+        if link and names:
+            await self._common.user_admin.add_members(ACTOR, link.name, names, is_delegated=True)
+
+    async def remove_members(self, group_id: str, names: Sequence[str]) -> None:
+        if link := await self._row.get(GROUPS[group_id]):
+            await self._common.user_admin.remove_members(ACTOR, link.name, names, is_delegated=True)
+
+    async def forget_group(self, name: str) -> bool:
+        """Delete the link of a group. Return whether it had one."""
+        links = [each async for each in self._row.scan(GROUPS) if each.value.name == name]
+        for each in links:
+            await self._row.delete(each.column)
+        return bool(links)
+
+    async def forget(self, owner: str) -> None:
+        """Delete the links of a user or group that is deleted."""
+        async for each in self._row.scan(PEOPLE):
+            if each.value.name == owner:
+                await self._store(each.key, None)
+        await self.forget_group(owner)
+
+    @retry_on_conflict
+    async def _store(self, ldap_id: str, link: PersonLink | None) -> None:
+        """Write or delete a link with its entry in `LOGINS`."""
+        old = await self._row.read(PEOPLE[ldap_id])
+        operations = old.replace(link)
+        login = comparable(link.login) if link else None
+        if old.value and comparable(old.value.login) != login:
+            entry = await self._row.read(LOGINS[comparable(old.value.login)])
+            if entry.value == ldap_id:
+                operations += entry.replace(None)
+        if login is not None:
+            operations.append(LOGINS[login].put(ldap_id))
+        await self._row.mutate(operations)
+
+
+def needs_switch(account: Account, is_active: bool) -> bool:
+    """Return whether the directory has to enable or disable an account. It undoes only its own work."""
+    if account.is_leaving:
+        return False
+    return account.disabled and account.is_disabled_by_ldap if is_active else not account.disabled

@@ -1,0 +1,81 @@
+"""The way to log in with the password in the directory. The cloud stores neither it nor its hash."""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from typing import Final
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.fair_queue import FairQueue
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.logins.ways import Client, PasswordKeeper
+from penncloud.services.identity.passwords import MAX_BYTES
+from penncloud.services.ldap.entries import LdapPerson
+from penncloud.services.ldap.links import Links
+from penncloud.services.ldap.rows import LDAP_ROW, SETUP
+from penncloud.services.ldap.settings import LdapUnavailable, Setup
+
+CONNECTIONS: Final = 8
+# After a failure, logins fail at once for so long. Otherwise they would fill the queues of local users.
+PAUSE_S: Final = 10.0
+
+
+class DirectoryPasswords(PasswordKeeper):
+    """Finds the person by the lasting id, and binds as that entry. No typed name reaches the directory."""
+
+    name = "directory_passwords"
+    label = tr("passwords in the directory")
+
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self._links = Links(common)
+        self._turns = FairQueue(CONNECTIONS)
+        self._paused_until_s = -math.inf
+
+    def keeps_password_of(self, account: Account) -> bool:
+        return bool(account.ldap_id)
+
+    async def account_name(self, typed: str) -> str:
+        account = await self._links.with_login(typed)
+        return account.name if account else ""
+
+    async def check_password(
+        self, account: Account, password: str, client: Client
+    ) -> Account | None:
+        setup = await LDAP_ROW.open(self._common.table).get(SETUP)
+        if setup is None or len(password.encode()) > MAX_BYTES:
+            return None
+        bind = partial(self._bind, setup, account, password)
+        if (person := await self._turns.run(client.key, account.name, bind)) is None:
+            return None
+        if person.stamp == account.ldap_stamp:
+            return account
+        # Otherwise the next run would end this login together with those of the old password.
+        await self._links.follow_password(account, person)
+        current = await self._common.accounts.get(account.name)
+        if current is None or (current.ldap_id, current.ldap_stamp) != (person.id, person.stamp):
+            raise LdapUnavailable(f"the account {account.name} has changed during the login")
+        return current
+
+    async def _bind(self, setup: Setup, account: Account, password: str) -> LdapPerson | None:
+        """Return the person if the password is right. Raises LdapUnavailable."""
+        from penncloud.services.ldap.reading import open_directory
+
+        clock = self._common.environment.reactor
+        if clock.seconds() < self._paused_until_s:
+            raise LdapUnavailable("the directory has just failed")
+        person = None
+        try:
+            async with open_directory(self._common.environment, setup) as reader:
+                if person := await reader.with_id(account.ldap_id):
+                    is_right = person.is_active and await reader.is_password(person, password)
+                    return person if is_right else None
+        except LdapUnavailable:
+            # What happens with one typed password must not keep the others out.
+            if person is None:
+                self._paused_until_s = clock.seconds() + PAUSE_S
+            raise
+        # Only the next run can tell whether the person has left, or the directory answers with nobody.
+        raise LdapUnavailable(f"the directory has no entry for {account.name}")

@@ -1,0 +1,60 @@
+"""What the cloud stores about its directory.
+
+The account decides: the link of a person counts only while the account has the same `ldap_id`. The link is
+written first, so a crash leaves only links that do not count. A group has no such field, so its link is
+written after the group, and names its identity.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from penncloud.services.base.findings import Finding
+from penncloud.services.base.records import TEXT, Identity, RowKind, digest, json_of
+from penncloud.services.ldap.settings import Setup
+
+
+class PersonLink(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The account of a person, and what it has got from the directory."""
+
+    name: str
+    login: str = ""
+    full_name: str = ""
+    aliases: tuple[str, ...] = ()
+
+
+class GroupLink(msgspec.Struct, frozen=True):
+    name: str
+    identity: Identity
+    title: str
+
+
+class Consent(msgspec.Struct, frozen=True):
+    """What an administrator allows for one run."""
+
+    links_existing: bool = False  # local accounts and groups go to their namesakes in the directory
+    accepts_losses: bool = False  # although so much is missing that it looks like a mistake
+
+
+class Status(msgspec.Struct, frozen=True):
+    """The result of the last run. `read_at` is the Unix time of the last complete answer, or 0."""
+
+    read_at: float = 0.0
+    people: int = 0
+    groups: int = 0
+    problems: int = 0
+    findings: tuple[Finding, ...] = ()
+
+
+LDAP_ROW: Final = RowKind("ldap", "The LDAP directory, and the accounts and groups that follow it.")
+SETUP: Final = LDAP_ROW.column("setup", json_of(Setup), "servers, filters and the bind password")
+DRAFT: Final = LDAP_ROW.column("draft", json_of(Setup), "a `setup` whose preview is not confirmed")
+CONSENT: Final = LDAP_ROW.column("consent", json_of(Consent), "what only the next run may do")
+STATUS: Final = LDAP_ROW.column("status", json_of(Status), "the result of the last run")
+PEOPLE: Final = LDAP_ROW.columns("person/ID", json_of(PersonLink), "the account for a lasting id")
+GROUPS: Final = LDAP_ROW.columns("group/ID", json_of(GroupLink), "the group for a lasting id")
+LOGINS: Final = LDAP_ROW.columns(
+    "login/DIGEST", TEXT, "the lasting id for a username in the directory", key=digest(32)
+)

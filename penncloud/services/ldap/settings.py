@@ -1,0 +1,116 @@
+"""Where the directory is, and which of its entries the cloud uses."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final, NamedTuple
+from urllib.parse import urlsplit
+
+import msgspec
+from cryptography import x509
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
+from penncloud.store.table import Unavailable
+
+if TYPE_CHECKING:
+    from sansldap import LDAPFilter
+
+MAX_SERVERS: Final = 4
+MAX_SETTINGS_BYTES: Final = 64 * 1024
+_PORTS: Final = {"ldaps": 636, "ldap": 389}
+
+
+class LdapRefused(PennCloudError):
+    """A setting or a request of an administrator cannot be used. The message tells why."""
+
+
+class LdapUnavailable(Unavailable):
+    """The directory has given no complete answer. The message is for administrators."""
+
+
+class Server(NamedTuple):
+    host: str
+    port: int
+    uses_start_tls: bool
+
+
+class Settings(msgspec.Struct, frozen=True):
+    """What an administrator enters, without the password. An empty text stands for the usual value."""
+
+    servers: str = ""  # URLs of replicas, with spaces between them
+    bind_dn: str = ""
+    authority: str = ""  # certificates in PEM, which replace those of the system
+    base_dn: str = ""
+    user_filter: str = ""
+    group_filter: str = ""
+    name_attribute: str = ""
+    has_groups: bool = True
+
+    def tidied(self) -> Settings:
+        """Return the settings without the spaces and line ends that files and browsers add."""
+        values = msgspec.structs.asdict(self)
+        texts = {k: x.replace("\r", "").strip() for k, x in values.items() if isinstance(x, str)}
+        return Settings(**values | texts)
+
+    def check(self) -> None:
+        """Raises LdapRefused."""
+        if len(msgspec.json.encode(self)) > MAX_SETTINGS_BYTES:
+            raise LdapRefused(tr("the settings are too long"))
+        if not 1 <= len([parse_server(each) for each in self.servers.split()]) <= MAX_SERVERS:
+            raise LdapRefused(tr("enter between 1 and {limit} servers", limit=MAX_SERVERS))
+        if not re.fullmatch("([A-Za-z][A-Za-z0-9-]*)?", self.name_attribute):
+            raise LdapRefused(
+                tr("“{text}” is not the name of an attribute", text=self.name_attribute[:100])
+            )
+        for text in filter(None, (self.user_filter, self.group_filter)):
+            parse_filter(text)
+        if self.authority:
+            parse_authority(self.authority)
+
+
+class Setup(msgspec.Struct, frozen=True):
+    """Settings with the password of `bind_dn`. `password_id` is random, and changes with the password."""
+
+    settings: Settings = Settings()
+    password: str = ""
+    password_id: str = ""
+
+
+def parse_server(text: str) -> Server:
+    """Read a URL, or a host that speaks ldaps. Raises LdapRefused."""
+    try:
+        url = urlsplit(text if "://" in text else f"ldaps://{text}")
+        has_more = url.path.strip("/") or url.query or "@" in url.netloc
+        if url.scheme not in _PORTS or not url.hostname or has_more:
+            raise ValueError(text)
+        host = url.hostname.encode("idna").decode()
+        return Server(host, url.port or _PORTS[url.scheme], url.scheme == "ldap")
+    except ValueError as error:
+        raise LdapRefused(
+            tr("“{text}” is not an address such as ldaps://dc.example.org", text=text[:100])
+        ) from error
+
+
+def parse_authority(text: str) -> list[x509.Certificate]:
+    """Raises LdapRefused."""
+    try:
+        if "PRIVATE KEY" in text:
+            raise ValueError("it would be stored and shown")
+        return x509.load_pem_x509_certificates(text.encode())
+    except ValueError as error:
+        raise LdapRefused(
+            tr("the authority must be a certificate in the PEM format, without a private key")
+        ) from error
+
+
+def parse_filter(text: str) -> LDAPFilter:
+    """Read a filter of RFC 4515. Raises LdapRefused."""
+    from sansldap import LDAPFilter
+
+    try:
+        return LDAPFilter.from_string(text)
+    except (ValueError, IndexError, RecursionError) as error:
+        raise LdapRefused(
+            tr("“{text}” is not a filter such as (ou=Research)", text=text[:100])
+        ) from error

@@ -1,0 +1,232 @@
+"""Takes a cloud through the manual with a real directory. `test_programs` runs it in a network of its own."""
+
+import base64
+import imaplib
+import json
+import os
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from unittest import TestCase
+
+from penncloud.services.ldap.client import PAGE_ENTRIES
+from tests.processes.cluster import RunningCluster
+from tests.processes.user import RequestFailed, User
+from tests.services.ldap.server import certify
+from tests.waiting import PATIENCE_S, wait_until
+
+BASE = "dc=lab,dc=test"
+PASSWORD, NEW_PASSWORD = "Correct-horse-1", "Größeres-Pferd-2"
+check = TestCase()
+
+
+class Program:
+    """It has ada, bob and kim. The group Lab Staff has ada, and bob through the group inner."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.ca, self.certificate, self.key = certify(folder / "tls")
+        self.process = subprocess.Popen(self.configure(), stdin=subprocess.PIPE)
+        wait_until(self._is_ready, "the directory does not start", PATIENCE_S)
+        self.fill()
+
+    def _is_ready(self):
+        check.assertIsNone(self.process.poll())
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", 636)) == 0
+
+    def ldif(self, *records):
+        command = ["ldapmodify", "-axH", "ldaps://127.0.0.1", "-D", self.admin, "-w", PASSWORD]
+        environment = os.environ | {"LDAPTLS_CACERT": str(self.ca)}
+        data = "\n\n".join(records).encode() + b"\n"
+        subprocess.run(command, input=data, env=environment, check=True, stdout=subprocess.DEVNULL)
+
+    def replace(self, name, line):
+        self.ldif(
+            f"dn: cn={name},{BASE}\nchangetype: modify\nreplace: {line.split(':')[0]}\n{line}"
+        )
+
+
+class OpenLdap(Program):
+    url = "ldap://127.0.0.1"
+    admin, reader = f"cn=root,{BASE}", f"cn=cloud,{BASE}"
+    name_attribute = "uid"
+    disabled, expired = "pwdAccountLockedTime: 000001010000Z", "shadowExpire: 1"
+
+    def configure(self):
+        lines = [
+            *(
+                f"include /etc/ldap/schema/{x}.schema"
+                for x in ("core", "cosine", "nis", "inetorgperson")
+            ),
+            "modulepath /usr/lib/ldap\nmoduleload back_mdb\nmoduleload ppolicy\nallow bind_anon_dn",
+            f"TLSCertificateFile {self.certificate}\nTLSCertificateKeyFile {self.key}\nsizelimit 2",
+            f"database mdb\nsuffix {BASE}\ndirectory {self.folder}\ndbnosync",
+            f"rootdn {self.admin}\nrootpw {PASSWORD}",
+            f'limits dn.exact="{self.reader}" size.prtotal=unlimited',
+            "access to attrs=userPassword by * auth\naccess to * by users read\noverlay ppolicy\n",
+        ]
+        (path := self.folder / "slapd.conf").write_text("\n".join(lines))
+        return ["slapd", "-d0", "-f", path, "-h", "ldap://127.0.0.1 ldaps://127.0.0.1"]
+
+    def password(self, text):
+        return f"userPassword:: {base64.b64encode(text.encode()).decode()}"
+
+    def fill(self):
+        person = "objectClass: inetOrgPerson\nobjectClass: shadowAccount\nsn: x"
+        self.ldif(
+            f"dn: {BASE}\nobjectClass: domain",
+            *(
+                f"dn: cn=p{x},{BASE}\n{person}\nuid: p{x}\n{self.expired}"
+                for x in range(PAGE_ENTRIES)
+            ),
+            *(
+                f"dn: cn={x},{BASE}\n{person}\nuid: {x}\n{self.password(PASSWORD)}"
+                for x in ("cloud", "ada", "bob", "kim")
+            ),
+            f"dn: cn=inner,{BASE}\nobjectClass: posixGroup\ngidNumber: 7\nmemberUid: bob",
+            f"dn: cn=Lab Staff,{BASE}\nobjectClass: groupOfNames\nmember: cn=ada,{BASE}\n"
+            f"member: cn=inner,{BASE}",
+        )
+
+
+class Samba(Program):
+    url = "ldaps://127.0.0.1"
+    admin, reader = "Administrator@lab.test", "cloud@lab.test"
+    name_attribute = "sAMAccountName"
+    disabled, expired = "userAccountControl: 514", "accountExpires: 132000000000000000"
+
+    def configure(self):
+        self.config = self.folder / "etc/smb.conf"
+        folders = ("pid directory", "ncalrpc dir", "winbindd socket directory")
+        options = [
+            *(f"{name}={self.folder / name.split()[0]}" for name in folders),
+            *("interfaces=127.0.0.1", "bind interfaces only=yes", f"log file={self.folder}/log"),
+            *(
+                f"tls cafile={self.ca}",
+                f"tls certfile={self.certificate}",
+                f"tls keyfile={self.key}",
+            ),
+            *("vfs objects=dfs_samba4 acl_xattr xattr_tdb", f"xattr_tdb:file={self.folder}/xattr"),
+        ]
+        self.tool(
+            *("domain", "provision", "--realm=LAB.TEST", "--domain=LAB", "--host-name=dc"),
+            *("--dns-backend=NONE", f"--adminpass={PASSWORD}", f"--targetdir={self.folder}"),
+            *(f"--option={each}" for each in options),
+        )
+        options += ["server services=ldap", "old password allowed period=0"]
+        return [
+            "samba",
+            "-i",
+            "-M",
+            "single",
+            "-s",
+            self.config,
+            *(f"--option={x}" for x in options),
+        ]
+
+    def tool(self, *words):
+        done = subprocess.run(["samba-tool", *words], capture_output=True, text=True, check=False)
+        check.assertEqual(done.returncode, 0, done.stderr[-3000:])
+
+    def password(self, text):
+        return "unicodePwd:: " + base64.b64encode(f'"{text}"'.encode("utf-16-le")).decode()
+
+    def fill(self):
+        person = f"objectClass: user\nuserAccountControl: 512\n{self.password(PASSWORD)}"
+        self.ldif(
+            *(f"dn: cn=g{x},{BASE}\nobjectClass: group" for x in range(PAGE_ENTRIES)),
+            *(
+                f"dn: cn={x},{BASE}\n{person}\nsAMAccountName: {x}"
+                for x in ("cloud", "ada", "bob", "kim")
+            ),
+            f"dn: cn=inner,{BASE}\nobjectClass: group\nsAMAccountName: inner\nmember: cn=bob,{BASE}",
+            f"dn: cn=Lab Staff,{BASE}\nobjectClass: group\nmember: cn=ada,{BASE}\nmember: cn=inner,{BASE}",
+        )
+        self.tool("user", "setprimarygroup", "bob", "inner", "-s", self.config)
+
+
+def logins(cloud, name, password):
+    """Return the answers of the login page, IMAP and DAV."""
+    user = User(cloud.url, name, timeout_s=PATIENCE_S)
+    basic = base64.b64encode(f"{name}:{password}".encode()).decode()
+    dav = user.request(
+        "PROPFIND", "/dav/", headers={"Authorization": f"Basic {basic}", "Depth": "1"}
+    )
+    with imaplib.IMAP4("127.0.0.1", 1143) as imap:
+        try:
+            imap.authenticate("PLAIN", lambda _: f"\0{name}\0{password}".encode())
+            mail = imap.select()[0]
+        except imap.error as error:
+            mail = str(error).split()[0]
+    try:
+        user.log_in(password)
+    except RequestFailed:
+        return False, mail, dav.status
+    return True, mail, dav.status
+
+
+def follow_manual(directory, cloud):
+    works, refused = (True, "OK", 207), (False, "[AUTHENTICATIONFAILED]", 401)
+
+    def changes(*words):
+        output = cloud.penncloud("ldap", *words, "--json", stdin=PASSWORD.encode()).stdout
+        return {(x["action"], x["name"]): x["detail"] for x in json.loads(output)["changes"]}
+
+    connect = ("set", directory.url, f"--bind-dn={directory.reader}", f"--ca-file={directory.ca}")
+    untrusted = cloud.penncloud("ldap", *connect[:-1], stdin=PASSWORD.encode(), expect=3)
+    check.assertIn(b"known authority", untrusted.stderr)
+    if isinstance(directory, OpenLdap):
+        limited = cloud.penncloud(
+            "ldap", *connect, f"--bind-dn=cn=kim,{BASE}", stdin=PASSWORD.encode(), expect=3
+        )
+        check.assertIn(b"limits the results", limited.stderr)
+    preview = changes(*connect, "--dry-run")
+    check.assertEqual({name for _, name in preview}, {"ada", "bob", "kim", "inner", "lab-staff"})
+    check.assertEqual(preview["add-members", "lab-staff"], "ada, bob")
+    check.assertEqual(changes(*connect), preview)
+    check.assertEqual(logins(cloud, "ada", PASSWORD), works)
+    check.assertEqual(logins(cloud, "bob", PASSWORD), works)
+    check.assertEqual(logins(cloud, "kim", ""), refused)
+    check.assertEqual(changes("set", "--group-filter=(|(cn=Lab*)(cn=inner))"), {})
+    ada = User(cloud.url, "ada", timeout_s=PATIENCE_S)
+    ada.log_in(PASSWORD)
+    ada.upload("notes.txt", b"mine")
+
+    directory.replace("ada", f"{directory.name_attribute}: AKing")
+    directory.replace("ada", directory.password(NEW_PASSWORD))
+    directory.ldif(
+        f"dn: cn=ada,{BASE}\nchangetype: modrdn\nnewrdn: cn=King\\, Ada\ndeleteoldrdn: 1"
+    )
+    directory.replace("bob", directory.disabled)
+    directory.replace("kim", directory.expired)
+    check.assertLessEqual({("disable", "bob"), ("disable", "kim")}, set(changes("sync")))
+    check.assertEqual(logins(cloud, "bob", PASSWORD), refused)
+    check.assertEqual(logins(cloud, "ada", PASSWORD), refused)
+    check.assertEqual(logins(cloud, "AKing", NEW_PASSWORD), works)
+    cloud.penncloud("ldap", "unlink", "ada")
+    cloud.penncloud("ldap", "link", "ada", "aking")
+    ada = User(cloud.url, "aking", timeout_s=PATIENCE_S)
+    ada.log_in(NEW_PASSWORD)
+    check.assertEqual(ada.download("notes.txt"), b"mine")
+    check.assertRegex(cloud.penncloud("ldap", "status").stdout, rb"people +3")
+    check.assertIn(b"accounts: 3, groups: 2", cloud.penncloud("doctor", expect=None).stdout)
+
+    directory.process.kill()
+    directory.process.wait()
+    cloud.penncloud("ldap", "sync", expect=3)
+    check.assertEqual(logins(cloud, "ada", NEW_PASSWORD), (False, "[UNAVAILABLE]", 503))
+    check.assertEqual(ada.download("notes.txt"), b"mine")
+    cloud.penncloud("ldap", "disconnect", "--yes")
+    check.assertEqual(logins(cloud, "ada", NEW_PASSWORD), refused)
+
+
+if __name__ == "__main__":
+    check.assertEqual(os.getpid(), 1, "this needs namespaces of its own")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    root = Path(sys.argv[2])
+    program = {"slapd": OpenLdap, "samba": Samba}[sys.argv[1]](root)
+    cluster = RunningCluster(str(root / "cloud"), ["--single", "--imap-port=1143"])
+    cluster.start()
+    follow_manual(program, cluster)

@@ -1,0 +1,83 @@
+from sansldap import LDAPResultCode as Code
+
+from penncloud.services.base.rights import SYSTEM
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.accounts import InvalidLink, ManagedByDirectory
+from penncloud.services.ldap.logins import PAUSE_S
+from penncloud.store.table import Unavailable
+from tests.services.ldap.server import PASSWORD, READER, DirectoryCase
+
+
+class LoginTests(DirectoryCase):
+    def app(self, name, password=PASSWORD):
+        return self.cloud.authenticator.log_in_program(name, password, "192.0.2.1")
+
+    async def test_wrong_and_empty_passwords_are_refused_and_limited(self):
+        await self.sync()
+        for password in ("", "\0", " ", "*", "x" * 2000, *"abcde"):
+            self.assertIsNone(await self.log_in("ada", password))
+        with self.assertRaises(TooManyAttempts):
+            await self.log_in("ada")
+
+    async def test_unknown_result_is_no_success_and_keeps_nobody_else_out(self):
+        await self.sync()
+        self.directory.bind_codes[self.ada["dn"]] = Code(123)
+        with self.assertRaises(Unavailable):
+            await self.log_in("ada")
+        self.assertEqual(await self.log_in("bob"), "bob")
+
+    async def test_outage_is_no_wrong_password(self):
+        await self.sync()
+        self.directory.bind_codes[READER] = Code.INVALID_CREDENTIALS
+        self.directory.binds.clear()
+        for _ in range(12):
+            with self.assertRaises(Unavailable):
+                await self.app("ada")
+        self.assertEqual(self.directory.binds, [READER])
+        self.assertEqual((await self.frontend.browser().log_in("ada")).status, 503)
+        await self.browser("admin")
+        self.directory.bind_codes.clear()
+        self.clock.advance(PAUSE_S + 1)
+        self.assertIsNotNone(await self.app("ada"))
+
+    async def test_new_password_there_ends_logins(self):
+        for entry, attribute, status in (
+            (self.ada, "pwdChangedTime", 303),
+            (self.bob, "entryCSN", 200),
+        ):
+            await self.sync()
+            name = entry["uid"]
+            browser, login = await self.browser(name), await self.app(name)
+            entry.update({"password": "a new one", attribute: "20300101000000Z"})
+            self.assertIsNotNone(await self.app(name), "apps cause no bind for each request")
+            await self.sync()
+            self.assertIsNone(await self.app(name))
+            self.assertFalse(await self.cloud.authenticator.is_still_valid(login, "192.0.2.1"))
+            self.assertEqual((await browser.get("/account")).status, status)
+
+    async def test_session_with_the_new_password_outlasts_the_next_run(self):
+        await self.sync()
+        self.ada |= {"password": "a new one", "pwdChangedTime": "20300101000000Z"}
+        browser = await self.browser("ada", "a new one")
+        await self.sync()
+        self.assertEqual((await browser.get("/account")).status, 200)
+
+    async def test_no_local_password_bypasses_the_directory(self):
+        await self.accounts.create_invited("ada", "ada@else.test")
+        token = await self.accounts.create_reset_token("ada", SYSTEM)
+        await self.sync(links_existing=True)
+        new = "a local password"
+        with self.assertRaises(InvalidLink):
+            await self.accounts.reset_password("ada", token, new)
+        with self.assertRaises(ManagedByDirectory):
+            await self.accounts.set_password("ada", new)
+        ada, admin = await self.browser("ada"), await self.browser("admin")
+        for fields in ({}, {"revoke": "on"}):
+            self.assertEqual((await admin.post("/admin/users/ada/reset", fields)).status, 409)
+        page = await ada.post("/account/password", {"old": PASSWORD, "new": new, "again": new})
+        self.assertIn("can only be changed", page.text)
+        self.assertNotIn("/account/recovery", page.text)
+        await admin.post("/forgot", {"name": "ada"})
+        self.assertFalse(await self.accounts.has_reset_token("ada"))
+        await self.cloud.user_admin.revoke("admin", "ada")
+        self.assertEqual([await self.log_in("ada", new), await self.log_in("ada")], [None, "ada"])

@@ -1,0 +1,59 @@
+import re
+
+from tests.services.ldap.server import READER, READER_PASSWORD, DirectoryCase
+
+
+class DirectoryPageTests(DirectoryCase):
+    async def setUp(self):
+        await super().setUp()
+        self.console = await self.browser("admin")
+
+    def save(self, **changes):
+        authority = self.directory.ca_file.read_text().replace("\n", "\r\n")
+        fields = {
+            "servers": self.url,
+            "bind_dn": READER,
+            "authority": authority,
+            "has_groups": "on",
+        }
+        return self.console.post("/admin/ldap", fields | changes)
+
+    async def preview(self, query=""):
+        page = (await self.console.get(f"/admin/ldap/preview{query}")).text
+        return page, dict(re.findall(r'name="(previewed|link)" value="(.*?)"', page))
+
+    async def test_only_what_was_previewed_is_applied(self):
+        await self.accounts.create_without_password("bob")
+        self.directory.group("<i>Staff", self.ada)
+        await self.save(password="wrong")
+        self.assertIn("refuses the password", (await self.preview())[0])
+        await self.save(password=READER_PASSWORD, user_filter="(uid=bob)")
+        page, stale = await self.preview()
+        self.assertIn("Preview with linking", page)
+        await self.save()
+        self.assertEqual((await self.console.post("/admin/ldap/start", stale)).status, 409)
+        page, fields = await self.preview("?link=on")
+        self.assertIn("&lt;i&gt;Staff", page)
+        await self.admin.run_now()
+        self.assertEqual(await self.enabled(), [])
+        await self.console.post("/admin/ldap/start", fields)
+        await self.admin.run_now()
+        self.assertEqual(await self.enabled(), ["ada", "bob"])
+        self.assertIn(
+            "follows the directory", (await self.console.get("/admin/groups/i-staff")).text
+        )
+        self.assertNotIn("Create link", (await self.console.get("/admin/users/ada")).text)
+
+    async def test_stored_password_is_not_shown_and_goes_to_no_other_server(self):
+        await self.sync()
+        self.assertNotIn(READER_PASSWORD, (await self.console.get("/admin/ldap")).text)
+        for change in ({"servers": "other.test"}, {"authority": ""}):
+            self.assertIn("Enter the password", (await self.save(**change)).text)
+        self.assertIsNone((await self.admin.state()).draft)
+
+    async def test_secret_changes_only_with_the_password(self):
+        await self.sync()
+        (secret,) = self.feature.secrets()
+        for password, count in (("", 1), (READER_PASSWORD, 1), ("another", 2)):
+            self.assertEqual((await self.save(password=password)).status, 303)
+            self.assertEqual(len([each async for each in secret.find()]), count)
