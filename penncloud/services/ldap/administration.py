@@ -170,7 +170,7 @@ class LdapAdministration:
             if await self._links.account_of(account.ldap_id) == account:
                 await self._links.unlink(actor, account.ldap_id)
                 return
-            # The account was restored without its link.
+            # It was locked for a deletion while the directory was disconnected.
             await self._common.accounts.unlink_from_ldap(account)
         elif not await self._links.forget_group(name):
             raise LdapRefused(tr("{name} does not come from the directory", name=name))

@@ -234,7 +234,7 @@ class _Planner:
     def _check_may_link(self, name: str) -> None:
         if not self._consent.links_existing:
             self._plan.has_namesakes = True
-            raise NameTaken(tr("{name} exists here already, and is not linked", name=name))
+            raise NameTaken(tr("the name {name} is in use here, and is not linked", name=name))
 
     def _follow_account(self, person: LdapPerson) -> None:
         if (account := self._accounts.get(person.id)) is None:
