@@ -483,4 +483,10 @@ test("the second key of a shortcut has no meaning of its own, and m mutes", asyn
   await hasRows(tab, "Three");
   await openFolder(tab, "Muted");
   await hasRows(tab, "Two", "One");
+  await choose(tab, "One");
+  await isOpen(tab, "One");
+  await tab.click("Conversation options");
+  await tab.click("Unmute");
+  await openFolder(tab, "Inbox");
+  await hasRows(tab, "Three", "One");
 });

@@ -1,6 +1,6 @@
 // The parts and the sidebar, which are a drawer on a narrow screen, and the bar at its bottom.
 
-import { restoreScroll, saveScroll, wasScrolled } from "./navigation.js";
+import { beforeLeavingScrolled, restoreScroll, saveScroll, wasScrolled } from "./navigation.js";
 
 // A browser's own bars take less, when they appear.
 const MIN_KEYBOARD_PX = 150;
@@ -18,7 +18,7 @@ if (sidebar()) {
   if (wasScrolled(scrollKey())) {
     restoreScroll(scrollKey(), sidebar());
   }
-  addEventListener("pagehide", () => sidebar() && saveScroll(scrollKey(), sidebar()));
+  beforeLeavingScrolled(() => sidebar() && saveScroll(scrollKey(), sidebar()));
 }
 
 // The open drawer would cover what has the focus.

@@ -1,7 +1,7 @@
 // Moves between the folders, searches and messages of a mailbox without loading the page again.
 // The entry of a message in the browser's history names the list from which it was opened.
 
-import { Navigation, loadFragment, restoreScroll, saveScroll, wasScrolled } from "../core/navigation.js";
+import { Navigation, beforeLeavingScrolled, loadFragment, restoreScroll, saveScroll, wasScrolled } from "../core/navigation.js";
 import { whileTyping } from "../core/search.js";
 import { turns } from "./choice.js";
 import { plainListUrl, successorOf } from "./list-logic.js";
@@ -36,7 +36,7 @@ class View {
 
   constructor() {
     history.scrollRestoration = "manual";
-    addEventListener("pagehide", () => this.#savePositions());
+    beforeLeavingScrolled(() => this.#savePositions());
     document.addEventListener("mail-list", () => this.#placeList());
     // A formatted text gets its height only when its frame is loaded.
     on("load", "iframe.html", () => scrollerOf(pane).scrollTop === this.#messageTop && requestAnimationFrame(() => this.#placeMessage()), true);
