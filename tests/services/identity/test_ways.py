@@ -4,6 +4,7 @@ import contextlib
 
 from attrs import frozen
 from msgspec.structs import replace
+from twisted.internet.defer import Deferred, succeed
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
@@ -17,6 +18,7 @@ from penncloud.services.identity.accounts import ProviderLink, Revocation
 from penncloud.services.identity.guests.codes import GuestCode
 from penncloud.services.identity.logins.api_tokens import BearerToken
 from penncloud.services.identity.logins.app_passwords import NewAppPassword, SentAppPassword
+from penncloud.services.identity.logins.login_log import MAX_LOGINS_PER_DAY
 from penncloud.services.identity.logins.passkeys import NewPasskey, PasskeyResponse
 from penncloud.services.identity.logins.requesters import AccessChanged
 from penncloud.services.identity.logins.typed_passwords import TypedPassword
@@ -83,11 +85,15 @@ class Keeper(PasswordKeeper):
     def __init__(self):
         self.passwords = {}
         self.is_away = False
+        self.checks = 0
+        self.answer = succeed(None)
 
     def keeps_password_of(self, account):
         return account.name in self.passwords
 
     async def check_password(self, account, password, client):
+        self.checks += 1
+        await self.answer
         if self.is_away:
             raise Unavailable("away")
         return account if password in ("", self.passwords[account.name]) else None
@@ -302,6 +308,35 @@ class KeptPasswordTests(PasswordTests):
         self.now += Keeper.remembered_s
         self.assertEqual(await accepted("kept", "next"), ["next"])
 
+    async def test_program_with_an_old_password_rarely_reaches_the_keeper(self):
+        keeper, asked_at = self.toys.keeper, []
+        for minute in range(0, 130, 5):
+            before = keeper.checks
+            self.assertIsNone(await self.portal.log_in_program("ada", "old", ADDRESS))
+            if keeper.checks > before:
+                asked_at.append(minute)
+            self.now += 300
+        self.assertEqual(asked_at, [0, 5, 65, 125])
+        self.assertTrue(await self.portal.log_in_program("ada", "kept", ADDRESS))
+
+    async def test_parallel_requests_with_an_old_password_ask_the_keeper_once(self):
+        keeper = self.toys.keeper
+        keeper.answer = Deferred()
+        logins = [
+            Deferred.fromCoroutine(self.portal.log_in_program("ada", "old", ADDRESS))
+            for _ in range(6)
+        ]
+        keeper.answer.callback(None)
+        self.assertEqual([await each for each in logins], [None] * 6)
+        self.assertEqual(keeper.checks, 1)
+
+    async def test_each_short_lockout_at_the_keeper_is_soon_forgotten(self):
+        for password in ("locked", "kept", "locked", "kept"):
+            self.toys.keeper.passwords["ada"] = password
+            login = await self.portal.log_in_program("ada", "kept", ADDRESS)
+            self.assertEqual(bool(login), password == "kept")
+            self.now += Keeper.remembered_s
+
     async def test_other_name_opens_the_same_account_by_the_same_rules(self):
         self.assertEqual(await self.portal.account_name("ada lovelace"), "ada")
         login = await self.portal.log_in_program("ada lovelace", "kept", ADDRESS)
@@ -354,6 +389,15 @@ class TokenTests(Contract, CloudCase):
 
     async def wrong(self):
         return BearerToken(self.token + "0")
+
+    async def test_busy_scripts_keep_no_other_logins_out_of_the_log(self):
+        for number in range(MAX_LOGINS_PER_DAY):
+            await self.portal.check(await self.right(), f"198.51.100.{number}")
+            await self.portal.check(await self.wrong(), f"198.51.100.{number}")
+        await self.check(TypedPassword("ada", "wrong"))
+        await self.portal.logins.browser_logged_in("ada", ADDRESS, "Firefox")
+        self.assertIn("ada: log in with a password", await self.logged("failed"))
+        self.assertIn("ada: log in with a browser (Firefox)", await self.logged("done"))
 
 
 class PasskeyTests(Contract, CloudCase):

@@ -40,6 +40,7 @@ from twisted.internet.defer import TimeoutError as DeferredTimeout
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.environment import Environment
+from penncloud.services.base.concurrency import KeyedLock
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.base.random_codes import is_random_code
 from penncloud.services.base.signed_tokens import SignedTokens
@@ -173,6 +174,7 @@ class Authenticator:
         self._rejected: Cache[tuple[str, bytes], _Rejected] = Cache(
             "wrong_passwords", _CHECKED_BYTES
         )
+        self._same_password = KeyedLock(environment.reactor)
         self._checked_key = environment.entropy(32)
         self._turns = FairQueue(
             _CONCURRENT_LOGINS, MAX_WAITING_LOGINS, MAX_WAITING_LOGINS_PER_CLIENT
@@ -474,9 +476,18 @@ class Authenticator:
 
     async def _opened_by(self, account: Account, password: str, address: str) -> Account | None:
         """Return the account if a program may log in with this as its password."""
-        name = account.name
         if account.two_factor:
             return None
+        if self._passwords.keeper_of(account) is None:
+            return await self._recall_or_check(account, password, address)
+        # A directory would count each of a program's parallel requests towards its own lockout.
+        async with self._same_password.hold(account.name, self._mac(password)):
+            return await self._recall_or_check(account, password, address)
+
+    async def _recall_or_check(
+        self, account: Account, password: str, address: str
+    ) -> Account | None:
+        name = account.name
         # Hashing the password for each request would take too long. A wrong password counts only once, so
         # that a program with an old password does not keep others from logging in.
         if (is_right := self._recall(account, password, address)) is not None:
@@ -490,8 +501,11 @@ class Authenticator:
         if opened:
             accepted = _Accepted(mac, self._now(), min(valid_s, RENEWAL_S))
             self._accepted.put((name, client_key(address)), accepted, opened.version)
+            self._rejected.discard((name, mac))
             await self._known.remember(name, address)
         else:
+            if keeper and self._rejected.get((name, mac), account.version):
+                valid_s = keeper.refused_again_s
             self._rejected.put((name, mac), _Rejected(self._now(), valid_s), account.version)
         return opened
 

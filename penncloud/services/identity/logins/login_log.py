@@ -28,7 +28,8 @@ from penncloud.store.table import (
 
 MAX_ENTRIES: Final = 100_000
 MAX_FAILURES: Final = 10_000
-# For each user and process, so that one user cannot replace the entries of the others.
+# For each user and process, so that one user cannot replace the entries of the others. Each kind of login
+# has its own count, so that a busy script does not hide the logins with a password.
 MAX_LOGINS_PER_DAY: Final = 50
 _DAY_S: Final = 86_400.0
 _BROWSER_PAUSE_S: Final = 600.0
@@ -57,7 +58,7 @@ class LoginLog:
             row: AuditWriter(row.open(table), environment.reactor, limit)
             for row, limit in ((LOGINS_ROW, max_entries), (FAILURES_ROW, max_failures))
         }
-        # For each row, user and verb, the times and sources of the entries of the last day.
+        # For each row, user and kind of login, the times and sources of the entries of the last day.
         self._recent: Cache[tuple[RowKind, str, str], list[tuple[float, str]]] = Cache(
             "recent_logins", _RECENT_BYTES
         )
@@ -66,14 +67,17 @@ class LoginLog:
         await self._write(LOGINS_ROW, name, action, address)
 
     async def browser_logged_in(self, name: str, address: str, device: str) -> None:
-        await self._record(LOGINS_ROW, name, address, f"a browser ({device})", _BROWSER_PAUSE_S)
+        action = f"log in with a browser ({device})"
+        await self._record(LOGINS_ROW, name, address, action, _BROWSER_PAUSE_S, kind="browser")
 
     async def program_logged_in(self, name: str, address: str, secret: str) -> None:
         """`secret` is the kind of the program's secret, such as "app password"."""
-        await self._record(LOGINS_ROW, name, address, f"a program's {secret}", _DAY_S)
+        action = f"log in with a program's {secret}"
+        await self._record(LOGINS_ROW, name, address, action, _DAY_S, kind=secret)
 
     async def application_used(self, name: str, address: str, application: str) -> None:
-        await self._record(LOGINS_ROW, name, address, application, _DAY_S, verb="log in to")
+        action = f"log in to {application}"
+        await self._record(LOGINS_ROW, name, address, action, _DAY_S, kind="application")
 
     def failed(self, name: str, address: str, secret: str) -> None:
         """Record a wrong secret in the background, so that no delay tells whether the account exists."""
@@ -90,28 +94,22 @@ class LoginLog:
         with suppress(Unavailable):
             user = name if await find_account(self._table, name) else _UNKNOWN
         article = "an" if secret[0].lower() in "aeiou" else "a"
-        await self._record(FAILURES_ROW, user, address, f"{article} {secret}", _BROWSER_PAUSE_S)
+        action = f"log in with {article} {secret}"
+        await self._record(FAILURES_ROW, user, address, action, _BROWSER_PAUSE_S, kind=secret)
 
     async def _record(
-        self,
-        row: RowKind,
-        name: str,
-        address: str,
-        means: str,
-        pause_s: float,
-        *,
-        verb: str = "log in with",
+        self, row: RowKind, name: str, address: str, action: str, pause_s: float, *, kind: str
     ) -> None:
-        now, source = self._environment.now(), f"{client_key(address)} {means}"
-        recent = self._recent.get((row, name, verb)) or []
+        now, source = self._environment.now(), f"{client_key(address)} {action}"
+        recent = self._recent.get((row, name, kind)) or []
         if any(each == source and abs(now - at) < pause_s for at, each in recent):
             return
         recent = [(at, each) for at, each in recent if abs(now - at) < _DAY_S]
         if len(recent) >= MAX_LOGINS_PER_DAY:
             return
         recent.append((now, source))
-        self._recent.put((row, name, verb), recent, size_bytes=len(recent) * _BYTES_PER_LOGIN)
-        await self._write(row, name, f"{verb} {means}", address)
+        self._recent.put((row, name, kind), recent, size_bytes=len(recent) * _BYTES_PER_LOGIN)
+        await self._write(row, name, action, address)
 
     async def _write(self, row: RowKind, name: str, action: str, address: str) -> None:
         outcome = "failed" if row == FAILURES_ROW else "done"

@@ -128,6 +128,8 @@ class PasswordKeeper(Way, ABC):
     survives_revocation = True
     # Programs send the password with each request. This is how long an answer is used for them.
     remembered_s: ClassVar[float] = 300.0
+    # The same for a second refusal. Directories lock an account unless its failures have long pauses.
+    refused_again_s: ClassVar[float] = 3600.0
 
     @abstractmethod
     def keeps_password_of(self, account: Account) -> bool:
