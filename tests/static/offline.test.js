@@ -29,6 +29,8 @@ const page = {
   document: { querySelector: () => ({ content: "ada" }) },
   navigator: { onLine: true, locks: { request: (_, run) => Promise.resolve().then(run) } },
   caches: { has: async () => false, open: async () => memoryCache(), delete: async (name) => deletedCaches.push(name) },
+  indexedDB: { databases: async () => [] },
+  isSecureContext: false,
   addEventListener() {},
   dispatchEvent() {},
 };
@@ -102,6 +104,14 @@ test("another account gets neither the copy nor the outbox", async () => {
   assert.equal(await contact(), "ended");
   await contact();
   assert.deepEqual([posted, allActions(), permission.read()], [[], [], null]);
+});
+
+test("a login deletes the copy and the outbox of the previous user, and keeps its own outbox", async () => {
+  const id = keep(message("one"));
+  Object.assign(page.localStorage, { user: "grace", "offline-outbox/grace/1": "{}" });
+  await (await import("../../static/js/app/privacy.js?next-page")).forgotten;
+  assert.deepEqual(Object.keys(page.localStorage).sort(), [`offline-outbox/ada/${id}`, "user"]);
+  assert.deepEqual(deletedCaches, ["device-copy"]);
 });
 
 test("messages of an open chat keep their ids, and are not repeated after the server has forgotten them", async () => {

@@ -10,8 +10,8 @@ from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.fields import fields_of
 from penncloud.services.contacts.finding import find_contacts
 from penncloud.services.contacts.vcard import read_card
-from penncloud.web.contacts._cards import birthday_text, phone_url
-from penncloud.web.contacts._form import shown_label
+from penncloud.web.contacts._cards import phone_url
+from penncloud.web.contacts._form import birthday_text, shown_label
 from penncloud.web.core.context import Pages
 from penncloud.web.core.offline import OfflineItem
 from penncloud.web.core.request import WebRequest

@@ -71,7 +71,7 @@ async function send() {
   await sendWaiting(login);
 }
 
-/** @type {Promise<void> | null} An update that waits for the running one. */
+/** @type {Promise<unknown> | null} An update that waits for the running one. */
 let nextUpdate = null;
 
 /** Tabs take turns. Sending does not wait for a long update. @returns {Promise<Outcome>} */
