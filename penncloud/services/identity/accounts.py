@@ -463,6 +463,7 @@ class Accounts:
         return await self._change(
             account.name,
             account.version,
+            [PASSWORD_SET.put(self._environment.now())],
             end_sessions=True,
             password_hash=_NO_PASSWORD,
             is_disabled_by_ldap=False,

@@ -14,11 +14,23 @@ from attrs import frozen
 
 # Those of Active Directory, 389 Directory Server and RFC 4530.
 ID_ATTRIBUTES: Final = ("objectGUID", "nsUniqueId", "entryUUID")
-_PASSWORD_TIMES: Final = ("pwdLastSet", "pwdChangedTime", "krbLastPwdChange")
+_PASSWORD_TIMES: Final = (
+    "pwdLastSet",
+    "pwdChangedTime",
+    "krbLastPwdChange",
+    "pwdUpdateTime",
+    "sambaPwdLastSet",
+)
 _ENTRY_TIMES: Final = ("entryCSN", "modifyTimestamp")
-_LOGIN_TIMES: Final = ("authTimestamp", "pwdLastSuccess", "pwdFailureTime")
+_LOGIN_TIMES: Final = ("authTimestamp", "pwdLastSuccess", "pwdFailureTime", "lastLoginTime")
 _ENDS: Final = ("pwdEndTime", "krbPrincipalExpiration")
-_ADDRESSES: Final = ("mail", "mailAlternateAddress", "mailLocalAddress")
+_ADDRESSES: Final = (
+    "mail",
+    "mailAlternateAddress",
+    "mailLocalAddress",
+    "mailPrimaryAddress",
+    "mailAlternativeAddress",
+)
 PERSON_ATTRIBUTES: Final = (
     *ID_ATTRIBUTES,
     *_PASSWORD_TIMES,

@@ -90,7 +90,11 @@ class Following:
         text = tr(
             "accounts: {people}, groups: {groups}", people=status.people, groups=status.groups
         )
-        return found or [_finding("ok", "", text, "")]
+        found = found or [_finding("ok", "", text, "")]
+        if await self._common.settings.sign_up() == "open":
+            text = tr("anybody can sign up, and take the name of a future colleague")
+            found.append(_finding("warn", "sign-up", text, tr("close the sign-up in the settings")))
+        return found
 
 
 async def _execute(plan: Plan) -> None:

@@ -38,7 +38,8 @@ class DirectoryPasswords(PasswordKeeper):
         return bool(account.ldap_id)
 
     async def account_name(self, typed: str) -> str:
-        account = await self._links.with_login(typed)
+        # Users of Windows type DOMAIN\NAME.
+        account = await self._links.with_login(typed.rpartition("\\")[2])
         return account.name if account else ""
 
     async def check_password(

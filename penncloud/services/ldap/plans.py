@@ -167,9 +167,11 @@ class _Planner:
     # -- people ----------------------------------------------------------------------------------------
 
     def _is_person(self, person: LdapPerson) -> bool:
-        """Return False for the cloud's own account, which is a DN, NAME@DOMAIN or DOMAIN\\NAME."""
+        """Return False for computers, and for the cloud's own account, which is a DN, NAME@DOMAIN or DOMAIN\\NAME."""
         if person.id in self._accounts:
             return True
+        if person.login.endswith("$"):
+            return False
         own = self._settings.bind_dn
         if "=" in own:
             return comparable_dn(own) != comparable_dn(person.dn)
@@ -318,7 +320,7 @@ class _Planner:
     # -- groups ----------------------------------------------------------------------------------------
 
     async def _follow_groups(self, sources: Sequence[LdapGroup], names: dict[str, str]) -> None:
-        """`names` has the usernames of the people in the directory. Other members are left alone."""
+        """`names` has the usernames of the people in the directory. Local members are left alone."""
         links = {
             each.key: each.value
             async for each in self._row.scan(GROUPS)
@@ -327,6 +329,9 @@ class _Planner:
         }
         self._claimed.update(each.name for each in links.values())
         users = set(names.values())
+        if not self._plan.losses:
+            # Those who are missing in the directory leave its groups.
+            users.update(each.name for each in self._people.values())
         had_members = any(users.intersection(self._groups[x.name].members) for x in links.values())
         if had_members and not sources and not self._consent.accepts_losses:
             self._plan.losses.append(tr("the directory answers with no group, so all members stay"))

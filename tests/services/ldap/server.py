@@ -12,7 +12,7 @@ from twisted.internet.protocol import Factory, Protocol
 from twisted.internet.ssl import DefaultOpenSSLContextFactory
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.config import Cluster
+from penncloud.platform.config import Cluster, Http
 from penncloud.platform.tls.authority import CertificateAuthority
 from penncloud.services.ldap.feature import LdapFeature
 from penncloud.services.ldap.rows import Consent
@@ -156,6 +156,7 @@ class DirectoryCase(TestCase):
         self.clock.freeze()
         self.frontend = start_frontend(
             reactor,
+            config=Http(id="http-1", port=0, sign_up="closed"),
             cluster=Cluster(domain="lab.test"),
             environment=environment_for(self.clock, self.clock.seconds),
         )

@@ -31,7 +31,7 @@ class PeopleTests(DirectoryCase):
         self.assertEqual(await self.steps(), [])
 
     async def test_names_that_are_invalid_here(self):
-        for name in ("Kim Lee", "1234", "王", "root", "twin", "Twin", "*)(uid=*"):
+        for name in ("Kim Lee", "1234", "王", "root", "pc1$", "twin", "Twin", "*)(uid=*"):
             self.directory.person(name)
         self.assertIn("4 things", (await self.sync())["left-out"])
         self.assertEqual(await self.enabled(), ["ada", "bob", "kim-lee", "u1234", "uid"])
@@ -40,6 +40,7 @@ class PeopleTests(DirectoryCase):
             ("kim lee", "kim-lee"),
             ("王", "wang"),
             ("*)(uid=*", "uid"),
+            ("lab\\ada", "ada"),
             ("a*", None),
         ):
             self.assertEqual(await self.log_in(typed), name)
@@ -172,6 +173,13 @@ class GroupTests(DirectoryCase):
         self.assertEqual(await self.sync(), {})
         self.assertEqual(await self.members(), {"first": "bob", "second": "bob"})
 
+    async def test_deleted_person_leaves(self):
+        self.directory.group("staff", self.ada, self.bob)
+        await self.sync()
+        self.directory.remove(self.bob)
+        await self.sync()
+        self.assertEqual(await self.members(), {"staff": "ada"})
+
     async def test_answer_without_groups_needs_consent(self):
         group = self.directory.group("staff", self.ada)
         await self.sync()
@@ -214,11 +222,13 @@ class FailureTests(DirectoryCase):
 
     async def test_loss_of_most_people_needs_consent(self):
         crowd = list(map(self.directory.person, "cdefgh"))
+        self.directory.group("staff", *crowd)
         await self.sync()
         self.directory.remove(*crowd)
         self.bob["nsAccountLock"] = "true"
         self.assertIn("6 people", (await self.sync())["losses"])
         self.assertEqual(await self.enabled(), ["ada", *"cdefgh"])
+        self.assertEqual(await self.cloud.groups.of("c"), ["staff"])
         await self.sync(accepts_losses=True)
         self.assertEqual(await self.enabled(), ["ada"])
 

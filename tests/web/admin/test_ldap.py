@@ -51,6 +51,10 @@ class DirectoryPageTests(DirectoryCase):
             self.assertIn("Enter the password", (await self.save(**change)).text)
         self.assertIsNone((await self.admin.state()).draft)
 
+    async def test_open_sign_up_is_reported(self):
+        await self.console.post("/admin/settings", {"sign_up": "open", "quota": "1"})
+        self.assertIn("sign-up", await self.sync())
+
     async def test_secret_changes_only_with_the_password(self):
         await self.sync()
         (secret,) = self.feature.secrets()
