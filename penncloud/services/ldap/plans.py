@@ -167,7 +167,7 @@ class _Planner:
     # -- people ----------------------------------------------------------------------------------------
 
     def _is_person(self, person: LdapPerson) -> bool:
-        """Return False for computers, and for the cloud's own account, which is a DN, NAME@DOMAIN or DOMAIN\\NAME."""
+        """Return False for computers and the cloud's own account: a DN, NAME@DOMAIN or DOMAIN\\NAME."""
         if person.id in self._accounts:
             return True
         if person.login.endswith("$"):
