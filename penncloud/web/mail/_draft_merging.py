@@ -29,6 +29,7 @@ from penncloud.web.mail._prefill import StoredAttachment
 # The base of a form whose draft is not stored.
 UNSAVED: Final = str(Base.of({"uid": None}))
 _RECIPIENTS: Final = ("to", "cc", "bcc")
+_KIND_FIELDS: Final = ("kind", "in_reply_to", "references", "forwarded")
 # Begins the name of a field of the base. The digests of the paragraphs follow.
 _PARAGRAPHS: Final = "paragraphs-"
 
@@ -46,7 +47,7 @@ class Merged:
         draft = self.draft
         fields = {
             name: getattr(draft, name)
-            for name in ("sender", *_RECIPIENTS, "subject")
+            for name in ("sender", *_RECIPIENTS, "subject", *_KIND_FIELDS)
             if getattr(draft, name) != getattr(typed, name)
         }
         if (draft.text, draft.html) != (typed.text, typed.html):
@@ -86,6 +87,8 @@ class Merger:
             "words": text.words,
             _PARAGRAPHS + "-".join(digests_of(_paragraphs(draft))): True,
         }
+        if draft.kind != "new":
+            values["answered"] = _answered(draft)
         values |= members_of("keep", draft.keep)
         for name in _RECIPIENTS:
             values |= members_of(name, self._recipients(getattr(draft, name)))
@@ -96,6 +99,10 @@ class Merger:
     ) -> Merged:
         """Return the form with the changes of `stored`. Fields to which that adds nothing stay as typed."""
         merged = evolve(typed)
+        is_switched = stored.kind != "new" and _answered(stored) != _answered(typed)
+        if is_switched and base.has_seen("answered", _answered(typed)):
+            for name in _KIND_FIELDS:
+                setattr(merged, name, getattr(stored, name))
         sender = self._sender(typed)
         if base.has_seen("sender", sender) and sender != self._sender(stored):
             merged.sender = stored.sender or self._sender(stored)
@@ -136,6 +143,10 @@ def has_unsaved_words(draft: Draft) -> bool:
     base = Base.parse(draft.base)
     has_same_subject = base.has_seen("subject", draft.subject.split())
     return not (has_same_subject and base.has_seen("words", _appearance(draft).words))
+
+
+def _answered(draft: Draft) -> list[str]:
+    return [draft.in_reply_to, draft.forwarded]
 
 
 def _merge_keys(base: Base, name: str, mine: Collection[str], theirs: Collection[str]) -> list[str]:

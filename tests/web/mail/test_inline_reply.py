@@ -48,3 +48,13 @@ class InlineReplyTests(MailCase):
         await self.begin("reply")
         answer = await self.bob.get(f"/mail/inbox/1/reply?inline=1&saved={'a' * 32}")
         self.assertEqual(self.fields(answer.text)["folder"], "inbox")
+
+    async def test_an_open_forward_follows_a_switch_to_a_reply_elsewhere(self):
+        url = f"/mail/compose?draft={(await self.begin('forward'))['token']}"
+        here, there = [self.fields((await self.bob.get(url)).text) for _ in range(2)]
+        await self.save(
+            there | {"kind": "reply", "in_reply_to": "<plans@x>", "forwarded": ""}, "Half"
+        )
+        await self.save(here, "Whole")
+        stored = self.fields((await self.bob.get(url)).text)
+        self.assertEqual((stored["in_reply_to"], stored["text"]), ("<plans@x>", "Whole"))

@@ -60,7 +60,7 @@ const filesOf = (form, list) => findAll(`${list} li`, form).map((item) => ({
  * @param {ComposeForm} compose @param {HTMLFormElement | null} old @param {HTMLFormElement} next @param {boolean} isToAll */
 export function changeKind({ form, fields, text, attachments }, old, next, isToAll) {
   const wanted = fieldsOf(next);
-  const hasSameQuotation = old?.dataset.answered === next.dataset.answered && fields.kind.value === wanted.kind.value;
+  const hasSameQuotation = ["kind", "in_reply_to", "forwarded"].every((name) => fields[name].value === wanted[name].value);
   if (hasSameQuotation && wanted.kind.value === "forward") {
     return;
   }

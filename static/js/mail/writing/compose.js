@@ -343,6 +343,9 @@ export class ComposeForm {
     if (!applyMerged(this, sent, merged)) {
       throw new RequestFailed(503, tr("Not saved yet. Trying again…"));
     }
+    if (merged.fields.kind === "forward") {
+      setLocked(this.form, false);
+    }
     this.#showHead();
     this.#hasNews = true;
     find("#merged span").textContent = merged.notice;

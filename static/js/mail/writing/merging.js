@@ -31,6 +31,8 @@ export function applyMerged({ form, fields, text, attachments }, sent, merged) {
       setSender(fields.sender, value);
     } else if (name === "text") {
       text.replace(value, merged.fields.html);
+    } else if (fields[name].type === "hidden") {
+      fields[name].value = value;
     } else if (name !== "html") {
       setRecipients(fields[name], value);
     }
