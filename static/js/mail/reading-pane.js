@@ -53,17 +53,23 @@ function markRead(element = find("#message")) {
   list.hold(afterActions(send).catch(() => {}));
 }
 
-/** A button that had the focus passes it to its counterpart. @param {HTMLElement | null} conversation */
+/** A button that had the focus passes it to its counterpart. @param {HTMLElement | null} old @param {HTMLElement} root */
+function passFocus(old, root) {
+  if (old) {
+    const { name, value } = /** @type {HTMLButtonElement} */ (old);
+    const buttons = [...root.querySelectorAll("button")];
+    (buttons.find((each) => name && each.name === name && each.value === value) ?? pane).focus({ preventScroll: true });
+  }
+}
+
+/** @param {HTMLElement | null} conversation */
 function replaceConversation(conversation) {
-  const focused = /** @type {HTMLButtonElement | null} */ (focusedIn(".conversation *"));
+  const focused = focusedIn(".conversation *");
   find(".conversation", pane)?.remove();
   if (conversation) {
     pane.prepend(conversation);
     get(".back", conversation).setAttribute("href", list.url());
-  }
-  if (conversation && focused) {
-    const buttons = [...conversation.querySelectorAll("button")];
-    (buttons.find(({ name, value }) => name && name === focused.name && value === focused.value) ?? pane).focus({ preventScroll: true });
+    passFocus(focused, conversation);
   }
   list.markCurrentRow();
   replies.show();
@@ -117,12 +123,22 @@ export function showFailure(error) {
   get(".conversation > .tools").after(createProblem(error.message));
 }
 
+/** The other messages stay folded or unfolded. @param {HTMLElement} message */
+function replaceMessage(message) {
+  const focused = focusedIn("#message *");
+  find("#message")?.replaceWith(message);
+  fitFrames(message);
+  passFocus(focused, message);
+}
+
 // The other forms of a message, for example to show its images. The result can be another page, such as a new contact.
 onSubmit("#message form[method=post]", async (url, body) => {
   const path = openPath();
   const response = await request(url, { method: "POST", headers: { accept: "text/html" }, body });
-  const page = parsePage(await response.text());
-  return path === openPath() && (find("#message", page) ? showMessage(page) : leaveTo(response.url));
+  const message = find("#message", parsePage(await response.text()));
+  if (path === openPath()) {
+    message ? replaceMessage(message) : leaveTo(response.url);
+  }
 });
 
 // An app or a colleague may have marked the open message. The row of a conversation does not tell which one.
