@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from typing import Any
 
 from msgspec.structs import asdict, replace
@@ -133,6 +134,11 @@ def _add(arguments: argparse.Namespace) -> int:
         defaults = ClientSettings(arguments.name.strip(), allows_all_users=True)
         settings = _with_options(defaults, arguments)
         client, secret = await _clients(cloud).add(by, settings, _groups(arguments))
+        if settings.allows_all_users:
+            print(
+                "All users can log in to it. While signing up is open, that is anybody.",
+                file=sys.stderr,
+            )
         return _credentials(arguments, client.id, secret)
 
     return change_cloud(arguments, add, needs_directory=True)

@@ -23,6 +23,8 @@ async def claims_of(
 ) -> dict[str, object]:
     person = standing.person
     username = username_of(person.name)
+    # A guess, because profiles have one name. Some applications fail without both parts.
+    name_parts = (person.full_name or username).rsplit(" ", 1)
     picture = ""
     if person.photo:
         signature = await _photo_signature(common, client, standing)
@@ -30,6 +32,8 @@ async def claims_of(
     known = {
         "sub": standing.subject,
         "name": person.full_name or username,
+        "given_name": name_parts[0],
+        "family_name": name_parts[-1],
         "preferred_username": username,
         "nickname": username,
         "picture": picture,

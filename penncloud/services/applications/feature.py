@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 
+from penncloud.platform.config import Http
 from penncloud.platform.i18n import tr
 from penncloud.services.applications.clients import Clients
 from penncloud.services.applications.keys import Keys
 from penncloud.services.applications.logins import Logins
-from penncloud.services.applications.logouts import Logouts
+from penncloud.services.applications.logouts import REJECTED, Logouts
 from penncloud.services.applications.rows import (
     CLIENT_ROWS,
     LOGIN_ROWS,
@@ -17,6 +18,7 @@ from penncloud.services.applications.rows import (
     PROVIDER_ROW,
     REVIEW_LOGINS,
     TELL_CLIENT,
+    Client,
 )
 from penncloud.services.applications.tokens import Tokens
 from penncloud.services.base.declarations import (
@@ -61,8 +63,29 @@ class ApplicationsFeature(Feature):
         return [Secret("application-keys", label, self.keys.find, self.keys.withdraw)]
 
     async def findings(self) -> Sequence[Finding]:
-        if not self._may_be_used or not (failures := await self.clients.failures()):
+        if not self._may_be_used or not (clients := await self.clients.all()):
             return ()
+        return [*await self._open_to_strangers(clients), *await self._failed_logouts(clients)]
+
+    async def _open_to_strangers(self, clients: Sequence[Client]) -> list[Finding]:
+        sign_up = (await self._common.settings.stored()).sign_up
+        if sign_up is None and isinstance(self._common.role, Http):  # Only frontends know the key.
+            sign_up = self._common.role.sign_up
+        return [
+            Finding(
+                "warn",
+                "applications",
+                tr("anybody can sign up, and then log in to {name}", name=each.name),
+                tr("admit only some groups to it, or require an invitation to sign up"),
+                key=f"open-{each.id}",
+                url=f"/admin/applications/{each.id}",
+            )
+            for each in clients
+            if sign_up == "open" and each.settings.allows_all_users
+        ]
+
+    async def _failed_logouts(self, clients: Sequence[Client]) -> list[Finding]:
+        failures = await self.clients.failures()
         return [
             Finding(
                 "warn",
@@ -76,8 +99,8 @@ class ApplicationsFeature(Feature):
                 key=each.id,
                 url=f"/admin/applications/{each.id}",
             )
-            for each in await self.clients.all()
-            if each.id in failures
+            for each in clients
+            if failures.get(each.id) not in (None, REJECTED)
         ]
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:

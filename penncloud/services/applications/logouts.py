@@ -27,6 +27,8 @@ from penncloud.services.applications.rows import (
 from penncloud.services.common import Common
 
 GIVE_UP_S: Final = 86400.0
+# Some applications give this answer for a session that they have ended themselves.
+REJECTED: Final = "it has answered with status 400"
 _MIN_PAUSE_S: Final = 10.0
 _MAX_PAUSE_S: Final = 3600.0
 _TIMEOUT_S: Final = 10.0
@@ -117,9 +119,10 @@ class Logouts:
         except AddressRefused as error:
             raise RequestFailed("its address needs HTTPS, or a private network") from error
         # Only 400 is the application's own verdict (section 2.8). Others can come from its proxy.
+        if answer.status == 400:
+            raise _Rejected(REJECTED)
         if not 200 <= answer.status < 300:
-            kind = _Rejected if answer.status == 400 else RequestFailed
-            raise kind(f"it has answered with status {answer.status}")
+            raise RequestFailed(f"it has answered with status {answer.status}")
 
     @cached_property
     def _http(self) -> OutsideHttp:

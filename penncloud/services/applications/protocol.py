@@ -17,7 +17,16 @@ from penncloud.services.formats import base64url
 
 CLAIMS_BY_SCOPE: Final = {
     "openid": ("sub",),
-    "profile": ("name", "preferred_username", "nickname", "picture", "locale", "zoneinfo"),
+    "profile": (
+        "name",
+        "given_name",
+        "family_name",
+        "preferred_username",
+        "nickname",
+        "picture",
+        "locale",
+        "zoneinfo",
+    ),
     "email": ("email", "email_verified"),
     "groups": ("groups",),
     "offline_access": (),

@@ -60,7 +60,7 @@ SECTIONS: Final = {
     "certificates": "running/certificates#certificates-between-servers",
     "ports": "running/machines#firewalls",
     # Features
-    "applications": "running/applications#when-access-ends",
+    "applications": "running/applications",
     "backup_plan": "running/backup#turn-on-automatic-backups",
     "backup_plan:expiry": "running/backup#a-bucket-as-the-target",
     "backup_plan:future": "running/repair#wrong-clocks",

@@ -37,6 +37,13 @@ class AdmissionTests(ProviderCase):
         [entry] = (await self.cloud.audit.page(kind="logins")).entries
         self.assertEqual((entry.actor, entry.action), ("ada", "log in to Wiki"))
 
+    async def test_administrators_learn_that_strangers_can_get_in(self):
+        await self.change_wiki(groups=(), allows_all_users=True)
+        [finding] = await self.provider.findings()
+        self.assertIn("anybody can sign up", finding.text)
+        await self.cloud.settings.change("admin", sign_up="invitation")
+        self.assertEqual(await self.provider.findings(), [])
+
     async def test_guests_need_a_permission_of_their_own(self):
         self.browser = await guest_browser(self.frontend)
         await self.change_wiki(groups=(), allows_all_users=True)
@@ -279,6 +286,14 @@ class EndTests(ProviderCase):
         self.assertGreater(self.now, started + DAY_S)
         [finding] = await self.provider.findings()
         self.assertIn("status 503", finding.text)
+
+    async def test_a_rejected_logout_is_shown_but_is_no_alarm(self):
+        tokens = await self.log_in()
+        self.outside.status = 400
+        await self.browser.post("/logout")
+        await self.assert_told(tokens)
+        self.assertIn(self.wiki.id, await self.provider.clients.failures())
+        self.assertEqual(await self.provider.findings(), [])
 
     async def test_a_removed_application_is_told_and_then_costs_nothing(self):
         tokens, pages = await self.log_in(), ("/", "/account?section=devices")

@@ -38,6 +38,7 @@ class BasicPlanTests(ProviderCase):
     async def test_scopes(self):
         await self.cloud.people.update("ada", full_name="Ada King")
         profile = {"name": "Ada King", "preferred_username": "ada", "nickname": "ada"}
+        profile |= {"given_name": "Ada", "family_name": "King"}
         email = {"email": f"ada@{self.cluster.domain}", "email_verified": True}
         for scope, expected in {
             "openid profile": profile,
