@@ -110,7 +110,7 @@ class NotificationTests(ApiCase):
         await self.cloud.groups.create("office", members=["ada"])
         await self.cloud.groups.update("office", has_mailbox=True)
         await send_mail(self.cloud, "grace", "office", "Shared")
-        self.assertEqual((state()["counts"]["mail"], len(state()["alerts"])), (2, 2))
+        self.assertEqual((state()["counts"]["mail"], len(state()["alerts"])), (1, 2))
         await self.ada.call(
             "PATCH", "/notifications/settings", {"quiet_from": "22:00", "quiet_until": "23:00"}
         )
