@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 
-from penncloud.platform.config import Http
 from penncloud.platform.i18n import tr
 from penncloud.services.applications.clients import Clients
 from penncloud.services.applications.keys import Keys
@@ -68,9 +67,7 @@ class ApplicationsFeature(Feature):
         return [*await self._open_to_strangers(clients), *await self._failed_logouts(clients)]
 
     async def _open_to_strangers(self, clients: Sequence[Client]) -> list[Finding]:
-        sign_up = (await self._common.settings.stored()).sign_up
-        if sign_up is None and isinstance(self._common.role, Http):  # Only frontends know the key.
-            sign_up = self._common.role.sign_up
+        is_open = await self._common.is_sign_up_surely_open()
         return [
             Finding(
                 "warn",
@@ -81,7 +78,7 @@ class ApplicationsFeature(Feature):
                 url=f"/admin/applications/{each.id}",
             )
             for each in clients
-            if sign_up == "open" and each.settings.allows_all_users
+            if is_open and each.settings.allows_all_users
         ]
 
     async def _failed_logouts(self, clients: Sequence[Client]) -> list[Finding]:

@@ -174,6 +174,12 @@ class IdentityServices:
     def locales(self) -> Locales:
         return Locales(self.people, self.settings)
 
+    async def is_sign_up_surely_open(self) -> bool:
+        """Return False if that depends on `sign_up` in [http], and this process is no frontend."""
+        if isinstance(self.role, Http):
+            return await self.settings.sign_up() == "open"
+        return (await self.settings.stored()).sign_up == "open"
+
     def has_feature(self, name: str) -> bool:
         """Return whether a feature is built. Switching it off does not change that."""
         return any(each.name == name for each in self.features)

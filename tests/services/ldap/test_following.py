@@ -1,8 +1,10 @@
 import msgspec
 from sansldap import LDAPResultCode as Code
 
+from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import ManagedByDirectory
 from penncloud.services.identity.rows import USER_ROWS
+from penncloud.services.ldap.feature import LdapFeature
 from penncloud.services.ldap.following import FOLLOW_DIRECTORY, INTERVAL_S
 from penncloud.services.ldap.rows import LDAP_ROW, LOGINS, PEOPLE, Consent
 from penncloud.services.ldap.settings import LdapRefused
@@ -16,6 +18,12 @@ class PeopleTests(DirectoryCase):
         return [
             (x.action, x.name) for x in (await self.admin.preview(self.prepared(), Consent())).steps
         ]
+
+    async def test_commands_do_not_warn_of_a_sign_up_that_the_frontends_have_closed(self):
+        await self.sync()
+        of_command = Cloud(self.cloud.table, self.cloud.environment, self.cloud.cluster)
+        findings = await of_command.feature(LdapFeature).findings()
+        self.assertEqual([each.level for each in findings], ["ok"])
 
     async def test_run_does_what_the_preview_shows(self):
         self.directory.group("Lab Staff", self.ada)
