@@ -38,6 +38,7 @@ class ExampleFeatureTests(SynchronousTestCase):
             "notifications-and-search.md",
             "pages.md",
             "edits-example.md",
+            "offline.md",
         )
         files = _FILE.findall("".join((DOCS / "developing" / each).read_text() for each in pages))
         self.assertEqual(
@@ -61,4 +62,4 @@ class ExampleFeatureTests(SynchronousTestCase):
                 text=True,
                 check=False,
             )
-        self.assertIn("PASSED (successes=7)", done.stdout)
+        self.assertIn("PASSED (successes=8)", done.stdout)
