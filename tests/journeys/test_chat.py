@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import expect
 
-from tests.journeys.browser import PHONE
+from tests.journeys.browser import PHONE, wait_for
 from tests.journeys.chat_case import ChatCase, choose, field, message, post, stored, texts
 from tests.tiers import second_tier
 
@@ -49,9 +49,12 @@ class ChatJourney(ChatCase):
             write(f"Message {number}")
             sam.clock.fast_forward(11_000)
         self.assertLessEqual(len(sent), 6)
+        # The clock goes on, so on a slow machine the pause can end before the window is left.
+        answers = []
+        sam.on("response", lambda x: x.url.endswith("/read") and answers.append(x))
         last = write("Before another window")
-        with sam.expect_response(is_stored(last)):
-            sam.evaluate("dispatchEvent(new Event('blur'))")
+        sam.evaluate("dispatchEvent(new Event('blur'))")
+        wait_for(sam, lambda: any(map(is_stored(last), answers)), "the position")
         # The fake clock hides that a page was reloaded.
         rosa = self.open_channel(writer)
         post(sam, "Before a reload")
