@@ -3,7 +3,7 @@
 // A folder is { id, name, page }, and each entry of the browser's history has the path to its folder as `crumbs`.
 
 import { cloudName, getJson } from "../core/http.js";
-import { isPlainClick, Navigation, restoreScroll, saveScroll } from "../core/navigation.js";
+import { beforeLeavingScrolled, isPlainClick, Navigation, restoreScroll, saveScroll, wasScrolled } from "../core/navigation.js";
 
 const folderOf = (element, page) => ({ id: element.dataset.id, name: element.querySelector("bdi").textContent, page });
 
@@ -31,11 +31,13 @@ export class Folders extends EventTarget {
     listing.table.addEventListener("focusin", ({ target }) => this.#focused.set(listing.folder, target.closest("tr").dataset.name));
     document.addEventListener("click", (event) => this.#click(event));
     history.scrollRestoration = "manual";
-    addEventListener("pagehide", () => this.#saveScroll());
+    beforeLeavingScrolled(() => this.#saveScroll());
     // A later part of a long folder has an address of its own.
     if (!new URLSearchParams(location.search).has("from")) {
       this.#record();
-      this.#restoreScroll();
+      if (wasScrolled(`files:${this.current.id}`)) {
+        this.#restoreScroll();
+      }
       this.#focusViewed();
     }
   }
