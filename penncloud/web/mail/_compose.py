@@ -173,7 +173,7 @@ class ComposePages(MessagePages):
         is_new = how in ("reply", "reply-all", "forward")
         # The page that asks may be older than the draft of its conversation.
         resumes = is_new and _is_inline(request) and not request.query.text("saved", "")
-        if resumes and (begun := await find_latest_draft(place, original.message.entry.thread)):
+        if resumes and (begun := await find_latest_draft(place, original.message)):
             return see_other(request, f"{draft_url(place, begun)}&inline=1")
         plain, is_cut = await self._messages.text(original)
         text = OriginalText(plain, await self._messages.editable_html(original))

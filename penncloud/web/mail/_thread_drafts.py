@@ -2,28 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from urllib.parse import urlencode
 
 from penncloud.services.mail.conversations.members import thread_around
 from penncloud.services.mail.mailbox.cells import THREADS
-from penncloud.services.mail.mailbox.folders import DRAFTS
+from penncloud.services.mail.mailbox.folders import DRAFTS, SENT
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.web.mail._places import Place
 
-# Mail programs leave earlier versions behind, which are marked as deleted.
-_MAX_EXAMINED = 10
 
-
-def latest_draft(thread: Iterable[MailboxMessage]) -> MailboxMessage | None:
+def latest_draft(thread: Sequence[MailboxMessage]) -> MailboxMessage | None:
+    """Return the draft to continue. Mail programs leave those of sent messages behind."""
+    sent_at = max((each.entry.date for each in thread if each.folder == SENT), default=0)
     drafts = (each for each in thread if each.folder == DRAFTS and not each.is_deleted)
-    return max(drafts, key=lambda each: each.uid, default=None)
+    unsent = (each for each in drafts if each.entry.date >= sent_at)
+    return max(unsent, key=lambda each: each.uid, default=None)
 
 
-async def find_latest_draft(place: Place, thread: str) -> MailboxMessage | None:
+async def find_latest_draft(place: Place, message: MailboxMessage) -> MailboxMessage | None:
     mailbox = place.access.mailbox
-    page = await mailbox.row.page(THREADS.under(thread).under(DRAFTS), _MAX_EXAMINED, reverse=True)
-    return latest_draft(await mailbox.get_many(DRAFTS, sorted(page.keys()))) if page else None
+    drafts = await mailbox.row.page(THREADS.under(message.entry.thread).under(DRAFTS), 1)
+    return latest_draft(await thread_around(mailbox, message)) if drafts else None
 
 
 def draft_url(place: Place, draft: MailboxMessage) -> str:

@@ -3,6 +3,10 @@
 import html
 import re
 
+from attrs import evolve
+from msgspec.structs import replace
+
+from penncloud.web.mail._thread_drafts import latest_draft
 from tests.web.mail.test_mail import MailCase, multipart
 
 PLANS = b"From: ann@example.org\r\nSubject: Plans\r\nMessage-ID: <plans@x>\r\n\r\nText"
@@ -58,3 +62,10 @@ class InlineReplyTests(MailCase):
         await self.save(here, "Whole")
         stored = self.fields((await self.bob.get(url)).text)
         self.assertEqual((stored["in_reply_to"], stored["text"]), ("<plans@x>", "Whole"))
+
+    async def test_a_draft_from_before_the_last_sent_message_is_not_continued(self):
+        await self.begin("reply")
+        mailbox = self.frontend.context.cloud.mail.mailbox("bob")
+        draft = await mailbox.get("drafts", 1)
+        sent = evolve(draft, folder="sent", entry=replace(draft.entry, date=draft.entry.date + 1))
+        self.assertEqual([latest_draft([draft]), latest_draft([draft, sent])], [draft, None])

@@ -73,6 +73,7 @@ export class FormFrame {
   /** @param {import("./compose.js").ComposeForm} form */
   #handOver(form) {
     const [focused, wasHidden] = [/** @type {HTMLInputElement} */ (document.activeElement), this.box.hidden];
+    const isNewAnswer = /\/(reply|reply-all|forward)$/.test(this.source);
     this.form = form;
     this.box.hidden = this.frame.inert = false; // Text can only be inserted where the focus is.
     for (const { dataset, value } of this.early.filter((field) => field.value)) {
@@ -91,6 +92,8 @@ export class FormFrame {
       showNotice(tr("The message was not sent. Check it first."));
     } else if (this.early[0].readOnly) {
       form.send();
+    } else if (form.isResumed && isNewAnswer) {
+      showNotice(tr("This conversation already has a draft. Check its recipients."));
     }
   }
 
