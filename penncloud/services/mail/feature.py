@@ -58,6 +58,7 @@ from penncloud.services.mail.mailbox.listings import renew_restored_listings
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
 from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, MailboxRow
+from penncloud.services.mail.mailbox.sorting_requests import SORTING
 from penncloud.services.mail.notifications import MailNotifications
 from penncloud.services.mail.queue.items import QUEUE_ROWS, Queue
 from penncloud.services.mail.queue.legacy import INDEX_QUEUE, index_queue
@@ -75,7 +76,7 @@ from penncloud.services.mail.sending.sending import Sending
 from penncloud.services.mail.settings.mail_settings import SENDER_NAMES, SenderNames
 from penncloud.services.mail.settings.rules import Rules
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
-from penncloud.services.mail.sorting.sorter import SORTING, Sorter
+from penncloud.services.mail.sorting.sorter import Sorter
 from penncloud.services.mail.storage.bodies import BODY_ROWS, COMPRESSED_BODIES, INTENT_ROWS, Bodies
 from penncloud.services.mail.unsubscribing import Unsubscribing
 from penncloud.services.mail.upkeep.cleanup import purge_mailbox

@@ -20,6 +20,7 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._messages import MessagePages
 from penncloud.web.mail._places import Places, place_of
+from penncloud.web.mail._settings import to_settings
 
 _Text = Annotated[str, msgspec.Meta(min_length=1, max_length=200)]
 _Address = Annotated[str, msgspec.Meta(min_length=1, max_length=500)]
@@ -52,8 +53,9 @@ class SortingPages(MessagePages):
 
     async def switch(self, request: WebRequest) -> bytes:
         """List newsletters and notifications apart if the field `apart` is not empty."""
-        await self._sorter(request).switch(has_categories=bool(request.form().text("apart", "")))
-        return see_other(request, "/mail")
+        form = request.form()
+        await self._sorter(request).switch(has_categories=bool(form.text("apart", "")))
+        return to_settings(request) if form.text("save", "") else see_other(request, "/mail")
 
     async def correct(self, request: WebRequest) -> bytes:
         """Return the correction that undoes this one."""

@@ -300,6 +300,14 @@ class FollowingTests(_Case):
         await self.copy()
         self.assertEqual(await self.folders_of(mail), ["Work"])
 
+    async def test_a_sorted_message_is_still_followed_and_keeps_its_category(self):
+        mail = self.add()
+        await self.copy()
+        await self.box.editor.change_flags("inbox", [1], lambda _: frozenset({"$newsletter"}))
+        mail.flags = SEEN
+        await self.copy()
+        self.assertEqual((await self.box.get("inbox", 1)).flags, SEEN | {"$newsletter"})
+
 
 class GmailTests(_Case):
     dialect = "gmail"

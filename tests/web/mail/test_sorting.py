@@ -4,10 +4,12 @@ import html
 import json
 import re
 
+from attrs import evolve
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import FLAGGED
+from penncloud.services.mail.mailbox.sorting_requests import SORTING
 from penncloud.services.mail.message.summary import shown_snippet, summarize
 from penncloud.services.mail.settings.filters import Actions
 from penncloud.services.mail.settings.mail_settings import Sorting
@@ -58,14 +60,18 @@ class SortingTests(MailCase):
         self.box = self.cloud.mail.mailbox("bob")
 
     async def arrive(self, sender, fields="", topic="", owner="bob"):
+        await self.cloud.mail.delivery.deliver(
+            [owner], await self.entry(sender, fields, topic, owner)
+        )
+
+    async def entry(self, sender, fields="", topic="", owner="bob"):
         writer = await self.bodies().open()
         key = writer.message_id
         fields += f"References: <{topic}@x>\r\n" if topic else ""
         raw = f"From: {sender}@example.org\r\nMessage-ID: <{key}@x>\r\n{fields}\r\ntext".encode()
         await writer.write(raw)
         await writer.finish([f"inbox/{owner}"])
-        entry = NewEntry(key, key, summarize(raw, len(raw)), "x@y.org")
-        await self.cloud.mail.delivery.deliver([owner], entry)
+        return NewEntry(key, key, summarize(raw, len(raw)), "x@y.org")
 
     async def uids(self, path="/mail"):
         """Return the UIDs of the rows on all pages."""
@@ -109,6 +115,27 @@ class SortingTests(MailCase):
         await self.bob.post("/mail/sorting", {"apart": ""})
         self.assertEqual(await self.uids(), [4, 3, 2, 1])
         await self.check_new(1, 2, 3, 4)
+
+    async def test_settings_have_the_switch(self):
+        is_on = 'name="apart"[^>]*checked'
+        self.assertNotRegex((await self.bob.get("/mail/settings")).text, is_on)
+        await self.bob.post("/mail/sorting", {"apart": "yes", "save": "yes"})
+        self.assertRegex((await self.bob.get("/mail/settings")).text, is_on)
+
+    async def test_mail_that_is_moved_imported_or_appended_later_is_sorted(self):
+        self.patch(sorter, "MESSAGES_PER_STEP", 2)
+        await self.arrive("shop", NEWS)
+        await self.box.editor.move("inbox", [1], "archive")
+        await self.bob.post("/mail/sorting", {"apart": "yes"})
+        await self.box.row.jobs.cancel(SORTING, "bob")
+        await self.box.editor.move("archive", [1], "inbox")
+        old = [evolve(await self.entry(each), date=1.0) for each in ("ann", "no-reply")]
+        await self.box.additions.add_imported("inbox", old)
+        appended = evolve(await self.entry("paper", NEWS), return_path=None)
+        await self.box.additions.add("inbox", appended)
+        self.assertTrue(await self.box.row.jobs.find(SORTING, "bob"))
+        self.assertIsNone(await self.cloud.mail.sorter(self.box).run_job())
+        self.assertEqual(await self.lists(), [[3], [5, 2], [4]])
 
     async def test_correction_applies_to_old_and_new_mail_and_can_be_undone(self):
         await self.bob.post("/mail/sorting", {"apart": "yes"})

@@ -11,6 +11,7 @@ from attrs import frozen
 
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.imports.earlier import EXPIRING_FOLDERS, EarlierImports
+from penncloud.services.mail.mailbox.apart import CATEGORY_KEYWORDS
 from penncloud.services.mail.mailbox.cells import DELETED
 from penncloud.services.mail.mailbox.import_marks import ImportedCopy, digest_of_flags
 from penncloud.services.mail.mailbox.mailbox import Mailbox
@@ -67,7 +68,8 @@ class FollowedCopies:
 
 
 def _wanted_flags(here: frozenset[str], there: frozenset[str] | None) -> frozenset[str]:
-    """Return the old system's flags. The Deleted flag is never added."""
+    """Return the old system's flags, and the category from here. The Deleted flag is never added."""
     if there is None:
         return here
+    there |= here & CATEGORY_KEYWORDS
     return there if DELETED in here else there - {DELETED}

@@ -22,10 +22,12 @@ from penncloud.services.mail.mailbox.cells import (
     change_counters,
 )
 from penncloud.services.mail.mailbox.folder_list import FolderList
+from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.import_marks import IMPORTED, ImportedCopy, digest_of_flags
 from penncloud.services.mail.mailbox.labels import LabelList
 from penncloud.services.mail.mailbox.references import References
 from penncloud.services.mail.mailbox.row import LATER, MailboxRow
+from penncloud.services.mail.mailbox.sorting_requests import request_sorting
 from penncloud.services.mail.mailbox.threads import Threads, new_thread
 from penncloud.services.mail.message.mime import Structure
 from penncloud.services.mail.message.summary import Summary
@@ -84,6 +86,11 @@ class NewEntry:
     revision: Revision | None = None  # of a draft
     delivered_to: Mapping[str, str] = field(factory=dict, hash=False)  # by owner, see `Entry`
     is_filtered: bool = False  # A filter has chosen its folder, which must not be in the trash.
+
+    @property
+    def is_delivery(self) -> bool:
+        """False for what is imported, restored or stored by a mail program."""
+        return self.return_path is not None and self.date is None
 
     def recipient(self, owner: str, domain: str) -> str:
         """Return the address at which the message has reached an owner. `domain` is the main one."""
@@ -197,7 +204,14 @@ class Additions:
         # The labels of filters exist already.
         if given := [flag for _, x in new_entries if not x.is_filtered for flag in x.flags]:
             await LabelList(self._row).adopt(given)
-        return result.sums[: len(new_entries)]
+        uids = result.sums[: len(new_entries)]
+        unsorted = [
+            uid
+            for uid, (folder_id, each) in zip(uids, new_entries, strict=True)
+            if folder_id == INBOX and not each.is_delivery
+        ]
+        await request_sorting(self._row, unsorted)
+        return uids
 
     def operations(
         self, folder_id: str, new_entry: NewEntry, threads: Threads

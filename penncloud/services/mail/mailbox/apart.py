@@ -25,6 +25,7 @@ KEYWORDS: Final[Mapping[str, str]] = {
     NOTIFICATIONS: "$notification",
     MUTED: "$muted",
 }
+CATEGORY_KEYWORDS: Final = frozenset({KEYWORDS[NEWSLETTERS], KEYWORDS[NOTIFICATIONS]})
 # The views of the inbox alone, each with the keywords that it leaves out.
 LEFT_OUT: Final[Mapping[str, frozenset[str]]] = {
     PEOPLE: frozenset(KEYWORDS.values()),
@@ -49,5 +50,5 @@ def is_apart(flags: Set[str], inbox_view: str) -> bool:
 
 
 def with_category(flags: frozenset[str], category: Category) -> frozenset[str]:
-    others = flags - {KEYWORDS[NEWSLETTERS], KEYWORDS[NOTIFICATIONS]}
+    others = flags - CATEGORY_KEYWORDS
     return others if category == PEOPLE else others | {KEYWORDS[category]}

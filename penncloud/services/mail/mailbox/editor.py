@@ -39,7 +39,7 @@ from penncloud.services.mail.mailbox.cells import (
     message_size,
 )
 from penncloud.services.mail.mailbox.folder_list import DELETED_FOLDERS, FolderList
-from penncloud.services.mail.mailbox.folders import JUNK
+from penncloud.services.mail.mailbox.folders import INBOX, JUNK
 from penncloud.services.mail.mailbox.former_places import forget_places, leave_place
 from penncloud.services.mail.mailbox.labels import LabelList
 from penncloud.services.mail.mailbox.marks import (
@@ -52,6 +52,7 @@ from penncloud.services.mail.mailbox.marks import (
 )
 from penncloud.services.mail.mailbox.references import RELEASED, References
 from penncloud.services.mail.mailbox.row import MailboxRow
+from penncloud.services.mail.mailbox.sorting_requests import request_sorting
 from penncloud.services.mail.mailbox.threads import Threads, stop_threading, uids_of
 from penncloud.store.table import AppendCell, Conflict, SubOperation
 
@@ -338,6 +339,8 @@ class Editor:
         sums = (await self._row.change(operations)).sums
         if teaches:
             await self._row.jobs.report_change(TRAINING_JOB, self._row.owner)
+        if target == INBOX and not is_undo:
+            await request_sorting(self._row, sums[: len(moved)])
         return dict(zip(moved, sums, strict=False))
 
     async def delete(self, folder_id: str, uids: Iterable[int]) -> list[int]:

@@ -7,11 +7,12 @@ from collections.abc import Set
 from typing import Final, NamedTuple
 
 from penncloud.services.base.records import Codec
+from penncloud.services.mail.mailbox.apart import CATEGORY_KEYWORDS
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.marks import GOOD_KEYWORDS, JUNK_KEYWORDS
 
-# Mail programs set these without their user.
-_AUTOMATIC: Final = GOOD_KEYWORDS | JUNK_KEYWORDS
+# Mail programs and the sorting of the inbox set these without the user.
+_AUTOMATIC: Final = GOOD_KEYWORDS | JUNK_KEYWORDS | CATEGORY_KEYWORDS
 
 
 class ImportedCopy(NamedTuple):

@@ -19,7 +19,6 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.blobs import is_lost
-from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.migrations import VERSION_OF_0_7
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Manage
@@ -28,6 +27,7 @@ from penncloud.services.mail.mailbox.apart import PEOPLE, Category, with_categor
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, MAX_UID, MESSAGES, Entry
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.mailbox.sorting_requests import SORTING, UNSORTED_ADDITIONS
 from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
 from penncloud.services.mail.settings.mail_settings import (
     MailSettings,
@@ -40,12 +40,6 @@ from penncloud.services.mail.sorting.muting import mark_thread
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.store.table import Conflict
 
-SORTING: Final = JobKind(
-    "mail-sorting",
-    "Finds the newsletters and notifications in an inbox after its owner has changed how it is sorted.",
-    delay_s=2.0,
-    is_per_owner=True,
-)
 # Corrections of one user. The oldest are forgotten.
 MAX_SENDERS: Final = 1000
 MESSAGES_PER_STEP: Final = 100
@@ -102,7 +96,7 @@ class Sorter:
         if not await self._mailbox.row.is_in_use():
             return None
         for _ in range(_STEPS_PER_RUN):
-            if not await self._step():
+            if not (await self._sort_additions() or await self._step()):
                 return None
         return self._mailbox.row.now()
 
@@ -134,21 +128,46 @@ class Sorter:
         entries = [(each.key, each.value[1]) for each in page]
         if unsorted.senders is not None:
             entries = [x for x in entries if sender_address(x[1].sender) in unsorted.senders]
-        settings = await read_settings(self._mailbox)
         rest = None
-        if settings.sorting.has_categories:
-            await self._sort(entries, settings)
-            rest = replace(unsorted, before_uid=page[-1].key) if page.more else None
-        if (await read_settings(self._mailbox)).sorting != settings.sorting:
-            # This step may have overwritten the result of a newer choice.
-            await row.write([_UNSORTED.put(_Unsorted(None))])
-            await self._common.jobs.schedule(SORTING, self._mailbox.name)
-        else:
-            with suppress(Conflict):  # Another server has made this step.
-                await row.write(stored.replace(rest))
+        if await self._sort(entries) and page.more:
+            rest = replace(unsorted, before_uid=page[-1].key)
+        with suppress(Conflict):  # Another server has made this step, or the choices have changed.
+            await row.write(stored.replace(rest))
         return True
 
-    async def _sort(self, entries: Sequence[tuple[int, Entry]], settings: MailSettings) -> None:
+    async def _sort_additions(self) -> bool:
+        """Like `_step`, for what was imported or moved in. The oldest go first, because more may follow."""
+        row = self._mailbox.row
+        if (waiting := await row.get(UNSORTED_ADDITIONS)) is None:
+            return False
+        span = MESSAGES.under(INBOX).since(waiting.first).through(waiting.last)
+        page = await row.page(span, MESSAGES_PER_STEP)
+        entries = [(each.key, each.value[1]) for each in page]
+        # What returns from Snoozed is a reminder, and stays in sight.
+        await self._sort([(uid, entry) for uid, entry in entries if entry.first_date is None])
+        sorted_uid = page[-1].key if page.more else waiting.last
+        stored = await row.read(UNSORTED_ADDITIONS)
+        if stored.value and stored.value.first == waiting.first:
+            rest = replace(stored.value, first=sorted_uid + 1)
+            with suppress(Conflict):  # The step is repeated.
+                await row.write(stored.replace(rest if rest.first <= rest.last else None))
+        return True
+
+    async def _sort(self, entries: Sequence[tuple[int, Entry]]) -> bool:
+        """Return False if the owner no longer wants categories."""
+        settings = await read_settings(self._mailbox)
+        if not settings.sorting.has_categories:
+            return False
+        await self._set_keywords(entries, settings)
+        if (await read_settings(self._mailbox)).sorting != settings.sorting:
+            # This may have overwritten the result of a newer choice.
+            await self._mailbox.row.write([_UNSORTED.put(_Unsorted(None))])
+            await self._common.jobs.schedule(SORTING, self._mailbox.name)
+        return True
+
+    async def _set_keywords(
+        self, entries: Sequence[tuple[int, Entry]], settings: MailSettings
+    ) -> None:
         found: dict[Category, list[int]] = defaultdict(list)
         async for uid, entry in paced(self._mailbox.environment, entries):
             found[await self._category(entry, settings)].append(uid)
