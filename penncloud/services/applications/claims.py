@@ -40,7 +40,7 @@ async def claims_of(
         "locale": person.language,
         "zoneinfo": person.time_zone,
         "email": standing.address,
-        # It is the user's mailbox here, or the one that has received the guest's code.
+        # A user's address belongs to this cloud, and a guest has proved theirs with a code.
         "email_verified": True,
         "groups": [each.name for each in standing.groups],
     }

@@ -49,7 +49,7 @@ class SigningKey(msgspec.Struct, frozen=True):
 
 
 class KnownUser(msgspec.Struct, frozen=True):
-    """Whom an application knows under a username. `name` is empty after the account's deletion."""
+    """The account behind a username in an application. `name` is empty if it was deleted."""
 
     subject: str
     name: str = ""

@@ -178,7 +178,7 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str = ""
     version: int = 0
     tag: str = ""  # see `Identity`
-    is_disabled_by_ldap: bool = False  # and by nobody else, so the directory can enable it again
+    is_disabled_by_ldap: bool = False  # only the directory disabled it, and may enable it again
 
     @property
     def identity(self) -> Identity:

@@ -123,7 +123,7 @@ class Links:
             await self._row.put(GROUPS[source.id], replace(link, title=source.title))
 
     async def add_members(self, group_id: str, people: Sequence[str]) -> None:
-        """It takes ids, because somebody else may have got a name that a plan has chosen."""
+        """Add people by directory id, because somebody else may have taken a planned username."""
         link = await self._row.get(GROUPS[group_id])
         names = [account.name for each in people if (account := await self.account_of(each))]
         if link and names:

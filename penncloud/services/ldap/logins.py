@@ -78,5 +78,5 @@ class DirectoryPasswords(PasswordKeeper):
             if person is None:
                 self._paused_until_s = clock.seconds() + PAUSE_S
             raise
-        # Only the next run can tell whether the person has left, or the directory answers with nobody.
+        # The person may have left, or the directory may be returning no entries. The next run decides.
         raise LdapUnavailable(f"the directory has no entry for {account.name}")

@@ -98,7 +98,7 @@ def _with_digest(row: Markup) -> str:
 
 
 def _joined_rows(rows: Iterable[str], known: Container[str]) -> Markup:
-    """Return the HTML of rows. Those that the browser knows are only named."""
+    """Return the HTML of rows, with a placeholder for each row that the browser already has."""
 
     def shortened(row: str) -> str:
         digest = _DIGEST.search(row)

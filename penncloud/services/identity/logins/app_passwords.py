@@ -120,7 +120,7 @@ class AppPasswords(Checker[SentAppPassword], Issuer[NewAppPassword, str]):
         await self.revoke(user, id_)
 
     def secrets(self, theft: Theft) -> Sequence[Secret]:
-        """Those of `app_logins` follow from the signing key, and look like the others."""
+        """List all app passwords: any may have been derived from the signing key by `app_logins`."""
 
         async def end(held: Held) -> None:
             if record := await self._row(held.holder).get(APP_PASSWORDS[held.value]):

@@ -92,7 +92,7 @@ class WaysIn:
     _two_factor: TwoFactor
 
     async def add(self, way: Issuer[_D, _T], user: str, details: _D, requester: Requester) -> _T:
-        """Let a way issue credentials, and tell the user. None are left if a revocation overtakes this."""
+        """Issue credentials and tell the user. A revocation during this call also ends them."""
         added = await way.issue(user, details, requester)
         if not way.notices_revocation:
             try:

@@ -39,7 +39,7 @@ INBOX_VIEW: Final = MAILBOX_ROWS.column(
 
 
 def views_with(inbox_view: str) -> tuple[str, ...]:
-    """Return the views that together have all messages of the inbox. Mostly there are none."""
+    """Return the views into which the inbox is split, or none if it is not split."""
     if inbox_view == PEOPLE:
         return PEOPLE, NEWSLETTERS, NOTIFICATIONS, MUTED
     return (UNMUTED, MUTED) if inbox_view else ()
