@@ -235,5 +235,9 @@ class Connection(Protocol):
             self._fail(tr("its certificate does not list this name (subjectAltName)"))
         elif reason.value and "certificate verify failed" in ssl_reason(reason.value):
             self._fail(tr("its certificate has expired, or is not from a known authority"))
+        elif not self._received_bytes:
+            self._fail(
+                tr("the connection has ended; ldaps:// usually has port 636, and ldap:// port 389")
+            )
         else:
             self._fail(tr("the connection has ended"))

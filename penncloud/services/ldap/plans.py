@@ -133,6 +133,14 @@ class _Planner:
 
     async def compare(self, snapshot: Snapshot) -> Plan:
         people = [x async for x in paced(self._environment, snapshot.people) if self._is_person(x)]
+        if not people and self._settings.name_attribute:
+            raise LdapUnavailable(
+                tr(
+                    "the directory answers with nobody; check the attribute {name}, the base, the filter"
+                    " and the account",
+                    name=self._settings.name_attribute,
+                )
+            )
         if not people:
             raise LdapUnavailable(
                 tr("the directory answers with nobody; check the base, the filter and the account")

@@ -51,6 +51,7 @@ class Settings(msgspec.Struct, frozen=True):
         """Return the settings without the spaces and line ends that files and browsers add."""
         values = msgspec.structs.asdict(self)
         texts = {k: x.replace("\r", "").strip() for k, x in values.items() if isinstance(x, str)}
+        texts["servers"] = re.sub(r"[\s,;]+", " ", self.servers).strip()
         return Settings(**values | texts)
 
     def check(self) -> None:
@@ -78,9 +79,10 @@ class Setup(msgspec.Struct, frozen=True):
 
 
 def parse_server(text: str) -> Server:
-    """Read a URL, or a host that speaks ldaps. Raises LdapRefused."""
+    """Read a URL, or a host with an optional port. Raises LdapRefused."""
+    scheme = "ldap" if text.endswith(f":{_PORTS['ldap']}") else "ldaps"
     try:
-        url = urlsplit(text if "://" in text else f"ldaps://{text}")
+        url = urlsplit(text if "://" in text else f"{scheme}://{text}")
         has_more = url.path.strip("/") or url.query or "@" in url.netloc
         if url.scheme not in _PORTS or not url.hostname or has_more:
             raise ValueError(text)

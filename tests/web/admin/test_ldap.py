@@ -1,5 +1,6 @@
 import re
 
+from penncloud.services.ldap.settings import parse_server
 from tests.services.ldap.server import READER, READER_PASSWORD, DirectoryCase
 
 
@@ -61,3 +62,21 @@ class DirectoryPageTests(DirectoryCase):
         for password, count in (("", 1), (READER_PASSWORD, 1), ("another", 2)):
             self.assertEqual((await self.save(password=password)).status, 303)
             self.assertEqual(len([each async for each in secret.find()]), count)
+
+    async def test_commas_can_separate_replicas(self):
+        await self.save(password=READER_PASSWORD, servers=f"{self.url}, {self.url};{self.url},")
+        self.assertIn("Create an account", (await self.preview())[0])
+
+    def test_port_389_without_a_scheme_uses_start_tls(self):
+        self.assertTrue(parse_server("dc.lab.test:389").uses_start_tls)
+        for text in ("dc.lab.test", "dc.lab.test:636", "ldaps://dc.lab.test:389"):
+            self.assertFalse(parse_server(text).uses_start_tls)
+
+    async def test_server_that_hangs_up_at_once_may_have_another_scheme(self):
+        self.directory.instead = lambda transport: transport.loseConnection()
+        await self.save(password=READER_PASSWORD)
+        self.assertIn("ldaps:// usually has port 636", (await self.preview())[0])
+
+    async def test_mistyped_attribute_is_named(self):
+        await self.save(password=READER_PASSWORD, name_attribute="uidd")
+        self.assertIn("the attribute uidd", (await self.preview())[0])
