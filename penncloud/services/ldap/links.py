@@ -10,10 +10,19 @@ from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.common import Common
+from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.identity.accounts import Account, AccountChanged, AccountLeaving
 from penncloud.services.identity.rows import Group
 from penncloud.services.ldap.entries import LdapGroup, LdapPerson, comparable, is_of_password
-from penncloud.services.ldap.rows import GROUPS, LDAP_ROW, LOGINS, PEOPLE, GroupLink, PersonLink
+from penncloud.services.ldap.rows import (
+    GROUPS,
+    LDAP_ROW,
+    LOGINS,
+    PEOPLE,
+    SETUP,
+    GroupLink,
+    PersonLink,
+)
 from penncloud.services.mail.addresses.aliases import Aliases
 from penncloud.store.table import Conflict
 
@@ -36,9 +45,27 @@ class Links:
         return account if account and account.ldap_id == ldap_id else None
 
     async def with_login(self, login: str) -> Account | None:
-        """Return the account of the person who had this username in the directory at the last run."""
-        ldap_id = await self._row.get(LOGINS[comparable(login)])
-        return await self.account_of(ldap_id) if ldap_id else None
+        """Return the account of the person who had this username in the directory at the last run.
+
+        It can also be the local part of one of the person's addresses in the cloud's domains.
+        """
+        ldap_id, setup = await self._row.read_many((LOGINS[comparable(login)], SETUP))
+        if ldap_id.value:
+            return await self.account_of(ldap_id.value)
+        return await self._with_alias(login) if setup else None
+
+    async def _with_alias(self, local: str) -> Account | None:
+        """Return the only account behind an alias, if it has got the alias from the directory."""
+        names: set[str] = set()
+        for domain in self._common.cluster.domains:
+            with suppress(BadAddress):
+                names.update(await self._aliases.targets(parse_address(f"{local}@{domain}")))
+        account = await self._accounts.get(names.pop()) if len(names) == 1 else None
+        if account is None or not account.ldap_id:
+            return None
+        link = await self._row.get(PEOPLE[account.ldap_id])
+        is_own = link and any(each.startswith(f"{local}@") for each in link.aliases)
+        return account if is_own else None
 
     async def create_account(self, actor: str, name: str, person: LdapPerson) -> None:
         await self._accounts.check_name(name)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from twisted.logger import Logger
+
 from penncloud.platform.i18n import message_of, tr
 from penncloud.rpc.registration import SERVING_TARGET
 from penncloud.services.base.throttle import TooManyAttempts
@@ -13,6 +15,8 @@ from penncloud.services.identity.credentials import ResetLink
 from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.logins.typed_passwords import TypedPassword
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
+from penncloud.services.ldap.feature import LdapFeature
+from penncloud.services.ldap.settings import LdapUnavailable
 from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import json_response, see_other
@@ -21,6 +25,7 @@ from penncloud.web.core.request import SESSION_COOKIE, WebRequest
 from penncloud.web.core.security import local_path, needs_new_login
 
 _PROBE_DEADLINE_S: Final = 2.0
+_log = Logger()
 
 
 class AccountPages(LoginSteps):
@@ -57,6 +62,13 @@ class AccountPages(LoginSteps):
         except TooManyAttempts as error:
             request.setHeader("retry-after", str(math.ceil(error.wait_s)))
             return self._login_page(request, target, wait_text(error), 429, name)
+        except LdapUnavailable as error:
+            _log.warn("responded with status 503: {error}", error=str(error))
+            problem = tr(
+                "Your password cannot be checked, because your organisation's directory is temporarily"
+                " unavailable. Please try again later."
+            )
+            return self._login_page(request, target, problem, 503, name)
         if response is None:
             return self._login_page(
                 request, target, tr("Incorrect username or password."), name=name
@@ -153,7 +165,10 @@ class RecoveryPages(LoginSteps):
         name = self._user_name(request.form().text("name", ""))
         cloud_url = self._context.config.lb_url
         await self._joining.recovery.request_link(name, request.client_address, cloud_url)
-        return self._context.page(request, "account/forgot.html", is_sent=True)
+        directory = await self._cloud.feature(LdapFeature).admin.state()
+        return self._context.page(
+            request, "account/forgot.html", is_sent=True, has_directory=directory.setup is not None
+        )
 
     async def reset_form(self, request: WebRequest) -> bytes:
         name, token = request.query.text("name", ""), request.query.text("token", "")

@@ -4,6 +4,7 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import InvalidLink, ManagedByDirectory
 from penncloud.services.ldap.logins import PAUSE_S
+from penncloud.services.mail.addresses.aliases import Aliases
 from penncloud.store.table import Unavailable
 from tests.services.ldap.server import PASSWORD, READER, DirectoryCase
 
@@ -81,3 +82,40 @@ class LoginTests(DirectoryCase):
         self.assertFalse(await self.accounts.has_reset_token("ada"))
         await self.cloud.user_admin.revoke("admin", "ada")
         self.assertEqual([await self.log_in("ada", new), await self.log_in("ada")], [None, "ada"])
+
+    async def test_address_from_the_directory_is_a_name_for_logging_in(self):
+        self.ada["mail"] = "Ada.Lovelace@Lab.Test"
+        await self.sync()
+        await self.browser("ADA.Lovelace@lab.test")
+        self.assertEqual((await self.app("ada.lovelace")).name, "ada")
+        self.assertIsNone(await self.log_in("ada.lovelace", "wrong"))
+        del self.ada["mail"]
+        await self.sync()
+        self.assertIsNone(await self.app("ada.lovelace"))
+
+    async def test_other_aliases_are_no_names_for_logging_in(self):
+        self.ada["mail"] = "office@lab.test"
+        await self.sync()
+        for targets in (["ada", "bob"], ["bob"], ["admin"], ["ada@else.test"]):
+            await Aliases(self.cloud.table).put("office@lab.test", targets)
+            self.assertIsNone(await self.log_in("office"))
+        for typed in ("", "a\0b", "ü" * 5000, "office@else.test"):
+            self.assertIsNone(await self.log_in(typed))
+
+    async def test_outage_keeps_the_login_form_and_its_target(self):
+        await self.sync()
+        self.directory.bind_codes[READER] = Code.INVALID_CREDENTIALS
+        browser = self.frontend.browser()
+        await browser.get("/login")
+        page = await browser.post("/login", {"name": "ada", "password": PASSWORD, "next": "/chat"})
+        self.assertIn("cannot be checked", page.text)
+        self.assertIn('name="next" value="/chat"', page.text)
+        self.assertNotIn(READER, page.text)
+
+    async def test_forgotten_password_leads_to_the_directory_whatever_the_name(self):
+        browser = self.frontend.browser()
+        await browser.get("/forgot")
+        self.assertNotIn("Reset it there", (await browser.post("/forgot", {"name": "ada"})).text)
+        await self.sync()
+        for name in ("ada", "nobody"):
+            self.assertIn("Reset it there", (await browser.post("/forgot", {"name": name})).text)
