@@ -89,10 +89,10 @@ def _with_options(settings: ClientSettings, arguments: argparse.Namespace) -> Cl
     changes: dict[str, Any] = {}
     for name in ("redirect_uris", "post_logout_redirect_uris"):
         if uris := getattr(arguments, name):
-            changes[name] = tuple(filter(None, uris))
+            changes[name] = tuple(filter(None, map(str.strip, uris)))
     for name in ("home_url", "backchannel_logout_uri"):
         if (uri := getattr(arguments, name)) is not None:
-            changes[name] = uri
+            changes[name] = uri.strip()
     if arguments.group or arguments.all_users:
         changes["allows_all_users"] = arguments.all_users
     if arguments.guests is not None:

@@ -23,3 +23,15 @@ class AppTests(CommandCase):
         self.assertRaises(BadApplication, self.run_command, "app", "release", "Wiki", "ada")
         self.run_command("app", "remove", "Wiki")
         self.assertEqual(self.app("list"), {"applications": []})
+
+    def test_spaces_around_pasted_addresses_are_dropped(self):
+        self.run_command(
+            "app",
+            "add",
+            "Wiki",
+            "--redirect-uri",
+            " https://wiki.test/back ",
+            "--home-url",
+            " https://wiki.test/home\r",
+        )
+        self.assertIn('"https://wiki.test/back"', self.run_command("app", "list", "--json"))
