@@ -111,8 +111,9 @@ class Bundles:
         imported = self._libraries(entries)
         if _PAGE_SCRIPT in entries:
             imported.insert(0, self.url(_COMMON_SCRIPT))
-        hints = "".join(f'<link rel="modulepreload" href="{url}">' for url in imported)
-        return f'{hints}<script type="module" src="{self.url(",".join(entries))}"></script>'
+        # Not `modulepreload`: if that fails once, Safari does not try again at a reload (WebKit bug 270357).
+        urls = [*imported, self.url(",".join(entries))]
+        return "".join(f'<script type="module" src="{url}"></script>' for url in urls)
 
     def _common_script(self) -> str:
         definitions = self._definitions(self._needed(_COMMON_ENTRIES))

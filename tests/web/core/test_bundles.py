@@ -81,7 +81,7 @@ class BundleTests(SynchronousTestCase):
         self.assertIn("usual,7,later,", expected)
         self.assertEqual(node(self.root / "bundle.js").stdout, expected)
 
-    def test_a_page_has_one_script_and_two_styles(self):
+    def test_a_page_has_two_scripts_and_two_styles(self):
         statics = Statics(self.root)
         style = '<link rel="stylesheet" href="{}">'
         script = '<script type="module" src="{}"></script>'
@@ -93,6 +93,7 @@ class BundleTests(SynchronousTestCase):
             "css/frame.css css/part.css,css/icons.css common.js js/core/page.js,js/main.js",
         )
         self.assertTrue(joined.endswith("</head>textend"))
+        self.assertNotIn("modulepreload", joined)
         self.assertNotIn(b"usual", self.bundles.content("js/core/page.js,js/main.js"))
 
     def test_styles_contain_their_imports_and_icons(self):
