@@ -170,6 +170,16 @@ class SortingTests(MailCase):
         await self.arrive("ann", topic="party")
         self.assertEqual((await self.uids(), await self.uids("/mail/muted")), ([4, 3], []))
 
+    async def test_reply_with_a_new_subject_is_not_muted(self):
+        await self.arrive("ann", "Subject: Party\r\n")
+        await self.post("/mail/mute", messages=[["inbox", 1]], is_muted=True)
+        [first] = await self.box.get_many("inbox", [1])
+        parent = f"In-Reply-To: {first.entry.message_id}\r\n"
+        for subject in ("AW: [choir] Party", "Your contract"):
+            await self.arrive("ann", f"{parent}Subject: {subject}\r\n")
+        self.assertEqual((await self.uids(), await self.uids("/mail/muted")), ([3], [2]))
+        await self.check_new(3)
+
     async def test_pages_count_only_the_own_inbox(self):
         await self.cloud.groups.create("info", members=["bob"])
         await self.cloud.groups.update("info", has_mailbox=True)

@@ -97,6 +97,11 @@ def thread_checksum(thread: str) -> int:
     return zlib.crc32(thread.encode())
 
 
+def topic_of(subject: str) -> str:
+    """Return the part of a subject that replies and mailing lists leave as it is."""
+    return "".join(_PREFIX_END.split(subject)[-1].split())
+
+
 def new_thread(summary: Summary, id_: str) -> str:
     """Return the thread of a message whose parents are not in the mailbox.
 
@@ -109,7 +114,7 @@ def new_thread(summary: Summary, id_: str) -> str:
         first, subject = returned[0], summary.report.original.text("subject")
     if not first:
         return id_
-    topic = "".join(_PREFIX_END.split(subject)[-1].split())
+    topic = topic_of(subject)
     return hashlib.sha256(f"{first} {topic}".encode(errors="replace")).hexdigest()[:32]
 
 
