@@ -23,15 +23,24 @@ function memoryCache() {
 }
 
 const deletedCaches = [];
+const events = new EventTarget();
+const locks = {};
+/** Like Safari's, these locks outlast a page that is left. */
+function requestLock(name, { signal }, run) {
+  const result = Promise.resolve(locks[name]).then(() => signal.throwIfAborted()).then(run);
+  locks[name] = result.catch(() => {});
+  return result;
+}
 const page = {
   localStorage: new MemoryStorage(),
   sessionStorage: new MemoryStorage(),
   document: { querySelector: () => ({ content: "ada" }) },
-  navigator: { onLine: true, locks: { request: (_, run) => Promise.resolve().then(run) } },
+  navigator: { onLine: true, locks: { request: requestLock } },
   caches: { has: async () => false, open: async () => memoryCache(), delete: async (name) => deletedCaches.push(name) },
   indexedDB: { databases: async () => [] },
   isSecureContext: false,
-  addEventListener() {},
+  addEventListener: events.addEventListener.bind(events),
+  removeEventListener: events.removeEventListener.bind(events),
   dispatchEvent() {},
 };
 Object.entries(page).forEach(([name, value]) => Object.defineProperty(globalThis, name, { value }));
@@ -49,7 +58,7 @@ globalThis.fetch = async (url, { method, headers, body }) => {
     return login ? json(url === "/offline/session" ? login : []) : json({}, 401);
   }
   posted.push({ ...JSON.parse(await body.text()), receipt: headers["x-action-id"] });
-  const status = answers.shift() ?? 200;
+  const status = await (answers.shift() ?? 200);
   return status ? json({ error: "No." }, status) : Promise.reject(new TypeError("lost"));
 };
 
@@ -71,6 +80,14 @@ test("after a lost answer, an action is repeated with its id before later ones, 
   assert.deepEqual([await contact(), await contact()], ["offline", "online"]);
   assert.deepEqual(posted.map(({ id, receipt }) => id === receipt && id), [first, first, first, second]);
   assert.deepEqual(allActions(), []);
+});
+
+test("a page that is left during a request does not keep the next one from sending", async () => {
+  const id = keep(message("one"));
+  answers = [{ then: () => events.dispatchEvent(new Event("pagehide")) }];
+  assert.deepEqual(await Promise.all([contact(), contact()]), ["offline", "offline"]);
+  assert.equal(await contact(), "online");
+  assert.deepEqual([posted.map(({ receipt }) => receipt), allActions()], [[id, id], []]);
 });
 
 test("a refused action keeps its text and holds up nothing, and gets a new id when it is changed", async () => {
@@ -129,6 +146,7 @@ test("an ordinary page keeps only what got no answer, and does not overtake it",
   await sendOrKeep(message("one"), () => Promise.reject(Object.assign(new Error(), { retryable: true })));
   await sendOrKeep(message("two"), assert.fail);
   assert.deepEqual(allActions().map(({ fields }) => fields.text), ["one", "two"]);
+  assert.throws(() => takeBack(allActions()[0].id), /already been sent/);
 });
 
 test("a full outbox says so, and a logout asks before it deletes it", () => {

@@ -112,10 +112,12 @@ class CopyTests(OfflineCase):
     async def test_file_that_is_too_large_is_named_but_not_kept(self):
         for name, size in (("small.txt", 1), ("large.txt", MAX_FILE_BYTES + 1)):
             await self.ada.browser.send("PUT", f"/dav/{name}", bytes(size))
+        await self.receive(subject="Hi")
         picker = (await self.browser.get("/file/picker?folder=root")).text
         chosen = "+".join(re.findall('data-url="(/f/[^"]+)" data-size', picker))
         urls = [each["url"] for each in await self.listing(f"?files={chosen}+nonsense")]
         self.assertEqual([x for x in urls if x.startswith("/files")], ["/files/small.txt?view=1"])
+        self.assertEqual(urls[-1], "/files/small.txt?view=1")
         page = await self.browser.get(f"/offline/items/files?key={chosen}")
         self.assertIn("are not kept", page.text)
 

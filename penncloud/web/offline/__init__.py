@@ -85,11 +85,12 @@ class OfflinePages(Pages):
         sources = self._context.offline.available()
         found = await gather(each.items(request) for each in sources.values())
         ranked = [
-            (rank, _listed(name, item, common))
+            ((bool(item.file_url), rank), _listed(name, item, common))
             for name, items in zip(sources, found, strict=True)
             for rank, item in enumerate(items)
         ]
         # The sources take turns, so a device that runs out of time or space has the best of each.
+        # Files come last, because a slow network may never complete one.
         ranked.sort(key=lambda each: each[0])
         return json_response(request, listed + [each for _, each in ranked])
 

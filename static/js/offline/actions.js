@@ -96,6 +96,7 @@ export async function sendOrKeep(wish, attempt) {
     if (!error.retryable) {
       throw error;
     }
-    return { waiting: keep("text" in wish.fields ? { ...wish, doubtMs: Date.now() } : wish) };
+    const tried = { ...wish, isTried: true };
+    return { waiting: keep("text" in wish.fields ? { ...tried, doubtMs: Date.now() } : tried) };
   }
 }

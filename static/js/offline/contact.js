@@ -71,16 +71,34 @@ async function send() {
   await sendWaiting(login);
 }
 
+/**
+ * Do work while no other tab does. Safari 18 would keep the lock of a page that was left (WebKit bug 283528).
+ * @param {string} name @param {() => Promise<void>} work
+ */
+function inTurn(name, work) {
+  const leaving = new AbortController();
+  const { signal } = leaving;
+  const leave = () => leaving.abort();
+  const untilLeft = () => new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    signal.onabort = () => reject(signal.reason);
+    work().then(resolve, reject);
+  });
+  addEventListener("pagehide", leave);
+  return navigator.locks.request(name, { signal }, untilLeft).finally(() => removeEventListener("pagehide", leave));
+}
+
 /** @type {Promise<unknown> | null} An update that waits for the running one. */
 let nextUpdate = null;
+addEventListener("pagehide", () => (nextUpdate = null));
 
 /** Tabs take turns. Sending does not wait for a long update. @returns {Promise<Outcome>} */
 export async function contact() {
   try {
-    const sent = navigator.locks.request("offline-sending", send);
+    const sent = inTurn("offline-sending", send);
     // If only one action has to wait, the copy still has to lose what has ended.
     await sent.catch((error) => (error.status && error.retryable ? null : sent));
-    nextUpdate ??= navigator.locks.request(COPY, () => {
+    nextUpdate ??= inTurn(COPY, () => {
       nextUpdate = null;
       return update();
     });
