@@ -7,6 +7,7 @@ a stranger's mail. Besides, the CSRF token is left out of the compression, and t
 
 from __future__ import annotations
 
+import re
 import struct
 import zlib
 from typing import Final
@@ -27,6 +28,7 @@ _EXACT_HEADERS: Final = (b"etag", b"content-disposition", b"content-encoding")
 # RFC 1952, 2.3: deflate, with a file name.
 _GZIP_HEADER: Final = b"\x1f\x8b\x08\x08\0\0\0\0\0\xff"
 _NOT_UTF8: Final = b"\xff"
+_CHROMIUM: Final = re.compile(rb"Chrome/\d{3}")
 
 
 def compress_response(request: WebRequest, body: bytes, environment: Environment) -> bytes:
@@ -65,10 +67,16 @@ def _is_users_choice(request: WebRequest) -> bool:
         return site == b"none"  # a typed address or a bookmark
     if request.getHeader(b"sec-fetch-user") or request.getHeader(b"x-user-action"):
         return True
-    if request.getHeader(b"sec-fetch-mode") != b"navigate":
+    mode = request.getHeader(b"sec-fetch-mode")
+    # Firefox gives the second mode to a navigation that the service worker has passed on.
+    if mode not in (b"navigate", b"same-origin"):
         return False
-    # A navigation from another site can look like our own after the service worker has passed it on.
-    referrer = request.getHeader(b"referer") or b""
+    referrer = request.getHeader(b"referer")
+    if not referrer:
+        # Behind the worker, Chromium still names another site as the cause, so this address is typed.
+        # In Firefox the two look the same.
+        is_passed_on = mode == b"navigate" and request.getHeader(b"sec-fetch-dest") == b"empty"
+        return is_passed_on and bool(_CHROMIUM.search(request.getHeader(b"user-agent") or b""))
     origin = b"/".join(referrer.split(b"/")[:3])
     return b"/service-worker.js" not in referrer and request.is_own_origin(origin)
 

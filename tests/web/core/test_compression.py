@@ -16,6 +16,9 @@ TOKEN = b"9f86d081884c7d659a2feaa0c55ad015"
 TYPED = "Sec-Fetch-Site: none"
 OWN = "Sec-Fetch-Site: same-origin"
 NAVIGATES = "Sec-Fetch-Mode: navigate"
+BY_WORKER = "Sec-Fetch-Dest: empty"
+REWRITTEN = "Sec-Fetch-Mode: same-origin"
+CHROMIUM = "User-Agent: Mozilla/5.0 Chrome/140.0.0.0 Safari/537.36"
 
 
 class DeflateTests(SynchronousTestCase):
@@ -44,6 +47,8 @@ class CompressionTests(FrontendTests):
         token = plain.partition(b'"csrf" content="')[2].partition(b'"')[0]
         for headers in (
             [TYPED],
+            [OWN, NAVIGATES, BY_WORKER, CHROMIUM],
+            [OWN, REWRITTEN, BY_WORKER, "Referer: http://localhost/mail"],
             [OWN, "X-User-Action: 1"],
             [OWN, NAVIGATES, "Referer: http://localhost/mail"],
         ):
@@ -61,6 +66,12 @@ class CompressionTests(FrontendTests):
             ["Sec-Fetch-Site: same-site", "X-User-Action: 1"],
             [OWN, "Sec-Fetch-Mode: cors", "Referer: http://localhost/mail"],
             [OWN, NAVIGATES],
+            [OWN, NAVIGATES, CHROMIUM],
+            [OWN, NAVIGATES, BY_WORKER, "User-Agent: Mozilla/5.0 Version/18.0 Safari/605.1.15"],
+            ["Sec-Fetch-Site: cross-site", NAVIGATES, BY_WORKER, CHROMIUM],
+            [OWN, REWRITTEN, BY_WORKER, CHROMIUM],
+            [OWN, REWRITTEN, BY_WORKER, "Referer: http://other.example/"],
+            [OWN, REWRITTEN, BY_WORKER, "Referer: http://localhost/service-worker.js"],
             [OWN, NAVIGATES, "Referer: http://[other.example/"],
             [OWN, NAVIGATES, "Referer: http://localhost/service-worker.js"],
         ):
