@@ -3,6 +3,7 @@
 import html
 import json
 import re
+from datetime import UTC, datetime
 
 from penncloud.services.base.edits import NO_BASE
 from penncloud.services.identity.receipts import MAX_RECEIPTS, Receipts
@@ -87,6 +88,21 @@ class CopyTests(OfflineCase):
         self.assertIn("At noon", await self.item("/chat"))
         await self.receive(cc=["admin"], text="Plain")
         self.assertRegex(await self.item("/mail/inbox/1"), '(?s)Reply all.*value="[^"]*admin@')
+
+    async def test_events_have_their_description_and_tell_of_missing_attachments(self):
+        start = f"{datetime.fromtimestamp(self.now + DAY_S, UTC):%Y%m%dT%H%M%SZ}"
+        event = (
+            f"BEGIN:VCALENDAR\nVERSION:2.0\nBEGIN:VEVENT\nUID:a\nDTSTART:{start}\n"
+            f"DESCRIPTION:<Door> 42{'x' * 3000}\nATTACH:https://example.org/map.pdf\n"
+            "END:VEVENT\nEND:VCALENDAR\n"
+        )
+        headers = {"authorization": basic("ada"), "content-type": "text/calendar"}
+        path = "/calendars/ada/default/a.ics"
+        stored = await self.frontend.browser().send("PUT", path, event.encode(), headers)
+        self.assertEqual(stored.status, 201)
+        agenda = await self.item("/calendar")
+        self.assertRegex(agenda, "&lt;Door&gt; 42x{1991}…")
+        self.assertIn("Attachments · Not kept on this device", agenda)
 
     async def test_only_changed_items_get_new_versions(self):
         await self.receive(subject="First")

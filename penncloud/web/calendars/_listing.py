@@ -19,7 +19,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Read
 from penncloud.services.calendars.ical.components import Component
-from penncloud.services.calendars.ical.links import meeting_of, without_meeting
+from penncloud.services.calendars.ical.links import attachments_of, meeting_of, without_meeting
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant
 from penncloud.services.calendars.scheduling.participants import (
@@ -42,6 +42,7 @@ from penncloud.web.calendars._task_rows import ROW_BYTES, TaskRow, ordered, row_
 from penncloud.web.core.context import WebContext
 
 MAX_SHOWN: Final = 2000
+MAX_DESCRIPTION_CHARS: Final = 2000
 LASTING_PATH: Final = "/calendar/event"
 COLORS: Final = {
     "#2f66e8": tr("Blue"),
@@ -108,6 +109,9 @@ class Listed(msgspec.Struct, frozen=True):
     grid_json: bytes
     is_invitation: bool
     copy_key: str  # the same for an invitation and the copies that it stands for, else ""
+    # Only in lists `with_details`:
+    description: str = ""
+    has_attachments: bool = False
 
     @property
     def last_day(self) -> date:
@@ -182,6 +186,15 @@ def listed_of(
     )
 
 
+def _with_details(listed: Listed, event: Component) -> Listed:
+    description = event.text("DESCRIPTION").strip()
+    if len(description) > MAX_DESCRIPTION_CHARS:
+        description = description[:MAX_DESCRIPTION_CHARS] + "…"
+    return msgspec.structs.replace(
+        listed, description=description, has_attachments=bool(attachments_of(event))
+    )
+
+
 @frozen
 class Listing:
     """The events from the day `first` to the day before `stop`. `problems` tell which are missing."""
@@ -211,8 +224,9 @@ _Contents = tuple[Sequence[Listed], Sequence[TaskRow]]
 class EventLists:
     """Keeps the events of each calendar until that changes. All calendars of an owner share a row."""
 
-    def __init__(self, context: WebContext) -> None:
+    def __init__(self, context: WebContext, *, with_details: bool = False) -> None:
         self._context = context
+        self._has_details = with_details
         self._kept: Cache[Hashable, _Contents] = Cache("event_lists", _KEPT_BYTES)
 
     async def today(self, user: str, zone: tzinfo, day: date, csrf: str) -> str:
@@ -299,8 +313,12 @@ class EventLists:
                 )
                 async for x in paced(context.environment, found[: MAX_SHOWN + 1])
             ]
+            if self._has_details:
+                pairs = paced(context.environment, zip(events, found, strict=False))
+                events = [_with_details(x, shown.occurrence.component) async for x, shown in pairs]
             size_bytes = sum(
-                _LISTED_BYTES + 2 * len(each.grid_json) + len(each.meeting) for each in events
+                _LISTED_BYTES + 2 * len(each.grid_json) + len(each.meeting) + len(each.description)
+                for each in events
             )
             contents = events, tasks
             self._kept.put(key, contents, version, size_bytes=size_bytes + ROW_BYTES * len(tasks))

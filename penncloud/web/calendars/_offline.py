@@ -21,7 +21,7 @@ MAX_TASKS: Final = 500
 class CalendarCopies(Pages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
-        self._events = EventLists(context)
+        self._events = EventLists(context, with_details=True)
         self._tasks = TaskLists(context)
 
     async def items(self, request: WebRequest) -> list[OfflineItem]:
