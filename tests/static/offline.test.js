@@ -193,3 +193,11 @@ test("the old reader works until the new one has its files", async () => {
   await updateCopy(cache, next, echo);
   assert.deepEqual(contents(cache), ["reader2", "static/2"]);
 });
+
+test("an item that the server cannot give loses its old version, and holds up no other", async () => {
+  const cache = memoryCache();
+  await updateCopy(cache, listed({ a: "1", b: "1" }), echo);
+  const load = (url) => (url === "a2" ? Promise.reject(Object.assign(new Error("busy"), { status: 503 })) : echo(url));
+  await updateCopy(cache, listed({ a: "2", b: "2" }), load);
+  assert.deepEqual([contents(cache), (await readIndex(cache)).missing], [["b2"], 1]);
+});

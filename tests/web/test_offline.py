@@ -7,8 +7,9 @@ from datetime import UTC, datetime
 
 from penncloud.services.base.edits import NO_BASE
 from penncloud.services.identity.receipts import MAX_RECEIPTS, Receipts
+from penncloud.store.table import Unavailable
 from penncloud.web.files._offline import MAX_FILE_BYTES
-from penncloud.web.mail._offline import KEPT_DAYS
+from penncloud.web.mail._offline import KEPT_DAYS, MailCopies
 from tests.web.api.case import DAY_S, ApiCase, basic
 
 ID = "a" * 32
@@ -60,6 +61,19 @@ class CopyTests(OfflineCase):
         self.assertIn("Look", frame)
         self.assertNotIn('src="https:', frame)
         self.assertIn("&lt;i&gt;News", await self.item("/chat"))
+
+    async def test_failing_part_is_missing_and_holds_up_no_other(self):
+        async def fail(source, request):
+            raise Unavailable("away")
+
+        await self.receive(subject="Hi")
+        self.patch(MailCopies, "items", fail)
+        self.assertEqual((await self.browser.get("/offline/items")).status, 200)
+        places = await self.by_place()
+        self.assertIn("/chat", places)
+        self.assertNotIn("/mail/inbox/1", places)
+        [mail] = [each for each in await self.listing() if "/kept/mail" in each["address"]]
+        self.assertEqual((await self.browser.get(mail["url"])).status, 404)
 
     async def test_reader_needs_only_listed_files_and_has_no_token(self):
         reader = (await self.browser.get("/offline/reader")).text

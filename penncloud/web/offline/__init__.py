@@ -11,6 +11,7 @@ from typing import Final
 from urllib.parse import urlencode
 
 import msgspec
+from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import reader_locale, tr
@@ -19,7 +20,7 @@ from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.languages import catalogue_url
-from penncloud.web.core.offline import OfflineItem
+from penncloud.web.core.offline import OfflineItem, OfflineSource
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import CONTENT_SECURITY_POLICY
 from penncloud.web.core.settings import DEVICES
@@ -36,6 +37,9 @@ _OTHER_FILES: Final = ("img/logo.svg", "vendor/inter/latin.woff2")
 _IMPORT: Final = re.compile(r'^import [^"]*"(\.[^"]+)";', re.MULTILINE)
 # The frames of formatted mail inherit the page's policy, and need their styles.
 _POLICY: Final = CONTENT_SECURITY_POLICY.replace("style-src", "style-src 'unsafe-inline'")
+# Stands for the items of a source that has failed. It cannot be loaded, so a device counts it as missing.
+_UNKNOWN: Final = OfflineItem("unknown", "", file_url="/offline/items/-")
+_log: Final = Logger()
 
 
 class _Listed(msgspec.Struct):
@@ -83,7 +87,7 @@ class OfflinePages(Pages):
         version = _digest(common, self._cloud.settings.appearance)
         listed.append(_Listed(f"{_KEPT}/reader", "/offline/reader", version))
         sources = self._context.offline.available()
-        found = await gather(each.items(request) for each in sources.values())
+        found = await gather(_items_of(each, request) for each in sources.values())
         ranked = [
             ((bool(item.file_url), rank), _listed(name, item, common))
             for name, items in zip(sources, found, strict=True)
@@ -142,6 +146,17 @@ class OfflinePages(Pages):
                 if imported not in names:
                     names.append(imported)
         return names
+
+
+async def _items_of(source: OfflineSource, request: WebRequest) -> Sequence[OfflineItem]:
+    """A failure must not stop the listing, or devices would keep what their users may no longer see."""
+    try:
+        return await source.items(request)
+    except PennCloudError as error:
+        _log.warn("cannot list items for reading offline: {error}", error=str(error))
+    except Exception:  # noqa: BLE001 - see above
+        _log.failure("cannot list items for reading offline")
+    return [_UNKNOWN]
 
 
 def _listed(source: str, item: OfflineItem, common: object) -> _Listed:

@@ -53,6 +53,14 @@ async function put(cache, address, response, freeBytes) {
   return cache.put(address, new Response(content, { headers })).then(() => content.size, () => null);
 }
 
+/** An error of the server may concern only one item, so the update goes on. @param {Error & { status?: number }} error */
+function skipServerError(error) {
+  if ((error.status ?? 0) < 500) {
+    throw error;
+  }
+  return Response.error();
+}
+
 /**
  * Delete what is no longer listed, and then fetch what has changed. `load` throws if the server cannot be reached.
  * @param {Cache} cache @param {Listed[]} listing @param {(url: string) => Promise<Response>} load
@@ -80,7 +88,7 @@ export async function updateCopy(cache, listing, load, { nowMs = Date.now(), max
         continue;
       }
       const freeBytes = maxBytes - bytesOf(index) + (index.items[address]?.bytes ?? 0);
-      const bytes = await put(cache, address, await load(listed.url), freeBytes);
+      const bytes = await put(cache, address, await load(listed.url).catch(skipServerError), freeBytes);
       if (bytes !== null) {
         index.items[address] = { ...listed, bytes, checkedMs: nowMs };
         index.missing -= 1;
