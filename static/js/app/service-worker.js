@@ -61,7 +61,9 @@ addEventListener("fetch", (event) => {
     event.respondWith(fromCopy(request.url).then((kept) => kept ?? new Response(null, { status: 404 })));
   } else if (request.mode === "navigate" && request.method === "GET") {
     const mayShowCopy = HAS_COPY && request.destination === "document" && pathname !== "/share";
-    const isPage = SETTINGS.startPages.includes(pathname) || (mayShowCopy && !mayBeDownload(pathname, search));
+    // Here the server has to know whether another site has the link. Firefox hides that in a request of the worker.
+    const startsChat = pathname.startsWith("/chat/with/");
+    const isPage = SETTINGS.startPages.includes(pathname) || (mayShowCopy && !startsChat && !mayBeDownload(pathname, search));
     // Downloads must not depend on a worker that the browser may stop.
     if (isPage || (!navigator.onLine && !IS_ON_THIS_DEVICE)) {
       const page = mayShowCopy ? fetchPageOrCopy(request) : fetchPage(request);

@@ -73,6 +73,12 @@ test("a slow page gets its time, and a silent network or a missing server leads 
   assert.equal(await failed, "copy");
 });
 
+test("a link that starts a conversation reaches the server as the browser has made it", () => {
+  const { sent, open } = startWorker("?&copy");
+  open("/chat/with/grace");
+  assert.deepEqual(sent, []);
+});
+
 test("the worker leaves downloads to the browser, and without a copy all but the first pages", () => {
   for (const [query, path] of [["?&copy", "/files/a.zip"], ["?&copy", "/mail/inbox/1/attachments/1"], ["", "/mail/inbox/1"]]) {
     const { sent, open } = startWorker(query);
