@@ -64,6 +64,7 @@ class OfflineJourney(MailCase):
         self.enterContext(self.visitor.ignoring("Failed to load resource", "fetching the script"))
         self.add_data()
         self.allow_copy()
+        self.reload_while_writing()
         self.act_on_open_pages()
         self.read_and_write()
         self.leave_tunnel()
@@ -122,6 +123,18 @@ class OfflineJourney(MailCase):
         wait_for(page, lambda: page.evaluate(_HAS_FILE) and page.evaluate(_HAS_WORKER), "the copy")
         self.check_page(self.visitor)
 
+    def reload_while_writing(self):
+        self.open("mail/compose?to=tunde&text=Half")
+        self.page.get_by_label("Subject").fill("Unfinished")
+        self.sees("Draft saved")
+        self.tunnel.state = "cut"
+        self.page.reload()
+        expect(self.page.get_by_label("Subject")).to_have_value("Unfinished")
+        expect(self.page.get_by_role("textbox", name="Message")).to_have_value(re.compile("Half"))
+        self.press("Discard")
+        self.sees("Nothing waits")
+        self.tunnel.state = "open"
+
     def act_on_open_pages(self):
         tasks, self.other_tab = self.visitor.context.new_page(), self.visitor.context.new_page()
         tasks.goto(self.tunnel.url + "tasks")
@@ -132,6 +145,7 @@ class OfflineJourney(MailCase):
         self.tunnel.state = "cut"
         self.page.keyboard.press("e")
         self.sees("1 item waits in the outbox")
+        self.page.locator(".notice", has_text="1 item waits").get_by_label("Close").click()
         tasks.get_by_label("Done: Pack").click()
         self.sees("2 items wait in the outbox")
         tasks.close()

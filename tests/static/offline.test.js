@@ -46,6 +46,7 @@ const page = {
 Object.entries(page).forEach(([name, value]) => Object.defineProperty(globalThis, name, { value }));
 const { allActions, keep, permission, sendOrKeep, takeBack } = await import("../../static/js/offline/actions.js");
 const { adoptChatMessages, sendAgain } = await import("../../static/js/offline/sending.js");
+const { adoptBegunMessages, begunMessages, unsavedMessages } = await import("../../static/js/offline/mail.js");
 const { contact } = await import("../../static/js/offline/contact.js");
 const { prepareLogout } = await import("../../static/js/app/privacy.js");
 
@@ -70,6 +71,17 @@ beforeEach(() => {
   page.localStorage.clear();
   page.localStorage.user = "ada";
   permission.save("", { account: "ada", session: "1", files: [] });
+});
+
+test("a mail from an ordinary page becomes one draft, which is sent only when the user says so", async () => {
+  begunMessages.save("t", { ...message(""), fields: { token: "t", text: "Begun" } });
+  unsavedMessages.save(":t", {});
+  assert.deepEqual([adoptBegunMessages(), adoptBegunMessages()], [true, false]);
+  await contact();
+  assert.deepEqual([posted, unsavedMessages.names()], [[], []]);
+  sendAgain(allActions()[0], {}, "1");
+  await contact();
+  assert.deepEqual(posted.map(({ token, text }) => [token, text]), [["t", "Begun"]]);
 });
 
 test("after a lost answer, an action is repeated with its id before later ones, and cannot be taken back", async () => {

@@ -3,10 +3,14 @@
 import { tr, trn } from "../core/i18n.js";
 import { allActions, permission } from "./actions.js";
 import { stayInContact } from "./contact.js";
+import { begunMessages } from "./mail.js";
 
 const notice = Object.assign(document.createElement("div"), { className: "notice", role: "status" });
 document.getElementById("notices")?.append(notice);
 let isOffline = false;
+let shownText = "";
+// The notice can cover a button. It returns when it has something else to tell.
+const close = Object.assign(document.createElement("button"), { textContent: "×", ariaLabel: tr("Close"), onclick: () => notice.replaceChildren() });
 
 function show() {
   const actions = location.pathname === "/offline/outbox" ? [] : allActions();
@@ -21,11 +25,15 @@ function show() {
   if (isOffline && permission.read()) {
     parts.push(Object.assign(document.createElement("button"), { textContent: tr("Read offline"), onclick: () => location.reload() }));
   }
-  if (parts.map((each) => each.textContent).join("") !== notice.textContent) {
-    notice.replaceChildren(...parts);
+  const text = parts.map((each) => each.textContent).join("");
+  if (text !== shownText) {
+    shownText = text;
+    notice.replaceChildren(...parts, ...(text ? [close] : []));
   }
 }
 
+// A server has sent this page, so the forms restore their messages themselves.
+begunMessages.names().forEach((token) => begunMessages.remove(token));
 addEventListener("outbox", show);
 stayInContact((outcome) => {
   isOffline = outcome === "offline";

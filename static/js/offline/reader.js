@@ -10,6 +10,7 @@ import { openCopy, stayInContact } from "./contact.js";
 import { KEPT, itemAt, readIndex } from "./copy.js";
 import { find, findAll } from "./elements.js";
 import { connectForms, showWaiting } from "./forms.js";
+import { adoptBegunMessages } from "./mail.js";
 import { reporting, showOutbox } from "./outbox-list.js";
 import { adoptChatMessages } from "./sending.js";
 
@@ -151,6 +152,11 @@ addEventListener("outbox", () => {
 setInterval(showState, MINUTE_MS);
 
 reporting(adoptChatMessages);
+reporting(() => {
+  if (adoptBegunMessages() && location.pathname.startsWith("/mail")) {
+    history.pushState(null, "", "/offline/outbox");
+  }
+});
 show();
 stayInContact((outcome) => {
   isOnline = outcome === "online";

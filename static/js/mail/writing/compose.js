@@ -7,7 +7,7 @@ import { clickedLink } from "../../core/leaving.js";
 import "../../core/people-field.js";
 import { persisting, upload } from "../../core/upload.js";
 import { permission, sendOrKeep } from "../../offline/actions.js";
-import { writtenMessage } from "../../offline/mail.js";
+import { begunMessages, writtenMessage } from "../../offline/mail.js";
 import { HEADER_FIELDS, changeKind, loadKinds, setLocked, summarize } from "./answer.js";
 import { Attachments } from "./attachments.js";
 import { Autosave } from "./autosave.js";
@@ -241,8 +241,10 @@ export class ComposeForm {
     let wasUnsaved = false;
     const keep = () => (this.#isUnsaved() || (wasUnsaved && !this.#isSubmitted)) && keepUnsaved(this.form, [...this.attachments.unsaved.values()], this.#autosave.changedMs);
     addEventListener("pagehide", keep);
+    addEventListener("pagehide", () => this.#leaveForCopy());
     document.addEventListener("visibilitychange", () => {
       keep();
+      this.#leaveForCopy();
       if (document.visibilityState === "hidden" && this.#isUnsaved() && !this.#hasUploads()) {
         this.#saveOnLeaving().catch(() => {});
       }
@@ -253,6 +255,17 @@ export class ComposeForm {
         event.preventDefault();
       }
     });
+  }
+
+  /** The next page of this tab may be the copy for reading offline, which has no saved drafts. */
+  #leaveForCopy() {
+    const hasMessage = this.isStored || this.isResumed || this.#isUnsaved();
+    if (hasMessage && !this.#isSubmitted && permission.read()) {
+      const message = writtenMessage(`${this.url}/send`, this.#draft(), find("#editor").innerText);
+      const lacksFiles = this.#hasUploads() || this.attachments.unsaved.size > 0;
+      const problem = lacksFiles ? tr("The files that you added last are missing from this message.") : "";
+      begunMessages.save(this.fields.token.value, { ...message, problem });
+    }
   }
 
   /** The page may only be hidden. If it returns, what it has saved here must not count as a change again. */

@@ -1,8 +1,7 @@
 // Keeps the unsaved changes of a message in the tab while the page is reloaded, and puts them back into the form.
 // Other ways back to the page show the saved draft, which may have been changed elsewhere meanwhile.
 
-import { Drafts } from "../../core/drafts.js";
-import { userName } from "../../core/http.js";
+import { begunMessages, unsavedMessages as messages } from "../../offline/mail.js";
 import { KIND_FIELDS } from "./answer.js";
 import { fieldsOf, find, findAll } from "./elements.js";
 import { setRecipients } from "./merging.js";
@@ -14,7 +13,6 @@ const FOLLOWING_MS = 30_000;
 // So many reloads in a row are remembered.
 const MAX_CONTINUED = 10;
 
-const messages = new Drafts(`unsaved-message:${userName}`, { isPerTab: true });
 // The form changes its address, and a reload at that moment can still load the earlier one.
 const firstUrl = location.href;
 
@@ -30,7 +28,11 @@ export function keepUnsaved(form, unsaved, changedMs) {
 }
 
 /** @param {HTMLFormElement} form */
-export const forgetUnsaved = (form) => messages.remove(`:${fieldsOf(form).token.value}`);
+export function forgetUnsaved(form) {
+  const token = fieldsOf(form).token.value;
+  messages.remove(`:${token}`);
+  begunMessages.remove(token);
+}
 
 /** Return the files of Files that have to be attached again, or null without changes. @param {HTMLFormElement} form @returns {Attached[] | null} */
 export function restoreUnsaved(form) {
