@@ -98,6 +98,8 @@ test("a page that is left during a request does not keep the next one from sendi
   const id = keep(message("one"));
   answers = [{ then: () => events.dispatchEvent(new Event("pagehide")) }];
   assert.deepEqual(await Promise.all([contact(), contact()]), ["offline", "offline"]);
+  assert.equal(await contact(), "offline", "a page that was left takes no new turn");
+  events.dispatchEvent(new Event("pageshow"));
   assert.equal(await contact(), "online");
   assert.deepEqual([posted.map(({ receipt }) => receipt), allActions()], [[id, id], []]);
 });

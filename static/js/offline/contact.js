@@ -71,11 +71,19 @@ async function send() {
   await sendWaiting(login);
 }
 
+// Firefox freezes a page that was left, together with a lock that it takes at the last moment.
+let isLeft = false;
+addEventListener("pagehide", () => (isLeft = true));
+addEventListener("pageshow", () => (isLeft = false));
+
 /**
  * Do work while no other tab does. Safari 18 would keep the lock of a page that was left (WebKit bug 283528).
  * @param {string} name @param {() => Promise<void>} work
  */
 function inTurn(name, work) {
+  if (isLeft) {
+    throw new RequestFailed(0, "");
+  }
   const leaving = new AbortController();
   const { signal } = leaving;
   const leave = () => leaving.abort();
@@ -125,7 +133,7 @@ export function stayInContact(onOutcome) {
   async function run() {
     const isNeeded = permission.read() || allActions().length;
     // A second one sends new actions during a long update.
-    if (!isNeeded || running > 1) {
+    if (!isNeeded || isLeft || running > 1) {
       return;
     }
     running += 1;
@@ -147,8 +155,9 @@ export function stayInContact(onOutcome) {
       run();
     }
   });
+  addEventListener("pageshow", ({ persisted }) => persisted && run());
   addEventListener("online", run);
   addEventListener("offline", run);
-  document.addEventListener("visibilitychange", run);
+  document.addEventListener("visibilitychange", () => document.hidden || run());
   run();
 }
