@@ -50,3 +50,31 @@ test("a plain answer keeps its words, its added recipients and an edited quotati
   await switchTo(tab, "Reply");
   await sends(tab, "text", /^Yes.*\(mine\).*> Note 1$/s);
 });
+
+test("a message that arrives joins the open conversation", async (t) => {
+  const tab = await open(t, "/mail/inbox/2");
+  await tab.find(".message-row");
+  const message = "From: n3@x.org\r\nSubject: Trip\r\nMessage-ID: <3@x>\r\nReferences: <1@x>\r\n\r\nNever mind\r\n";
+  await tab.user.request(`/deliver/${tab.user.name}?${new URLSearchParams({ message })}`);
+  await tab.find("#later", "Never mind");
+});
+
+test("a draft is continued after its last word, and a tab catches up when the user returns", async (t) => {
+  const first = await open(t, "/mail/inbox/2/reply");
+  const returnToFirst = () => first.document.dispatchEvent(new first.window.Event("visibilitychange"));
+  await first.click("Plain text");
+  await first.find("#compose.plain");
+  await first.fill(await first.find("#text"), "Yes\n\n-- \n\nKim wrote:\n> Note");
+  await first.find("#status", "Draft saved");
+  const second = await first.user.open(`/mail/compose?draft=${first.document.querySelector("[name=token]").value}`);
+  const area = await second.find("#text");
+  assert.equal(area.selectionStart, "Yes".length);
+  await second.fill(area, "Yes, at ten");
+  await second.find("#status", "Draft saved");
+  returnToFirst();
+  await sends(first, "text", /^Yes, at ten\nKim wrote:/);
+  await second.click("Discard");
+  await eventually(() => assert.equal(second.window.location.pathname, "/mail/drafts"));
+  returnToFirst();
+  await first.find("#gone:not([hidden])");
+});

@@ -117,6 +117,7 @@ def _mount_writing(places: Places, context: WebContext, mailbox: MailboxPages) -
     post_draft("/send")(compose.send)
     post_draft("/schedule", defaults={"is_later": True}, errors={BadFolder: 409})(compose.send)
     post_draft("/save")(compose.save)
+    post_draft("/compare")(compose.compare)
     post_draft("/discard")(compose.discard)
     post_draft("/convert")(compose.convert)
     post("/undo-send", errors={AlreadySent: 409, QuotaExceeded: 409, TooLarge: 409})(compose.undo)

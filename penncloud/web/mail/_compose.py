@@ -429,6 +429,20 @@ class ComposePages(MessagePages):
         await mailbox.editor.delete(DRAFTS, set(draft.opened_uids) - {uid})
         return uid
 
+    async def compare(self, request: WebRequest) -> bytes:
+        """Tell a form what has happened to its draft elsewhere. Nothing is stored."""
+        _, draft = await self._read(request)
+        drafts = self._drafts(request)
+        try:
+            merged = await drafts.merge_unseen(draft, await drafts.find(draft))
+        except DraftGone:
+            return json_response(request, {"is_gone": True})
+        except _PROBLEMS:
+            merged = None  # The next save reports it.
+        if merged:
+            return await self._show_merged(request, draft, merged)
+        return json_response(request, {})
+
     async def convert(self, request: WebRequest) -> bytes:
         """Return the message with formatting as plain text, or the other way, and remember the choice."""
         _, draft = await self._read(request)

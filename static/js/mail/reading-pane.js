@@ -150,6 +150,26 @@ document.addEventListener("mail-list", () => {
   }
 });
 
+/** The open conversation, and how many messages its row has last counted. */
+let counted = { path: "", messages: 0 };
+
+/** Show the messages that join the open conversation. They stay unread until the user turns to them. */
+function followRow() {
+  const row = currentRow();
+  if (!row) {
+    return;
+  }
+  const before = counted;
+  counted = { path: openPath(), messages: Number(find(".counted", row)?.dataset.messages ?? 1) };
+  if (counted.path === before.path && counted.messages > before.messages) {
+    updateThread().then(() => replies.show());
+  }
+}
+
+document.addEventListener("mail-list", followRow);
+document.addEventListener("mail-message", followRow);
+followRow();
+
 on("toggle", ".thread details", markRead, true);
 
 // The menu has the buttons for which a phone's bar has no room.

@@ -55,6 +55,10 @@ export async function updateThread() {
       shown?.remove();
     }
   }
+  const { unread, folder } = get("#message", page).dataset;
+  if (unread) {
+    Object.assign(message.dataset, { unread, folder });
+  }
   find("[data-draft]", page)?.remove(); // It may have been sent meanwhile.
   if (find(".answer")?.dataset.answered !== find(".answer", page)?.dataset.answered) {
     find(".answer")?.replaceWith(find(".answer", page) ?? "");

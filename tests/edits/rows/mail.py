@@ -72,6 +72,7 @@ ROWS = [
         "/mail/<folder_id>/<int:uid>/send-now /mail/<folder_id>/<int:uid>/unschedule "
         "/mail/undo-send /account/groups/<name>/list/held/<post_id>",
     ),
+    NoEdit("only reads a draft", "/mail/compare"),
     NoEdit("creates a file", "/mail/<folder_id>/<int:uid>/save"),
     NoEdit("answers or applies an invitation", "/mail/<folder_id>/<int:uid>/event"),
     NoEdit(

@@ -89,6 +89,7 @@ PAGES = [
     sees("GET /offline/items/mail?key=$box/inbox(|/1)", READ),
     sees("GET $mail/compose/image?key=$attachment&token=a&folder=drafts&uid=1", EDIT),
     changes(f"POST $mail/(send|save|convert) {DRAFT}&html=Hello", EDIT),
+    does(f"POST $mail/compare {DRAFT}", EDIT),
     changes(f"POST $mail/discard {DRAFT}&folder=drafts&uid=1", EDIT),
     changes(f"POST /mail/send {DRAFT}&sender=$box@penncloud", EDIT),
     changes(

@@ -180,6 +180,20 @@ class SortingTests(MailCase):
         self.assertEqual((await self.uids(), await self.uids("/mail/muted")), ([3], [2]))
         await self.check_new(3)
 
+    async def test_row_tells_that_its_conversation_has_a_draft(self):
+        async def count_marks():
+            return [
+                (await self.bob.get(x)).text.count(">Draft<") for x in ("/mail", "/mail/unread")
+            ]
+
+        for topic in ("party", "other"):
+            await self.arrive("ann", topic=topic)
+        self.assertEqual(await count_marks(), [0, 0])
+        await self.box.additions.add("drafts", await self.entry("bob", topic="party"))
+        self.assertEqual(await count_marks(), [1, 1])
+        await self.box.editor.move("drafts", [1], "trash")
+        self.assertEqual(await count_marks(), [0, 0])
+
     async def test_pages_count_only_the_own_inbox(self):
         await self.cloud.groups.create("info", members=["bob"])
         await self.cloud.groups.update("info", has_mailbox=True)

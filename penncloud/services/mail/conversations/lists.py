@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.errors import PennCloudError
@@ -81,6 +81,7 @@ class Conversation:
     participants: tuple[MailboxMessage, ...]
     flags: frozenset[str] = frozenset()
     ends: tuple[tuple[str, int], ...] = ()
+    has_draft: bool = False
 
     @cached_property
     def memory_bytes(self) -> int:
@@ -140,11 +141,11 @@ class Conversations:
     async def parts(
         self, folders: Sequence[FolderStatus], threads: Sequence[str]
     ) -> dict[str, dict[str, Part]]:
-        """Return the parts of threads by folder, without drafts, junk and trash. Raises NotGroupedYet."""
+        """Return the parts of threads by folder, without junk and trash. Raises NotGroupedYet."""
         order = await self._current_order(folders, INBOX, "", 1, None)
         if any(map(order.progress.missing, folders)):
             raise NotGroupedYet
-        counted = {each.folder.id for each in folders} - _APART
+        counted = {each.folder.id for each in folders} - {JUNK, TRASH}
         return {
             thread: {name: part for name, part in parts.items() if name in counted}
             for thread, parts in (await self._index.parts(threads)).items()
@@ -176,7 +177,7 @@ class Conversations:
         places = {thread: _shown_places(parts, folder_id) for thread, parts in found.items()}
         messages = await self._mailbox.listed(sorted({x for each in places.values() for x in each}))
         return {
-            thread: row
+            thread: evolve(row, has_draft=True) if DRAFTS in threads[thread] else row
             for thread, parts in found.items()
             if (row := _conversation(parts, folder_id, *map(messages.get, places[thread])))
         }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.services.base.rights import Read
 from penncloud.services.mail.conversations.index import Part
@@ -82,6 +82,9 @@ class ViewList:
     ) -> list[MailboxMessage | Conversation]:
         """Return the rows of messages, without the conversations that an earlier page has."""
         threads = await self._conversations.parts(self._folders, [x.entry.thread for x in messages])
+        with_draft = {thread for thread, parts in threads.items() if DRAFTS in parts}
+        for thread in with_draft:
+            del threads[thread][DRAFTS]
         known = {(each.folder, each.position): each for each in page.messages}
         places = {place for parts in threads.values() for place in participant_places(parts)}
         known |= await self._mailbox.listed(sorted(places - known.keys()))
@@ -93,7 +96,8 @@ class ViewList:
                 rows.append(message)
             elif before is None or not await self._is_on_earlier_page(members, page, before):
                 participants = [known[each] for each in participant_places(parts) if each in known]
-                rows.append(self._row(message, parts, members, participants))
+                row = self._row(message, parts, members, participants)
+                rows.append(evolve(row, has_draft=message.entry.thread in with_draft))
         return rows
 
     async def _members(

@@ -1,6 +1,6 @@
 // The form of a message. It is saved while it is written, and sent without leaving the page, to show progress and errors.
 
-import { RequestFailed, repeating } from "../../core/http.js";
+import { RequestFailed, postForm, repeating } from "../../core/http.js";
 import { isComposing, tr } from "../../core/i18n.js";
 import { newId } from "../../core/ids.js";
 import { clickedLink } from "../../core/leaving.js";
@@ -34,6 +34,11 @@ function showProblem(text) {
 function showStatus(text) {
   find("#status").textContent = text;
   tellFrame("status", text);
+}
+
+function showGone() {
+  find("#gone").hidden = false;
+  find("#merged").hidden = true;
 }
 
 function showCopies() {
@@ -76,6 +81,10 @@ export class ComposeForm {
       this.#change();
     }
     this.text.fold();
+    if (this.isResumed) {
+      this.text.moveCursorAfterOwnWords();
+    }
+    document.addEventListener("visibilitychange", () => document.visibilityState === "visible" && this.#catchUp());
     keepAboveKeyboard(frameElement?.closest(".docked, .reply") ?? form);
     if (!frameElement && document.activeElement === document.body) {
       this.text.focus();
@@ -344,10 +353,31 @@ export class ComposeForm {
       return await response.json();
     } catch (/** @type {any} */ error) {
       if (error.status === GONE) {
-        find("#gone").hidden = false;
-        find("#merged").hidden = true;
+        showGone();
       }
       throw error;
+    }
+  }
+
+  /** Show what has happened to the draft while the tab was hidden. If the user is faster, the next save does that. */
+  async #catchUp() {
+    const { changedMs } = this.#autosave;
+    const sent = this.#draft();
+    const isUntouched = () => this.#autosave.isSaved && !this.#isSubmitted && changedMs === this.#autosave.changedMs && sent.get("base") === this.fields.base.value;
+    if (!isUntouched() || !(this.isStored || this.isResumed)) {
+      return;
+    }
+    const answer = await postForm(`${this.url}/compare`, sent).catch(() => null);
+    if (!answer || !isUntouched()) {
+      return;
+    }
+    if (answer.is_gone) {
+      showGone();
+      showStatus("");
+    } else if (answer.merged && applyMerged(this, sent, answer.merged)) {
+      this.#announce(answer.merged);
+      this.text.fold();
+      this.text.moveCursorAfterOwnWords();
     }
   }
 
@@ -356,14 +386,19 @@ export class ComposeForm {
     if (!applyMerged(this, sent, merged)) {
       throw new RequestFailed(503, tr("Not saved yet. Trying again…"));
     }
+    this.#announce(merged);
+    this.#hasNews = true;
+    this.#change();
+  }
+
+  /** @param {import("./merging.js").Merged} merged */
+  #announce(merged) {
     if (merged.fields.kind === "forward") {
       setLocked(this.form, false);
     }
     this.#showHead();
-    this.#hasNews = true;
     find("#merged span").textContent = merged.notice;
     find("#merged").hidden = false;
-    this.#change();
   }
 
   /** @returns {Promise<number | void>} see Autosave */

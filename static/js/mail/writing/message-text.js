@@ -4,7 +4,7 @@ import { postForm, request } from "../../core/http.js";
 import { Editor, IMAGE_TYPE } from "./editor.js";
 import { fieldsOf, find, findAll, targetOf } from "./elements.js";
 import { setKeepingCursor } from "./merging.js";
-import { letters, quotationOf } from "./own-words.js";
+import { letters, linesAboveQuotation, ownLineTest, quotationOf, unquotedText } from "./own-words.js";
 import { swapInEditor, swapInText } from "./signature.js";
 import { connectToolbar } from "./toolbar.js";
 
@@ -144,6 +144,25 @@ export class MessageText {
     }
     if (hadFocus) {
       this.focus();
+    }
+  }
+
+  /** A draft is continued above its signature and its quotation. */
+  moveCursorAfterOwnWords() {
+    const isOwn = ownLineTest(JSON.parse(this.form.dataset.signatures ?? "[]"));
+    if (this.isPlain) {
+      const lines = linesAboveQuotation(this.#area.value);
+      const end = lines.slice(0, lines.findLastIndex(isOwn) + 1).join("\n").length;
+      this.#area.setSelectionRange(end, end);
+      return;
+    }
+    const last = findAll(":scope > :not(.gmail_quote)", this.editor.root).findLast((block) => unquotedText(block).split("\n").some(isOwn));
+    if (last) {
+      const texts = document.createTreeWalker(last, NodeFilter.SHOW_TEXT);
+      const cursor = new Range();
+      cursor.selectNodeContents(texts.lastChild() ?? last);
+      cursor.collapse(false);
+      this.editor.setSelection(cursor);
     }
   }
 

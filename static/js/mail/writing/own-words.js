@@ -35,13 +35,20 @@ export function unquotedText(node) {
   return /^(DIV|P|BR|LI|TR|PRE|H\d)$/.test(node.nodeName) ? `\n${text}\n` : text;
 }
 
+/** @param {string} text */
+export const linesAboveQuotation = (text) => text.slice(0, text.length - quotationOf(text).length).split("\n");
+
+/** Return a test for lines that are not empty, quoted or part of a signature. @param {string[]} signatures @returns {(line: string) => boolean} */
+export function ownLineTest(signatures) {
+  // The plain form of a signature also has the addresses of its links, and the marks of its lists.
+  const wordsOf = (/** @type {string} */ line) => line.replace(/\b(?:https?:|mailto:|www\.)\S+|\P{L}/gu, "") || letters(line);
+  const signed = new Set(["", "--", ...signatures.flatMap((each) => each.split("\n")).map(wordsOf)]);
+  return (line) => !line.startsWith(">") && !signed.has(wordsOf(line));
+}
+
 /** Return the author's words that announce an attachment, or "". @param {string} text @param {string[]} signatures */
 export function mentionOfAttachment(text, signatures) {
-  // The plain form of a signature also has the addresses of its links, and the marks of its lists.
-  const wordsOf = (/** @type {string} */ line) => line.replace(/\b(?:https?:|mailto:|www\.)\S+|\P{L}/gu, "");
-  const signed = new Set(signatures.flatMap((each) => each.split("\n")).map(wordsOf));
-  const lines = text.slice(0, text.length - quotationOf(text).length).split("\n");
-  const own = lines.filter((line) => !line.startsWith(">") && !signed.has(wordsOf(line)));
+  const own = linesAboveQuotation(text).filter(ownLineTest(signatures));
   const words = own.join(" ").split(/\s+/).filter((word) => !/:\/\/|\w@\w/.test(word));
   return MENTION.exec(words.join(" ").normalize())?.[0] ?? "";
 }
