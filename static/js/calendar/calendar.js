@@ -5,7 +5,7 @@ import { subscribe } from "../core/events.js";
 import { cloudName, postForm } from "../core/http.js";
 import { isComposing, shortcutKey, tr, trc } from "../core/i18n.js";
 import { onContextMenu } from "../core/menu.js";
-import { Navigation, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
+import { Navigation, beforeLeavingScrolled, isPlainClick, isTyping, loadPage, restoreScroll, saveScroll } from "../core/navigation.js";
 import { showNotice } from "../core/notice.js";
 import { onSwipe } from "../core/swipe.js";
 import { openTask } from "../tasks/dialog.js";
@@ -305,11 +305,10 @@ document.addEventListener("keydown", (event) => {
 
 changes.addEventListener("expected", draw);
 changes.addEventListener("answered", refresh);
+beforeLeavingScrolled(keepScroll);
 document.addEventListener("visibilitychange", () => {
   remember();
-  if (document.hidden) {
-    keepScroll();
-  } else {
+  if (!document.hidden) {
     refresh();
   }
 });

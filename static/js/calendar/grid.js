@@ -1,7 +1,7 @@
 // The grids of a month, a week and a day, which the library EventCalendar draws.
 
 import { region, tr, trn } from "../core/i18n.js";
-import { restoreScroll, saveScroll } from "../core/navigation.js";
+import { beforeLeavingScrolled, restoreScroll, saveScroll } from "../core/navigation.js";
 import { DAY_MINUTES, clockOf, clockText, firstWeekday, later, minutesBetween, spanText } from "./dates.js";
 
 const VIEWS = { month: "dayGridMonth", week: "timeGridWeek", day: "timeGridDay" };
@@ -110,7 +110,7 @@ export class Grid {
     const preventClick = (end) => this.#isDragging && end.cancelable && end.preventDefault();
     root.addEventListener("touchstart", ({ target }) => target.addEventListener("touchend", preventClick), { passive: true });
     addEventListener("keyup", ({ key }) => key === "Shift" && this.#drop());
-    addEventListener("pagehide", () => this.#saveHours());
+    beforeLeavingScrolled(() => this.#saveHours());
     addEventListener("blur", () => this.#drop());
     addEventListener("pointerdown", () => (this.#focused = ""));
     addEventListener("pointercancel", () => this.#rest());

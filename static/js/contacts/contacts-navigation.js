@@ -1,6 +1,6 @@
 // Moves between the lists and cards of contacts without a reload. A list stays in the page while a card is open.
 
-import { loadPage, Navigation, restoreScroll, saveScroll } from "../core/navigation.js";
+import { beforeLeavingScrolled, loadPage, Navigation, restoreScroll, saveScroll } from "../core/navigation.js";
 import { rememberPlace } from "../core/places.js";
 
 const LAST_LIST = "contacts-list";
@@ -129,7 +129,7 @@ async function addList() {
   }
 }
 
-addEventListener("pagehide", savePosition);
+beforeLeavingScrolled(savePosition);
 if (list()) {
   showList(document, listAddress(location.href));
 } else {
