@@ -30,6 +30,7 @@ from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._correspondents import Correspondents
+from penncloud.web.mail._frames import EMPTY_FRAME_ROUTE, Frames
 from penncloud.web.mail._home_card import home_card
 from penncloud.web.mail._later import LaterPages
 from penncloud.web.mail._mailbox import MailboxPages
@@ -76,6 +77,7 @@ def mount(app: Application, context: WebContext) -> None:
     post("/<folder_id>/view", is_for_readers=True)(mailbox.switch_view)
     get(message)(following_moves(mailbox.message))
     get(f"{message}/html")(following_moves(mailbox.html))
+    app.route(EMPTY_FRAME_ROUTE, access="open")(Frames(context).empty)
     post(f"{message}/images")(mailbox.images)
     get(f"{message}/raw")(following_moves(mailbox.raw))
 

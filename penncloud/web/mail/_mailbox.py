@@ -12,7 +12,6 @@ from typing import Any
 from urllib.parse import quote
 
 from attrs import frozen
-from markupsafe import escape
 
 from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.concurrency import both
@@ -43,6 +42,7 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
+from penncloud.web.mail._frames import MAX_FILLING_BYTES, Frames
 from penncloud.web.mail._invitations import review_event
 from penncloud.web.mail._layout import known_rows
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage, moved_address
@@ -63,46 +63,6 @@ _KEPT_LISTS_BYTES = 16 * 1024 * 1024
 # Memory for a folder with its counters and its link.
 _FOLDER_BYTES = 1000
 _POSITION = re.compile("[0-9a-f]{12}/[0-9a-f]{16}")
-# Content security policy of the frame that shows HTML mail. The message cannot run scripts, submit forms or
-# load anything except images and our font. With "allow-same-origin", the script of the page can measure the
-# frame's height.
-_FRAME_POLICY = (
-    "default-src 'none'; img-src {images}; font-src 'self'; style-src 'self' 'unsafe-inline';"
-    " frame-ancestors 'self'; base-uri 'none'; form-action 'none';"
-    " sandbox allow-same-origin allow-popups allow-popups-to-escape-sandbox"
-)
-_FRAME = (
-    "<!doctype html><html lang><head><meta charset=utf-8><title>{title}</title>"
-    '<link rel=stylesheet href="{fonts}"><style>{style}</style></head><body dir=auto>'
-)
-_STYLE = (
-    ":root{color-scheme:light dark}html,body{height:auto!important}"
-    "body{display:flow-root;margin:0;font:15px/1.6 Inter,system-ui,sans-serif;"
-    "color:light-dark(#1a212c,#e7eaf0);overflow-wrap:anywhere}"
-    "img{max-width:100%;height:auto}pre{white-space:pre-wrap}a{color:light-dark(#1d4ed8,#8ab0ff)}"
-    "blockquote{margin:0;margin-inline-start:0.5rem;padding-inline-start:0.75rem;"
-    "border-inline-start:3px solid #8888}"
-    "summary{width:fit-content;padding:0 0.5rem;border-radius:0.5rem;background:#8883;cursor:pointer;"
-    "list-style:none}"
-)
-# Each paragraph gets the direction of its text, unless the sender has chosen one.
-_OWN_DIRECTIONS = (
-    ":is(p,div,li,td,pre,h1,h2,h3,blockquote):not([dir],body [dir] *){unicode-bidi:plaintext}"
-)
-_CSS_DIRECTION = re.compile(r"(?i)(?<![\w-])direction\s*+:")
-# Messages with colours of their own expect a white page, also in the dark theme.
-_WHITE_PAGE = (
-    ":root{color-scheme:light;background:#fff}"
-    "@media(prefers-color-scheme:dark){body{margin:0.75rem}}"
-)
-_CUT_NOTICE = (
-    '<p style="color:#7a4d00;background:#fff3d6;padding:0.4rem 0.75rem;border-radius:6px">'
-    "{text}</p>"
-)
-_CUT = tr(
-    "This message is too large or too complex to be shown in full. Download the original to see all of it."
-)
-_TITLE = tr("Message")
 
 
 @frozen
@@ -132,6 +92,7 @@ class MailboxPages(MessagePages):
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
         self._views = ViewPages(context)
+        self._frames = Frames(context)
         self._lists: RowCache[Hashable, dict[str, Any]] = RowCache(
             "mailbox_pages",
             self._cloud.table,
@@ -347,6 +308,12 @@ class MailboxPages(MessagePages):
         view = await self._messages.view(parsed, as_text=as_text)
         image_sender = self._image_sender(parsed.message) if view.has_remote_images else ""
         always_shows_images = await allows_images(mailbox, image_sender)
+        shows_images = always_shows_images or request.query.text("images", "") == "1"
+        filling = None
+        is_for_script = bool(request.getHeader("x-fragment"))
+        if is_for_script and view.shows_html and view.html_size <= MAX_FILLING_BYTES:
+            safe = await self._messages.safe_html(parsed.contents, with_remote_images=shows_images)
+            filling = self._frames.filling(safe, shows_images=shows_images)
         return {
             "message": parsed.message,
             "sender": parsed.addresses["from"],
@@ -365,7 +332,8 @@ class MailboxPages(MessagePages):
             "as_text": as_text,
             "image_sender": image_sender,
             "always_shows_images": always_shows_images,
-            "shows_images": always_shows_images or request.query.text("images", "") == "1",
+            "shows_images": shows_images,
+            "filling": filling,
         }
 
     async def _print(self, request: WebRequest, folder_id: str, uid: int) -> None:
@@ -407,19 +375,7 @@ class MailboxPages(MessagePages):
         if shown is None:
             raise WebError(404, tr("The message has no such attachment."))
         safe = await self._messages.safe_html(shown, with_remote_images=shows_images)
-        policy = _FRAME_POLICY.format(images="data: https:" if shows_images else "data:")
-        request.setHeader(b"content-security-policy", policy.encode())
-        request.setHeader(b"referrer-policy", b"no-referrer")
-        request.setHeader(b"x-frame-options", b"SAMEORIGIN")
-        head = _FRAME.format(
-            title=escape(_TITLE),
-            fonts=self._context.static_url("css/fonts.css"),
-            style=_STYLE
-            + (_WHITE_PAGE if safe.has_colours else "")
-            + ("" if _CSS_DIRECTION.search(safe.body) else _OWN_DIRECTIONS),
-        )
-        notice = _CUT_NOTICE.format(text=escape(_CUT)) if safe.is_cut else ""
-        return f"{head}{notice}{safe.body}</body></html>".encode()
+        return self._frames.respond(request, safe, shows_images=shows_images)
 
     async def images(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         """Always load the images in the messages of this sender, or ask again (`show=ask`)."""

@@ -103,6 +103,7 @@ class MessageView:
     """
 
     shows_html: bool
+    html_size: int  # characters of the HTML and bytes of the images in it
     text: str
     quote: str
     is_cut: bool
@@ -302,10 +303,12 @@ class _Viewer:
         text, is_cut = ("", False) if shows_html else _text(shown, self._remaining_chars)
         self._remaining_chars = max(0, self._remaining_chars - len(text))
         text, quote = _split_quote(text)
-        embedded = [item.part.number for item in _embedded_images(shown, sources).values()]
+        images = _embedded_images(shown, sources).values()
+        embedded = [item.part.number for item in images]
         enclosed = [self._enclosed(item.part, inner) for item, inner in shown.enclosed]
         return MessageView(
             shows_html=shows_html,
+            html_size=sum(map(len, sources)) + sum(item.size for item in images),
             text=text,
             quote=quote,
             is_cut=is_cut or shown.is_cut,

@@ -1,55 +1,10 @@
-// What is within a message: the frames of formatted texts, attachments, notes with a form, and printing.
+// What is within a message: attachments, notes with a form, and printing.
 
 import { postForm } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { showNotice } from "../core/notice.js";
 import { addTask } from "../tasks/add-task.js";
 import { all, find, get, on } from "./page.js";
-
-const MIN_ZOOM = 0.5;
-
-/** @type {WeakSet<Document>} */
-const connected = new WeakSet();
-
-/** Make a frame as high as its content. The frame itself cannot run scripts. @param {HTMLIFrameElement} frame */
-function fit(frame) {
-  const content = frame.contentDocument;
-  if (!content?.body || content.URL === "about:blank" || !frame.clientWidth) {
-    return; // It is in a closed part of the conversation, or was removed.
-  }
-  if (!connected.has(content)) {
-    connected.add(content);
-    // Shortcuts also work after a click into the text.
-    content.addEventListener("keydown", (event) => frame.dispatchEvent(new KeyboardEvent("keydown", event)) || event.preventDefault());
-    content.fonts.ready.then(() => fit(frame));
-    content.addEventListener("load", () => fit(frame), true);
-    content.addEventListener("toggle", () => fit(frame), true);
-  }
-  // Messages that are too wide for the screen are reduced, as far as they stay readable.
-  const { body, documentElement: root } = content;
-  body.style.zoom = "";
-  const zoom = root.clientWidth / root.scrollWidth;
-  body.style.zoom = zoom < 1 ? String(Math.max(zoom, MIN_ZOOM)) : "";
-  const scrollbar = frame.clientHeight - root.clientHeight;
-  frame.style.height = `${Math.ceil(root.getBoundingClientRect().height) + scrollbar}px`;
-}
-
-/** Fit the frames in an element that was added to the page. @param {ParentNode} root */
-export function fitFrames(root) {
-  for (const frame of /** @type {HTMLIFrameElement[]} */ (all("iframe.html", root))) {
-    frame.addEventListener("load", () => fit(frame));
-    fit(frame);
-    let width = frame.clientWidth;
-    new ResizeObserver(() => {
-      if (frame.clientWidth !== width) {
-        width = frame.clientWidth;
-        fit(frame);
-      }
-    }).observe(frame);
-  }
-}
-
-fitFrames(document);
 
 // The server renders the conversation as one document, because browsers cut frames at the end of a page.
 on("click", "#print", (link, event) => {

@@ -6,7 +6,7 @@ import { whileTyping } from "../core/search.js";
 import { turns } from "./choice.js";
 import { plainListUrl, successorOf } from "./list-logic.js";
 import { currentRow, focusRow, list, pathOf, presentRowOf, rows } from "./list.js";
-import { find, focusedIn, folderLink, folderOf, get, mailUrl, on } from "./page.js";
+import { find, focusedIn, folderLink, folderOf, get, mailUrl } from "./page.js";
 import { chooseMessage, isMessageShown, isPaneShown, openPath, replies, showFailure, showMessage } from "./reading-pane.js";
 
 /** @import { Row } from "./page.js" */
@@ -38,8 +38,8 @@ class View {
     history.scrollRestoration = "manual";
     beforeLeavingScrolled(() => this.#savePositions());
     document.addEventListener("mail-list", () => this.#placeList());
-    // A formatted text gets its height only when its frame is loaded.
-    on("load", "iframe.html", () => scrollerOf(pane).scrollTop === this.#messageTop && requestAnimationFrame(() => this.#placeMessage()), true);
+    // A formatted text gets its height only when its frame and its images are loaded.
+    pane.addEventListener("mail-frame", () => scrollerOf(pane).scrollTop === this.#messageTop && requestAnimationFrame(() => this.#placeMessage()), true);
     this.#placeList();
     if (openPath() && !location.hash) {
       this.#placeMessage();

@@ -6,8 +6,9 @@ import { request } from "../core/http.js";
 import { leaveTo } from "../core/leaving.js";
 import { parsePage } from "../core/navigation.js";
 import { afterActions } from "../core/notice.js";
+import { showFrames } from "./frames.js";
 import { currentRow, focusRow, list, rowWith, subjectOf } from "./list.js";
-import { fitFrames, onSubmit } from "./message-content.js";
+import { onSubmit } from "./message-content.js";
 import { all, copyOf, createProblem, find, focusedIn, folderOf, get, mailUrl, on } from "./page.js";
 import { loadOpenEntries, updateThread } from "./thread.js";
 import { Replies } from "./writing/replies.js";
@@ -109,7 +110,7 @@ export function showStar(isSet) {
 export function showMessage(page) {
   replaceConversation(document.adoptNode(get(".conversation", page)));
   document.title = page.title;
-  fitFrames(pane);
+  showFrames(pane);
   loadOpenEntries();
   lastOpened.save("", openPath());
   markRead();
@@ -127,7 +128,7 @@ export function showFailure(error) {
 function replaceMessage(message) {
   const focused = focusedIn("#message *");
   find("#message")?.replaceWith(message);
-  fitFrames(message);
+  showFrames(message);
   passFocus(focused, message);
 }
 

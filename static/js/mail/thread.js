@@ -4,8 +4,9 @@ import { request } from "../core/http.js";
 import { clickedLink, leaveTo } from "../core/leaving.js";
 import { loadFragment, parsePage } from "../core/navigation.js";
 import { act } from "../core/notice.js";
+import { showFrames } from "./frames.js";
 import { describeChange } from "./list-logic.js";
-import { fitFrames, onSubmit } from "./message-content.js";
+import { onSubmit } from "./message-content.js";
 import { all, createProblem, find, get, messageAt, on } from "./page.js";
 import { run } from "./requests.js";
 
@@ -27,7 +28,7 @@ async function load(entry, search = "") {
     }
     old.replaceWith(get(".message-view", page));
     get("details", entry).classList.add("loaded");
-    fitFrames(entry);
+    showFrames(entry);
   } catch (error) {
     get("summary", entry).after(createProblem(/** @type {Error} */ (error).message));
   }

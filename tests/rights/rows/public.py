@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from tests.rights.rows import mail
 from tests.rights.table import (
     ADMIN,
     ADMINS,
@@ -32,6 +33,8 @@ def build(world):
     icon = world.make(SITE, "GET /manifest.webmanifest").find('(/icons/[^"]+)')
     reset = world.make(SITE, "POST /api/v1/users/newcomer/reset-link").find(r"token=(\w+)")
     world.define(SITE, style=page.find(r'(/static/[^"]+\.css)'), icon=icon, reset=reset)
+    message = world.make(mail.OWN, "GET /mail/trash/1", {"x-fragment": "main"})
+    world.define(SITE, mail_frame=message.find(r"(/static/\w+/mail-frame)"))
 
 
 FILES = [
@@ -45,6 +48,7 @@ FILES = [
     does("GET /help/running/backup", ADMINS, status=200),
     public("GET /colours/990000.css"),
     public("GET /static/0/languages/de.js"),
+    public("GET $mail_frame"),
     public("POST /share"),
     does("GET /offline/(session|reader|outbox)", USERS, status=200),
     public("GET (|/.well-known/autoconfig)/mail/config-v1.1.xml"),

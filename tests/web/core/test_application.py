@@ -151,6 +151,7 @@ class AdmissionTests(FrontendTests):
                 "/favicon.ico",
                 "/static/<version>/<path:name>",
                 "/static/<version>/languages/<language>.js",
+                "/static/<version>/mail-frame",
                 "/manifest.webmanifest",
                 "/icons/<name>",
                 "/colours/<digits>.css",
