@@ -142,6 +142,8 @@ class ApplicationJourney(Journey):
             self.assertEqual(self.spawn(*gitea, *arguments).wait(), 0, self.output)
         self.serve(*gitea, "web")
         visitor = self.logged_out_user("gitta")
+        # Gitea's own scripts complain of a busy machine.
+        self.enterContext(visitor.ignoring("slow init functions"))
         visitor.page.goto(f"{self.url}/user/login")
         visitor.page.get_by_role("link", name="Sign in with cloud").click()
         self.submit_login(visitor, kills_frontend=True)

@@ -11,7 +11,7 @@ from email.message import EmailMessage
 from playwright.sync_api import FilePayload, Page, Route, expect
 
 from tests.journeys.browser import intercept, wait_for
-from tests.journeys.files_case import choose_new, store_files
+from tests.journeys.files_case import store_files
 from tests.journeys.mail_case import MailCase
 from tests.journeys.scriptless import (
     in_session_of,
@@ -52,8 +52,10 @@ class BadConnectionJourney(MailCase):
         """Clicks and input take effect once the scripts are loaded."""
         visitor = self.new_user("benno")
         page, url = visitor.page, self.origin(visitor) + "/files/"
-        with page.expect_file_chooser() as chooser, self.without_scripts(page, url):
-            choose_new(page, "Upload files")
+        with self.without_scripts(page, url):
+            page.get_by_role("button", name="New", exact=True).click()
+        with page.expect_file_chooser() as chooser:
+            page.locator("#new-menu").get_by_role("button", name="Upload files").click()
         files: list[FilePayload] = [
             {"name": name, "mimeType": "text/plain", "buffer": b"x"} for name in ("a.txt", "b.txt")
         ]

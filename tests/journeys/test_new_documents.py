@@ -5,6 +5,7 @@ from __future__ import annotations
 from playwright.sync_api import Locator, Page, expect
 
 from tests.journeys.chat_case import ChatCase
+from tests.journeys.files_case import choose_new
 from tests.tiers import second_tier
 
 
@@ -72,7 +73,7 @@ class NewDocumentsJourney(ChatCase):
         lena, guest = self.new_user("doclena"), self.new_visitor("guest")
         page, origin = lena.page, self.origin(lena)
         page.goto(f"{origin}/files/")
-        page.get_by_role("button", name="New document").click()
+        choose_new(page, "New document")
         page.get_by_role("button", name="Create", exact=True).click()
         expect(text_of(page)).to_be_visible()
         editor = page.url
