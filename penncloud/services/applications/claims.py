@@ -1,4 +1,4 @@
-"""What an application learns about a user."""
+"""Builds the claims about a user that an application gets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the provider stores, and its jobs. Times are Unix seconds."""
+"""The records and jobs of the provider. Times are Unix seconds."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from penncloud.services.base.records import TEXT, Identity, RowKind, digest, jso
 
 
 class ClientSettings(msgspec.Struct, frozen=True):
-    """What an administrator chooses for an application."""
+    """An administrator's settings for an application."""
 
     name: str = ""
     redirect_uris: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""What administrators do with the directory, in the console and with commands."""
+"""Administrators' actions on the directory, for the console and the commands."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the entries of a directory say about people and groups. Nothing here does I/O."""
+"""Turns the entries of a directory into people and groups. Nothing here does I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the cloud stores about its directory.
+"""The cloud's records about its directory.
 
 The account decides: the link of a person counts only while the account has the same `ldap_id`. The link is
 written first, so a crash leaves only links that do not count. A group has no such field, so its link is
@@ -32,7 +32,7 @@ class GroupLink(msgspec.Struct, frozen=True):
 
 
 class Consent(msgspec.Struct, frozen=True):
-    """What an administrator allows for one run."""
+    """An administrator's permissions for one run."""
 
     links_existing: bool = False  # local accounts and groups go to their namesakes in the directory
     accepts_losses: bool = False  # although so much is missing that it looks like a mistake

@@ -1,4 +1,4 @@
-"""Where the directory is, and which of its entries the cloud uses."""
+"""The settings for the directory's address, and for the entries that the cloud uses."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Server(NamedTuple):
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """What an administrator enters, without the password. An empty text stands for the usual value."""
+    """An administrator's settings, without the password. An empty text stands for the usual value."""
 
     servers: str = ""  # URLs of replicas, with spaces between them
     bind_dn: str = ""

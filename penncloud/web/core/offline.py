@@ -1,4 +1,4 @@
-"""What features keep on devices for reading offline, and the actions that devices send later.
+"""The items that features keep on devices for reading offline, and the actions that devices send later.
 
     context.offline.add("memos", MemoCopies(context))
 

@@ -41,7 +41,7 @@ _P = TypeVar("_P", bound=Proof)
 
 
 class Credentials(Generic[_P]):
-    """What a client presents. Its class selects the way that checks it."""
+    """The data with which a client logs in. Its class selects the checker."""
 
     @property
     def user(self) -> str | None:
@@ -56,7 +56,7 @@ _T = TypeVar("_T")
 
 @frozen
 class Client:
-    """Who presents credentials. Clients with the same `key` share a queue for slow checks."""
+    """The sender of credentials. Clients with the same `key` share a queue for slow checks."""
 
     address: str
     key: str = ""
@@ -64,7 +64,7 @@ class Client:
 
 @frozen
 class Theft:
-    """What ways need for their `secrets`. Call `tell(user, title, page)` before a secret is ended."""
+    """The functions that `Way.secrets` needs. Call `tell(user, title, page)` before a secret is ended."""
 
     users: Callable[[], AsyncIterator[str]]
     tell: Callable[[str, str, str], Awaitable[None]]
@@ -87,7 +87,7 @@ class Way:
         return ()
 
     async def end(self, user: str, id_: str) -> None:
-        """Delete one of those that are `held`. It may be gone already."""
+        """Delete a credential by its id from `held`. It may be gone already."""
 
     def secrets(self, theft: Theft) -> Sequence[Secret]:
         """Return what a stolen disk reveals. By default, that is everything that is `held`."""
