@@ -72,8 +72,11 @@ class ManualPictures:
 
     def take_user_pages(self) -> None:
         page = self._page
+        self._open("/mail/inbox/7")
+        # The counts change when the open message has been marked as read.
+        expect(page.get_by_role("link", name="Inbox 6 unread")).to_be_visible()
+        self._save("mail")
         for name, path, height in (
-            ("mail", "/mail/inbox/7", 760),
             ("chat", "/chat/c/general", 760),
             ("notifications", "/notifications", 540),
             ("search", "/search?q=Thursday", 560),
