@@ -124,7 +124,7 @@ def _search(user, query):
 
 
 def _names(user, path):
-    return sorted(set(re.findall(r'href="(/files/[^"?]+)"', user.get(path).decode())))
+    return sorted(set(re.findall(r'href="(/files/[^"?#]+)"', user.get(path).decode())))
 
 
 def _settings(user):
