@@ -39,6 +39,8 @@ class _HomePage(Pages):
     async def show(self, request: WebRequest) -> bytes:
         if request.login.is_guest:
             return await GuestPages(self._context).home(request)
+        if not self._cloud.settings.are_known:  # They decide which cards there are.
+            await self._cloud.settings.refresh()
         user, zone, csrf = request.login.name, reader_zone.get(), request.csrf
         day = datetime.fromtimestamp(self._context.environment.now(), zone).date()
         visit = Visit(user, csrf, zone, day)
