@@ -262,7 +262,7 @@ def _put(listing: Listing, status: FolderStatus) -> PutCell:
         listing.message_bytes,
         to_bytes(listing.uids),
         to_bytes(listing.unread),
-        {flag: to_bytes(uids) for flag, uids in listing.by_flag.items()},
+        {flag: to_bytes(uids) for flag, uids in sorted(listing.by_flag.items())},
     )
     return _LISTINGS[status.folder.id].put(zstandard.compress(msgspec.msgpack.encode(stored)))
 
