@@ -56,7 +56,8 @@ class MailboxTests(TestCase):
         reads = self.world.table.record(READS)
         self.assertEqual(await self.box.additions.add_imported("inbox", entries), {"b", "c"})
         self.assertTrue(await self.box.additions.was_imported("b/inbox"))
-        self.assertEqual([each.kind for each in reads], ["get_many", "get"])
+        # One of these asks whether the owner lists newsletters apart.
+        self.assertEqual([each.kind for each in reads], ["get_many", "get", "get"])
 
     async def test_a_large_stored_listing_is_decoded_once(self) -> None:
         self.patch(listings, "_THREAD_BYTES", 0)
