@@ -43,7 +43,7 @@ NOT_CRAWLED = re.compile(
 OTHER_MEANINGS = re.compile(
     r'<form method="post" action="/admin/settings/parts">.*?</form>'
     r'|(?<=id="tokens">).*?(?=<details)'  # the scopes of stored tokens
-    r"|cells from a spreadsheet|>Mailing list(?=</option>)",
+    r"|cells from a spreadsheet|Back-channel logout|>Mailing list(?=</option>)",
     re.DOTALL,
 )
 

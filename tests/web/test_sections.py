@@ -90,4 +90,4 @@ class SectionTests(ApiCase):
 
     async def test_the_home_page_begins_with_today(self):
         page = (await self.browser.get("/")).text
-        self.assertRegex(page, r'(?s)<h1>Hello, admin.*id="today".*"checklist".*id="notifications"')
+        self.assertRegex(page, r'(?s)<h1>Hello, admin.*id="today".*id="notifications".*"checklist"')

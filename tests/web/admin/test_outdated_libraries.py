@@ -52,4 +52,4 @@ class WarningTests(OverviewCase):
         finding = (await self.problems())["libraries"]
         text = "older than the tested versions: pillow-heif, urllib3 on smtp-1"
         self.assertEqual((finding["level"], finding["text"]), ("warn", text))
-        self.assertIn(text, await self.page())
+        self.assertIn(f"{text.capitalize()}.", await self.page())

@@ -133,6 +133,15 @@ class AdmissionTests(FrontendTests):
                 "/help",
                 "/help/<path:name>",
                 "/help/images/<name>",
+                # The OpenID provider. Applications send a secret, a token or a signature.
+                "/.well-known/openid-configuration",
+                "/oauth/authorize",
+                "/oauth/keys",
+                "/oauth/logout",
+                "/oauth/photo/<client_id>/<name>/<signature>",
+                "/oauth/revoke",
+                "/oauth/token",
+                "/oauth/userinfo",
                 # Before the login
                 "/guest/code",
                 "/guest/login",

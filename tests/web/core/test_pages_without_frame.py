@@ -15,7 +15,10 @@ class FragmentTests(FrontendTests):
             BeautifulSoup((await browser.get("/mail", x_fragment=name)).text, "html.parser")
             for name in ("", "main", "with-sidebar")
         ]
-        for selector in ("title", "main", ".sidebar", "[name=session]", "[name=static-version]"):
+        for selector in ("title", "#list", ".sidebar", "[name=session]", "[name=static-version]"):
             self.assertEqual(with_sidebar.select(selector), [whole.select_one(selector)])
-        self.assertEqual(main.main, whole.main)
+        self.assertEqual(main.main, with_sidebar.main)
+        # The page already has the tools that are the same for all lists.
+        for element in main.select("main > *"):
+            self.assertIn(element, whole.select("main > *"))
         self.assertEqual(main.select("script, link, .bar, .apps, .sidebar"), [])
