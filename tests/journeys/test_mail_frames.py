@@ -78,7 +78,7 @@ class FramesJourney(MailCase):
         self.assertNotIn("referer", image.all_headers())
 
     def test_an_error_page_is_not_filled(self) -> None:
-        """That of a proxy has no policy, and that of another release cannot be shown in a frame."""
+        """A proxy's error page has no policy, and another release's cannot be shown in a frame."""
         reader = self.reader("framund")
         page = reader.page
         headers = {"content-type": "text/html"}

@@ -89,7 +89,7 @@ class Clients:
         return client
 
     async def group_names(self, client: Client) -> list[str]:
-        """Return the groups that may use an application, without those that have been deleted."""
+        """Return the existing groups that may use an application."""
         groups = await self._common.groups.find_all([name_of(each) for each in client.groups])
         return [each.name for each in groups if each.identity in client.groups]
 

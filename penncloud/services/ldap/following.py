@@ -98,7 +98,7 @@ class Following:
 
 
 async def _execute(plan: Plan) -> None:
-    """Execute all steps. One that is refused becomes a problem, and does not stop the others."""
+    """Execute all steps. A refused step is reported as a problem, and does not stop the others."""
     for step in plan.steps:
         try:
             await step.execute()

@@ -1,4 +1,4 @@
-"""The way to log in with the password in the directory. The cloud stores neither it nor its hash."""
+"""Checks passwords against the directory. The cloud stores neither them nor their hashes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The way in which guests log in: a code from a mail, which works once."""
+"""Guests log in with a code from a mail. Each code works once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The way to log in with the password of an account."""
+"""Checks logins with the password of an account."""
 
 from __future__ import annotations
 

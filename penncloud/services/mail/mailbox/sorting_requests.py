@@ -37,7 +37,7 @@ UNSORTED_ADDITIONS: Final = MAILBOX_ROWS.column(
 
 
 async def request_sorting(row: MailboxRow[Edit], uids: Collection[int]) -> None:
-    """Have new messages of the inbox sorted soon, if its owner has chosen that."""
+    """Request the job that sorts new messages, if the owner lists newsletters apart."""
 
     def widened(old: UidRange | None) -> UidRange:
         ends = [*uids, old.first, old.last] if old else uids
