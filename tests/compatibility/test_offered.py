@@ -1,10 +1,14 @@
 """Nothing that a release has offered disappears. See docs/reference/compatibility.md."""
 
 import os
+import re
+import subprocess
+import sys
 
 from twisted.internet import reactor
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
+from penncloud.deploy.data_directory.configuration import read_topology
 from penncloud.store.wire.messages import Malformed
 from penncloud.store.wire.replies import ReplyDecoder, encode_reply
 from penncloud.store.wire.requests import RequestDecoder, encode_request
@@ -46,6 +50,17 @@ class OfferedTests(TestCase):
         self.assertEqual(sorted(promised - present), [])
         if os.environ.get("UPDATE_OFFERED"):
             offered.LIST.write_text("".join(f"{line}\n" for line in sorted(present)))
+
+    def test_example_of_the_manual_uses_the_store(self):
+        page = (ROOT / "docs/reference/compatibility.md").read_text()
+        (program,) = re.findall(r"(?s)```python\n(.*?)```", page)
+        with Cloud(self.mktemp()) as cloud:
+            cloud.start("--single")
+            coordinator = read_topology(cloud.cluster.layout).of("coordinator")[0]
+            program = program.replace("8600", str(coordinator.port))
+            program = program.replace("penncloud-data", str(cloud.data))
+            printed = subprocess.check_output([sys.executable, "-c", program], text=True)
+        self.assertEqual(printed, "hello\n")
 
 
 class WireTests(SynchronousTestCase):

@@ -161,7 +161,7 @@ EXECUTED_BY = {
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks_of_files",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
     r"python -m bench\.day( .*)?": "tests.bench.test_day.DayTests",
-    r"python -m bench\.pages( .*)?": "tests.bench.test_pages.PagesTests",
+    r"\S*python -m bench\.pages( .*)?": "tests.bench.test_pages.PagesTests",
     r"python -m bench\.(grown|mail_disk|moving) .*": "tests.bench.test_real_mail.RealMailTests",
     r"python -m bench\.failover( .*)?": "tests.bench.test_failover.RealClientsTests",
     r"scripts/translations": "tests.languages.test_catalogues.CatalogueTests",
@@ -170,7 +170,7 @@ EXECUTED_BY = {
 NOT_EXECUTED = {
     r"mailman members .*": "needs Mailman",
     r"mkdir -m 700 secrets|ln -s \S+/container/penncloud\S+ \S+": "only prepares files on the host",
-    r"python -m tests\.cells\.scenario": "rewrites the record; tests.cells runs the same steps",
+    r"\S+ -m tests\.cells\.scenario": "rewrites the record; tests.cells runs the same steps",
     r"python -m bench\.caldav": "needs Radicale, which scripts/interop downloads",
     r"python -m bench\.spreadsheet_files( .*)?": "needs workbooks from the network, or a minute",
     r"python -m bench\.formulas\.\w+( .*)?": "needs workbooks from the network, or LibreOffice",
