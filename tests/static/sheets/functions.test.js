@@ -119,3 +119,20 @@ test("a formula from a file that is no array formula takes the cell in its own r
   "IF(TRUE,CEILING.PRECISE(C:C,3))": 21,
   "C2:C4+SUMPRODUCT(C2:C4*2)": 160,
 }, { single: true }));
+
+test("the functions that Google Sheets and other programs add are calculated", () => check({
+  'TEXTJOIN("|",0,FLATTEN(A4:B5,C2))': "007|TRUE|Bo||10",
+  'TEXTJOIN("|",0,ARRAY_CONSTRAIN(A2:C5,1,9))': "Ann|TRUE|10",
+  "ROWS(FLATTEN(A:A,B:B,C:C))": MARKED,
+  "ARRAY_CONSTRAIN(A2:C5,-1,1)": "#NUM!",
+  "AVERAGE.WEIGHTED(C2:C4,{1;1;2})": 27.5,
+  "ROUND(MARGINOFERROR({8,4,3,6},0.95),3)": 3.528,
+  "ISBETWEEN(C3,10,20)&ISBETWEEN(C3,10,20,TRUE,FALSE)": "TRUEFALSE",
+  'ISEMAIL("ann@example.org")&ISEMAIL(A2)&ISURL("https://example.org/a")&ISURL(A2)': "uncertain TRUEFALSETRUEFALSE",
+  "EPOCHTODATE(129600)": 25570.5,
+  "TO_DATE(46000)": 46000,
+  "ROUNDBANK(2.5,0)&ROUNDBANK(3.5,0)": "24",
+  'EUROCONVERT(100,"DEM","EUR")': 51.13,
+  "NUMBERSTRING(123,3)": "一二三",
+  'ROUND(IMREAL(IMLOG("8",2))+IMREAL(IMTANH("1"))*IMREAL(IMCOTH("1")),6)': "uncertain 4",
+}));

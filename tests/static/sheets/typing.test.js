@@ -108,7 +108,7 @@ test("a formula has the format that its operands suggest", () => {
   };
   const cases = {
     [SHORT_DATE]: ["B2+30", "30+Due", "B2-A2", "MAX(B:B)", 'IF(B2="","",B2+7*A2)', "DATE(YEAR(B2),1,1)", "B2+(B3-B2)/2"],
-    [SHORT_DATE_TIME]: ["B2+E2", "NOW()"],
+    [SHORT_DATE_TIME]: ["B2+E2", "NOW()", "EPOCHTODATE(1)", "TO_DATE(1)"],
     [EUROS]: ["SUM(C1:C$1048576)", "-C2*(1+D2)", "ROUND(C2/3,2)", "E2*24*C2", 'SUMIF(B:B,">1",C:C)', "SUM(Costs[Net])", "VLOOKUP(1,A:C,3,FALSE)", "SUBTOTAL(109,C:C)"],
     '"$"#,##0.00': ["F2*D2"],
     "[h]:mm": ["SUM(E2:E3)"],

@@ -67,7 +67,7 @@ function callFormat(name, operands) {
   /** @type {[RegExp, () => string | undefined][]} */
   const rules = [
     [/^(TODAY|DATE|DATEVALUE|EDATE|EOMONTH|WORKDAY|WORKDAY\.INTL)$/, () => SHORT_DATE],
-    [/^NOW$/, () => SHORT_DATE_TIME],
+    [/^(NOW|EPOCHTODATE|TO_DATE)$/, () => SHORT_DATE_TIME],
     [/^(TIME|TIMEVALUE)$/, () => "h:mm:ss"],
     [/^SUM$/, () => totalFormat(formats)],
     [/^(MIN|MAX|AVERAGE|MEDIAN|IFERROR|IFNA)$/, () => commonFormat(formats)],

@@ -1,6 +1,6 @@
 // The functions that cut, join and rearrange arrays.
 
-import { Matrix, partOf } from "../matrix.js";
+import { Matrix, checkSize, partOf } from "../matrix.js";
 import { CALC, Fault, NA, NUM, VALUE, fail, toNumber } from "../values.js";
 import { defineArray } from "./definitions.js";
 
@@ -81,6 +81,12 @@ const wrapping = (isRows) => defineArray("array integer any?", (/** @type {Matri
 export const RESHAPING = {
   TAKE: cutting(taken),
   DROP: cutting(left),
+  ARRAY_CONSTRAIN: defineArray("grid integer integer", (grid, rows, columns) => {
+    if (rows < 1 || columns < 1) {
+      return NUM;
+    }
+    return partOf(grid, 0, 0, Math.min(rows, grid.height), Math.min(columns, grid.width));
+  }),
   CHOOSEROWS: choosing(true),
   CHOOSECOLS: choosing(false),
   HSTACK: defineArray("operand | operand", function (...operands) {
@@ -91,6 +97,12 @@ export const RESHAPING = {
   }),
   TOCOL: flattening(true),
   TOROW: flattening(false),
+  FLATTEN: defineArray("operand | operand", function (...operands) {
+    const arrays = operands.map((each) => this.matrix(each));
+    checkSize(arrays.reduce((sum, each) => sum + each.height * each.width, 0));
+    const values = arrays.flatMap((each) => each.rows().flat());
+    return new Matrix([values], values.length);
+  }),
   WRAPROWS: wrapping(true),
   WRAPCOLS: wrapping(false),
   EXPAND: defineArray("array integer? integer? any?", (/** @type {Matrix} */ array, height = array.height, width = array.width, padding = NA) => {
