@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 
-from penncloud.platform.i18n import Listed, tr
+from penncloud.platform.i18n import Listed, tr, trc
 from penncloud.services.applications.clients import Clients
 from penncloud.services.applications.keys import Keys
 from penncloud.services.applications.logins import Logins
@@ -71,7 +71,7 @@ class ApplicationsFeature(Feature):
         return [
             Finding(
                 "warn",
-                "applications",
+                trc("what is checked", "applications"),
                 tr("anybody can sign up, and then log in to {name}", name=each.name),
                 tr("admit only some groups to it, or require an invitation to sign up"),
                 key=f"open-{each.id}",
@@ -86,7 +86,7 @@ class ApplicationsFeature(Feature):
         return [
             Finding(
                 "warn",
-                "applications",
+                trc("what is checked", "applications"),
                 tr(
                     "{name} could not be told of a logout: {reason}",
                     name=each.name,
