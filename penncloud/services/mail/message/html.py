@@ -248,10 +248,24 @@ def as_text(source: str, at_most: int = MAX_HTML_CHARS) -> str:
     """Return the text in the first `at_most` characters of `source`, with its line breaks."""
     pieces = [
         re.sub(r"[ \t\r\n\f]+", " ", value) if kind == "text" else _SEPARATORS.get(name, "")
-        for kind, name, value in tokens(source[:at_most])
+        for kind, name, value in with_carets(tokens(source[:at_most]))
     ]
     lines = unescape("".join(pieces)).replace("\xa0", " ").split("\n")
     return re.sub(r"\n{3,}", "\n\n", "\n".join(" ".join(line.split()) for line in lines)).strip()
+
+
+def with_carets(given: Iterable[Token]) -> Iterator[Token]:
+    """Put a "^" between a number and raised digits. Without tags, 10³ would read as 103."""
+    previous, is_raised = "", False
+    for token in given:
+        kind, name, value = token
+        if kind == "text":
+            if is_raised and previous[-1:].isdigit() and re.match(r"[-+\u2212\d]", unescape(value)):
+                yield "text", "", "^"
+            previous, is_raised = value, False
+        elif name == "sup":
+            is_raised = kind == "start"
+        yield token
 
 
 def tokens(source: str) -> Iterator[Token]:

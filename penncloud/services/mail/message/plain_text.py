@@ -3,13 +3,22 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator
 from html import escape
+from itertools import chain
 from typing import Final
 
 from attrs import define, field
 
 from penncloud.services.formats.links import is_harmless
-from penncloud.services.mail.message.html import MAX_HTML_CHARS, attributes, tokens, unescape
+from penncloud.services.mail.message.html import (
+    MAX_HTML_CHARS,
+    Token,
+    attributes,
+    tokens,
+    unescape,
+    with_carets,
+)
 
 # Quotes and lists that are nested more deeply are shown at this level.
 _MAX_LEVEL: Final = 10
@@ -131,9 +140,55 @@ class _Writer:
 
 
 def from_html(source: str) -> str:
-    """Return the text of a message for readers without HTML. Lists, quotes and links stay recognizable."""
+    """Return the text of a message for readers without HTML. Formats that have a meaning become marks."""
+    marked = _with_tildes(with_carets(tokens(source[:MAX_HTML_CHARS])))
+    return _write(_with_bars(marked))
+
+
+def _with_tildes(given: Iterable[Token]) -> Iterator[Token]:
+    """Put "~~" around text that is struck out."""
+    depth = 0
+    for kind, name, value in given:
+        if name in ("s", "strike", "del"):
+            depth = depth + 1 if kind == "start" else max(0, depth - 1)
+        if depth and kind == "text" and (words := value.strip()):
+            yield kind, name, value.replace(words, f"~~{words}~~")
+        else:
+            yield kind, name, value
+
+
+def _with_bars(given: Iterable[Token]) -> Iterator[Token]:
+    """Write each row of a table in one line, with bars between its cells.
+
+    Many tables only arrange a page. So bars begin with the first row that has two texts, and a row gets
+    none if a cell has several lines.
+    """
+    cells: list[list[Token]] = []
+    has_columns = False
+    for token in chain(given, [("end", "tr", "")]):
+        kind, name, _ = token
+        if kind == "start" and name in ("td", "th"):
+            cells.append([])
+        if name in ("tr", "table"):
+            texts = [_write(each).strip() for each in cells]
+            fits_in_line = not any("\n" in each for each in texts)
+            has_columns |= fits_in_line and sum(map(bool, texts)) > 1
+            if has_columns and fits_in_line and any(texts):
+                yield "text", "", " " + escape(" | ".join(texts))
+            else:
+                yield from chain(*cells)
+            cells = []
+        if name == "table":
+            has_columns = False
+        if cells:
+            cells[-1].append(token)
+        else:
+            yield token
+
+
+def _write(given: Iterable[Token]) -> str:
     writer = _Writer()
-    for kind, name, value in tokens(source[:MAX_HTML_CHARS]):
+    for kind, name, value in given:
         if kind == "text":
             writer.text(value)
         elif kind == "start":
