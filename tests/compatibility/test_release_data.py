@@ -210,3 +210,7 @@ class Release05Tests(Release04Tests):
 
 class Release06Tests(Release05Tests):
     release = (0, 6)
+
+
+class Release07Tests(Release06Tests):
+    release = (0, 7)
