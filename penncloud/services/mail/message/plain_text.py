@@ -165,7 +165,8 @@ def _with_bars(given: Iterable[Token]) -> Iterator[Token]:
     """
     cells: list[list[Token]] = []
     has_columns = False
-    for token in chain(given, [("end", "tr", "")]):
+    end_of_last_row: Token = ("end", "tr", "")
+    for token in chain(given, [end_of_last_row]):
         kind, name, _ = token
         if kind == "start" and name in ("td", "th"):
             cells.append([])
