@@ -95,6 +95,17 @@ class CalculationTests(SynchronousTestCase):
             content = apply(b"", data, typed(D1=f"={formula}"))
             self.assertEqual(values(content)[0][3], expected, formula)
 
+    def test_rare_functions_of_version_0_6_are_saved_with_their_results(self):
+        content = apply(
+            b"",
+            typed(A1="x", A2="x", B1=1, B2=2),
+            typed(C1="=GROUPBY(A1:A2,B1:B2,SUM)", E1="=FLATTEN(A1:B1)"),
+            typed(F1='=CELL("contents",B1)', F2="=AVERAGE.WEIGHTED(B1:B2,{1;3})"),
+        )
+        self.assertEqual(
+            values(content, typed(B1=6)), [["x", 6, "x", 8, "x", 6], ["x", 2, "Total", 8, 6, 3]]
+        )
+
     def test_usual_formulas(self):
         data = typed(A1=1, A2=2, A3=3, B1="Al", B2="Bo", B3="Bo", C1="48.858370123456794")
         for formula, expected in {

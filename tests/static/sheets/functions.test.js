@@ -136,3 +136,31 @@ test("the functions that Google Sheets and other programs add are calculated", (
   "NUMBERSTRING(123,3)": "一二三",
   'ROUND(IMREAL(IMLOG("8",2))+IMREAL(IMTANH("1"))*IMREAL(IMCOTH("1")),6)': "uncertain 4",
 }));
+
+test("CELL tells the place and content of a cell, but nothing about its format or file", () => check({
+  'CELL("address",INDEX(C:C,4))&CELL("ROW",B4:C5)&CELL("col",B4:C5)': "$C$442",
+  'CELL("contents",A4:C5)': "007",
+  'CELL("type",A2)&CELL("type",B5)&CELL("type",C2)': "lbv",
+  'CELL("row",E3)': 3,
+  'IFERROR(CELL("filename",A1),"")': MARKED,
+  'CELL("row")': MARKED,
+}));
+
+test("GROUPBY has a row for each group", () => {
+  const cases = {
+    "B2:B4,C2:C4,SUM": "uncertain FALSE 20 TRUE 50 Total 70",
+    "B1:B4,C1:C4,SUM": "uncertain FALSE 20 TRUE 50 Total 70",
+    "B1:B4,C1:C4,MAX,3,-1,-2": "uncertain Paid Due Total 40 TRUE 40 FALSE 20",
+    "B:B,C:C,LAMBDA(x,SUM(x)/10),1,0,,ISNUMBER(C:C)": "uncertain FALSE 2 TRUE 5",
+    '{"b",1;"a",2;"B",1;"a",1},{1,5;2,6;3,7;4,8},SUM': "uncertain a 1 4 8 a 2 2 6 b 1 4 12 Total  10 26",
+    "B4:B5,{1;2},SUM,0,0": "uncertain TRUE 1  2",
+    "B2:B4,C2:C5,SUM": "uncertain #VALUE!",
+    "B2:B4,C2:C4,SUM,0,0,3": "uncertain #VALUE!",
+    "B2:B4,C2:C4,SUM,,,,C2:C4>99": MARKED,
+    "A2:B4,C2:C4,SUM,0,2": MARKED,
+    "A2:B4,C2:C4,SUM,0,0,-3": MARKED,
+    "B2:B4,C2:C4,HSTACK(SUM,MAX)": MARKED,
+    "B2:B4,C2:C4,PERCENTOF": MARKED,
+  };
+  check(Object.fromEntries(Object.entries(cases).map(([given, result]) => [`TEXTJOIN(" ",0,GROUPBY(${given}))`, result])));
+});

@@ -19,7 +19,7 @@ const withRows = (array, rows) => Matrix.of(rows.length, array.width, (row, colu
 const along = (array, byColumns, change) => (byColumns ? change(array.transposed()).transposed() : change(array));
 
 /** Empty cells are last in both directions. @param {Matrix} array @param {{valueAt: (row: number) => Scalar, direction: number}[]} keys @param {number} used */
-function sortRows(array, keys, used) {
+export function sortRows(array, keys, used) {
   if (keys.some(({ direction }) => Math.abs(direction) !== 1)) {
     fail(VALUE);
   }

@@ -6,6 +6,7 @@ import { BORROWED_NAMES, borrowed } from "./borrowed.js";
 import { CONDITIONALS } from "./conditionals.js";
 import { DATABASES } from "./databases.js";
 import { DATES } from "./dates.js";
+import { GROUPING } from "./grouping.js";
 import { LOGIC } from "./logic.js";
 import { LOOKUPS } from "./lookups.js";
 import { NUMBERS } from "./numbers.js";
@@ -18,7 +19,8 @@ import { UNITS } from "./units.js";
 
 /** @type {Record<string, Definition>} */
 const OWN = {
-  ...AGGREGATES, ...ARRAYS, ...CONDITIONALS, ...DATABASES, ...DATES, ...LOGIC, ...LOOKUPS, ...NUMBERS, ...PLACES, ...RESHAPING, ...TEXTS, ...UNITS,
+  ...AGGREGATES, ...ARRAYS, ...CONDITIONALS, ...DATABASES, ...DATES, ...GROUPING, ...LOGIC, ...LOOKUPS, ...NUMBERS,
+  ...PLACES, ...RESHAPING, ...TEXTS, ...UNITS,
 };
 
 // In Excel, these come from the Analysis ToolPak, and give #VALUE! for a truth value.

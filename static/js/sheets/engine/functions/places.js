@@ -41,6 +41,14 @@ function trimmed(filled, count, mode) {
   return [mode & 1 ? filled[0] : 0, mode & 2 ? filled[filled.length - 1] : count - 1];
 }
 
+/** Return CELL's letter for a blank, a label or a value. @param {unknown} value */
+function typeLetter(value) {
+  if (value === null) {
+    return "b";
+  }
+  return typeof value === "string" ? "l" : "v";
+}
+
 export const PLACES = {
   INDEX: define("operand integer integer! integer?", function (operand, first, second, which = 1) {
     const areas = operand instanceof Areas ? operand.areas : [operand];
@@ -107,6 +115,27 @@ export const PLACES = {
       return `${prefix}${isColumnFixed ? "$" : ""}${columnName(column - 1)}${isRowFixed ? "$" : ""}${row}`;
     }
     return `${prefix}R${isRowFixed ? row : `[${row}]`}C${isColumnFixed ? column : `[${column}]`}`;
+  }),
+  CELL: define("text area?", function (question, area) {
+    const topic = question.toLowerCase();
+    // Without a reference, Excel takes the selected cell. Its address of another sheet includes the file's name.
+    if (!area || (topic === "address" && area.sheet !== this.formula.sheet)) {
+      throw new Unsupported("function");
+    }
+    switch (topic) {
+      case "address":
+        return `$${columnName(area.left)}$${area.top + 1}`;
+      case "row":
+        return area.top + 1;
+      case "col":
+        return area.left + 1;
+      case "contents":
+        return this.first(area);
+      case "type":
+        return typeLetter(this.first(area));
+      default:
+        throw new Unsupported("function");
+    }
   }),
   ISFORMULA: define("area", function (area) {
     return Boolean(formulaIn(this, area));
