@@ -279,20 +279,21 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("directory", type=Path)
-    parser.add_argument("--corpus", type=Corpus, required=True, help="see bench/corpus.py")
+    parser.add_argument("--corpus", type=Path, required=True, help="see bench/corpus.py")
     parser.add_argument("--messages", type=int, default=200_000, help="default: 200000")
     parser.add_argument("--copies", action="store_true", help="index the corpus only once")
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    corpus = Corpus(arguments.corpus)
     peer = Peer(arguments.directory)
     if arguments.copies:
-        peer.fill(arguments.corpus, min(len(arguments.corpus), arguments.messages))
+        peer.fill(corpus, min(len(corpus), arguments.messages))
         peer.copy_messages(arguments.messages)
     else:
-        peer.fill(arguments.corpus, arguments.messages)
+        peer.fill(corpus, arguments.messages)
     count, (disk, index) = peer.count(USER), peer.disk_bytes()
-    mail = sum(len(arguments.corpus.message(number)) for number in range(count))
+    mail = sum(len(corpus.message(number)) for number in range(count))
     print(
         f"{count:,} messages with {mail / 1e6:,.1f} MB take {disk / 1e6:,.1f} MB of disk"
         f" ({disk / mail:.2f} times), of which {index / 1e6:,.1f} MB are the text index"
