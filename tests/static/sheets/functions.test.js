@@ -153,6 +153,7 @@ test("GROUPBY has a row for each group", () => {
     "B1:B4,C1:C4,MAX,3,-1,-2": "uncertain Paid Due Total 40 TRUE 40 FALSE 20",
     "B:B,C:C,LAMBDA(x,SUM(x)/10),1,0,,ISNUMBER(C:C)": "uncertain FALSE 2 TRUE 5",
     '{"b",1;"a",2;"B",1;"a",1},{1,5;2,6;3,7;4,8},SUM': "uncertain a 1 4 8 a 2 2 6 b 1 4 12 Total  10 26",
+    "B:B,C:C,SUM": "uncertain FALSE 20 TRUE 50  0 Total 70",
     "B4:B5,{1;2},SUM,0,0": "uncertain TRUE 1  2",
     "B2:B4,C2:C5,SUM": "uncertain #VALUE!",
     "B2:B4,C2:C4,SUM,0,0,3": "uncertain #VALUE!",

@@ -37,7 +37,7 @@ export function sortRows(array, keys, used) {
 }
 
 /** Return how many rows can differ from those that follow, if those are empty. @param {Matrix[]} arrays */
-const filledRows = (...arrays) => Math.max(...arrays.map((each) => (each.rest.every((value) => value === null) ? each.used : each.height)));
+export const filledRows = (...arrays) => Math.max(...arrays.map((each) => (each.rest.every((value) => value === null) ? each.used : each.height)));
 
 /** @param {Matrix} array @param {boolean} isOnlyOnce */
 function uniqueRows(array, isOnlyOnce) {

@@ -1,8 +1,9 @@
 // GROUPBY with one function and without subtotals. Its results are uncertain, because they have not been compared with Excel's.
 
+import { MAX_ROWS } from "../../references.js";
 import { Lambda, Matrix } from "../matrix.js";
 import { CALC, Unsupported, VALUE, keyOf, toBoolean } from "../values.js";
-import { sortRows } from "./arrays.js";
+import { filledRows, sortRows } from "./arrays.js";
 import { defineArray } from "./definitions.js";
 
 /** @typedef {import("../evaluation.js").Evaluation} Evaluation */
@@ -27,10 +28,12 @@ function summaryFunction(context, node) {
   return lambda;
 }
 
-/** Return the indexes of the rows that pass the filter. @param {number} first @param {number} height @param {Matrix | undefined} filter */
-function chosenRows(first, height, filter) {
-  const endsEarly = filter && !toBoolean(filter.at(filter.used, 0));
-  const end = endsEarly ? filter.used : height;
+/** Return the indexes of the rows that pass the filter. @param {Matrix} fields @param {Matrix} values @param {number} first @param {Matrix | undefined} filter */
+function chosenRows(fields, values, first, filter) {
+  const passesEnd = !filter || toBoolean(filter.at(filter.used, 0));
+  const height = passesEnd ? fields.height : filter.used;
+  // One row stands for the empty end of whole columns. Shorter ranges keep theirs, because ROWS can count it.
+  const end = height === MAX_ROWS ? Math.min(height, filledRows(fields, values) + 1) : height;
   const rows = Array.from({ length: end - first }, (_, index) => first + index);
   return rows.filter((row) => !filter || toBoolean(filter.at(row, 0)));
 }
@@ -39,11 +42,8 @@ function chosenRows(first, height, filter) {
 function groupRows(fields, rows) {
   /** @type {Map<string, number[]>} */
   const groups = new Map();
-  // The rows at the end of whole columns are equal.
-  const keyAt = (/** @type {number} */ row) => JSON.stringify(fields.row(row).map(keyOf));
-  const lastKey = keyAt(fields.used);
   for (const row of rows) {
-    const key = row < fields.used ? keyAt(row) : lastKey;
+    const key = JSON.stringify(fields.row(row).map(keyOf));
     const group = groups.get(key) ?? [];
     group.push(row);
     groups.set(key, group);
@@ -77,7 +77,7 @@ export const GROUPING = {
     if (values.height !== fields.height || (filter && filter.height !== fields.height) || Math.abs(order) > fields.width + values.width) {
       return VALUE;
     }
-    const rows = chosenRows(header === HEADER.none ? 0 : 1, fields.height, filter);
+    const rows = chosenRows(fields, values, header === HEADER.none ? 0 : 1, filter);
     const hasKnownLayout = Object.values(HEADER).includes(header) && Object.values(TOTAL).includes(total);
     // Excel sorts several fields level by level.
     const hasKnownOrder = fields.width === 1 ? Boolean(order) : Math.abs(order) === 1;
