@@ -100,7 +100,9 @@ class WritingTests(MailCase):
         message = await self.received()
         self.assertIn(pasted, message.get_body().get_content())
         lines = message.get_body(("plain",)).get_content().splitlines()
-        self.assertEqual([x for x in lines if x], ["Plan", "3. Spin", "a  b", "One", "Two", "Sum"])
+        self.assertEqual(
+            [x for x in lines if x], ["Plan", "3. Spin", "a  b", "One", "~~Two~~", "Sum"]
+        )
 
     async def test_signature(self) -> None:
         """The signature is between the new text and the quote. A signature alone creates no draft."""

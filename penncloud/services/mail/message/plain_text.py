@@ -147,14 +147,26 @@ def from_html(source: str) -> str:
 
 def _with_tildes(given: Iterable[Token]) -> Iterator[Token]:
     """Put "~~" around text that is struck out."""
-    depth = 0
+    striking_tag = ""
+    depth = 0  # of the open elements with that tag
     for kind, name, value in given:
-        if name in ("s", "strike", "del"):
-            depth = depth + 1 if kind == "start" else max(0, depth - 1)
+        if depth and name == striking_tag:
+            depth += 1 if kind == "start" else -1
+        elif not depth and kind == "start" and _strikes(name, value):
+            striking_tag = name
+            depth = 1
         if depth and kind == "text" and (words := value.strip()):
             yield kind, name, value.replace(words, f"~~{words}~~")
         else:
             yield kind, name, value
+
+
+def _strikes(tag: str, source: str) -> bool:
+    """Return whether a start tag begins text that is struck out."""
+    if tag in ("br", "col", "hr", "img", "wbr"):
+        return False
+    style = attributes(source).get("style", "")
+    return tag in ("s", "strike", "del") or "line-through" in style.lower()
 
 
 def _with_bars(given: Iterable[Token]) -> Iterator[Token]:

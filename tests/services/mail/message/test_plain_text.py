@@ -47,6 +47,18 @@ class PlainTextTests(SynchronousTestCase):
         source = "<div>at <s>9 </s>10<s><br></s></div><del><div>a</div><div>b</div></del>c"
         self.assertEqual(from_html(source), "at ~~9~~ 10\n~~a~~\n~~b~~\nc")
 
+    def test_text_that_a_style_strikes_is_marked(self) -> None:
+        for source, text in (
+            (
+                '<span style="text-decoration: line-through"><span>a</span> b</span> c',
+                "~~a~~ ~~b~~ c",
+            ),
+            ("<b style='TEXT-DECORATION-LINE:underline LINE-THROUGH'>a</b><b>c</b>", "~~a~~c"),
+            ('a<br style="text-decoration:line-through">b', "a\nb"),
+            ('<i class="line-through" style="text-decoration:none">a</i>', "a"),
+        ):
+            self.assertEqual(from_html(source), text)
+
     def test_cells_stay_in_their_columns(self) -> None:
         source = (
             "<table><tr><th>A<br></th><th>B</th><th>&lt;C&gt;</th></tr>"
