@@ -2,9 +2,10 @@
 
 import { MAX_ROWS } from "../../references.js";
 import { Lambda, Matrix } from "../matrix.js";
-import { CALC, Unsupported, VALUE, keyOf, toBoolean } from "../values.js";
+import { Unsupported, VALUE, keyOf, toBoolean } from "../values.js";
 import { filledRows, sortRows } from "./arrays.js";
 import { defineArray } from "./definitions.js";
+import { element } from "./logic.js";
 
 /** @typedef {import("../evaluation.js").Evaluation} Evaluation */
 /** @typedef {import("../parser.js").Node} Node */
@@ -21,6 +22,7 @@ function guessHeader(values) {
 /** Return the function for the values of a group. @param {Evaluation} context @param {Node} node */
 function summaryFunction(context, node) {
   const lambda = context.evaluate(node);
+  // Excel also passes the values of all groups to PERCENTOF and to a LAMBDA with two parameters.
   const needsAllValues = (node.kind === "name" && node.name === "PERCENTOF") || (node.kind === "call" && node.parts.length > 2);
   if (!(lambda instanceof Lambda) || needsAllValues) {
     throw new Unsupported("function");
@@ -55,8 +57,8 @@ function groupRows(fields, rows) {
 function summarize(context, lambda, values, rows) {
   context.spend(rows.length * values.width);
   return values.columns.map((_, column) => {
-    const result = context.values(lambda.call([Matrix.of(rows.length, 1, (index) => values.at(rows[index], column))]));
-    return result instanceof Matrix ? CALC : result;
+    const group = Matrix.of(rows.length, 1, (index) => values.at(rows[index], column));
+    return element(context, lambda, group);
   });
 }
 
@@ -79,7 +81,7 @@ export const GROUPING = {
     }
     const rows = chosenRows(fields, values, header === HEADER.none ? 0 : 1, filter);
     const hasKnownLayout = Object.values(HEADER).includes(header) && Object.values(TOTAL).includes(total);
-    // Excel sorts several fields level by level.
+    // A list of orders has become NaN. Several fields would have to be sorted level by level.
     const hasKnownOrder = fields.width === 1 ? Boolean(order) : Math.abs(order) === 1;
     if (!hasKnownLayout || !hasKnownOrder || !rows.length) {
       throw new Unsupported("function");

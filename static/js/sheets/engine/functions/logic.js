@@ -67,7 +67,7 @@ function nameOf(node) {
 }
 
 /** Return the result of a LAMBDA for one element of an array. @param {Evaluation} context @param {Lambda} lambda @param {Operand[]} values */
-function element(context, lambda, ...values) {
+export function element(context, lambda, ...values) {
   const result = context.values(lambda.call(values));
   return result instanceof Matrix ? fail(CALC) : result;
 }
