@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from twisted.internet.address import IPv4Address
+from twisted.internet.protocol import Protocol
 from twisted.internet.task import Clock
 from twisted.internet.testing import StringTransportWithDisconnection
 from twisted.logger import globalLogPublisher
@@ -163,6 +164,24 @@ class ClientSiteTests(SynchronousTestCase):
         self.assertTrue(busy.connected)
         self.connect(GET, address="192.0.2.8")
         self.assertFalse(busy.connected)
+
+    def test_connection_between_requests_is_closed_before_others_of_its_address(self) -> None:
+        self.site.connections.limit_per_client = 3
+        websocket = self.connect(GET)
+        websocket.protocol.upgrade(Protocol())
+        partial, kept_alive = self.connect(GET), self.connect(GET)
+        for request in self.root.requests[1:]:
+            request.finish()
+        partial.protocol.dataReceived(b"GET / HT")
+        kept_alive.protocol.dataReceived(GET)
+        self.root.requests[-1].finish()
+
+        self.connect()
+
+        self.assertFalse(kept_alive.connected)
+        self.assertTrue(websocket.connected and partial.connected)
+        self.connect()
+        self.assertFalse(websocket.connected)
 
     def test_client_that_does_not_read_makes_room(self) -> None:
         for number in range(1, 5):

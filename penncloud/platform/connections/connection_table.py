@@ -35,18 +35,20 @@ def client_key(address: str) -> str:
 
 @define
 class _Client(Generic[C]):
-    """The connection count and idle connections of one client. `silent` has the longest idle first."""
+    """The connection count and idle connections of one client, with the longest idle first."""
 
     key: tuple[str, str]  # address and user
     count: int = 0
     silent: dict[C, None] = field(factory=dict)
+    spare: dict[C, None] = field(factory=dict)
 
 
 class ConnectionTable(Generic[C]):
     """Limits the number of connections, in total and per client.
 
     Beyond a limit, the connection that has been silent for the longest time is closed, so idle
-    connections never keep new clients out.
+    connections never keep new clients out. A client at its own limit loses its spare connections first.
+    At the total limit they get no such preference, because one client could then close everybody else's.
     """
 
     def __init__(self, limit: int, limit_per_client: int | None = None) -> None:
@@ -79,7 +81,7 @@ class ConnectionTable(Generic[C]):
         client = self._clients.setdefault(key, _Client(key))
         surplus: C | None = None
         if client.count >= self.limit_per_client:
-            surplus = next(iter(client.silent), connection)
+            surplus = next(iter(client.spare or client.silent), connection)
         elif len(self._connections) >= self.limit:
             surplus = next(iter(self._silent), connection)
         client.count += 1
@@ -107,8 +109,11 @@ class ConnectionTable(Generic[C]):
         client = self._clients.get((client_key(address), ""))
         return None if client is None else next(iter(client.silent), None)
 
-    def set_silent(self, connection: C, silent: bool) -> None:
-        """Record whether a connection is idle: the server is waiting for the client, not working for it."""
+    def set_silent(self, connection: C, silent: bool, *, is_spare: bool = False) -> None:
+        """Record whether a connection is idle: the server is waiting for the client, not working for it.
+
+        An idle connection is spare if closing it interrupts nothing, as between two HTTP requests.
+        """
         client = self._connections.get(connection)
         if client is None:
             return
@@ -116,6 +121,9 @@ class ConnectionTable(Generic[C]):
             order.pop(connection, None)
             if silent:
                 order[connection] = None
+        client.spare.pop(connection, None)
+        if silent and is_spare:
+            client.spare[connection] = None
 
     def remove(self, connection: C) -> None:
         """Remove a connection, if it is in the table."""

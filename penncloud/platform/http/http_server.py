@@ -119,6 +119,7 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
     _is_client_paused = False
     _is_closing = False
     _is_balancer = False
+    _has_responded = False
 
     def connectionMade(self) -> None:
         self.idle_timeout = Timeout(self.site.reactor, self.timeoutConnection)
@@ -284,6 +285,7 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
 
     def requestDone(self, request: Any) -> None:
         self.requests.remove(request)
+        self._has_responded = True
         self._is_client_paused = False
         if not self._is_send_buffer_full:
             self.transport.resumeProducing()
@@ -410,7 +412,9 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
             return  # `dataReceived` does it at its end.
         is_sending = self._is_send_buffer_full or self._is_closing
         is_working = self._successor is None and (self.has_whole_request or self._is_client_paused)
-        self.site.connections.set_silent(self, is_sending or not is_working)
+        is_in_use = bool(self.requests or self._buffer or self._headers_timeout or is_sending)
+        is_spare = self._has_responded and not is_in_use
+        self.site.connections.set_silent(self, is_sending or not is_working, is_spare=is_spare)
 
     def _start_headers_timeout(self) -> None:
         if self._headers_timeout is None:
