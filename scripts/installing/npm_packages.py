@@ -13,13 +13,17 @@ import hashlib
 import io
 import json
 import os
+import socket
 import ssl
 import subprocess
 import sys
 import tarfile
+import threading
 import urllib.request
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import cache
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any, Final
@@ -143,8 +147,25 @@ def _download_all(
         _unpack(archive, directory / path, lambda file: is_read(path, file))
 
     # After the first failure, `map` cancels the downloads that have not begun.
-    with ThreadPoolExecutor(_CONNECTIONS) as pool:
+    with _cached_name_lookups(), ThreadPoolExecutor(_CONNECTIONS) as pool:
         list(pool.map(get, paths))
+
+
+@contextmanager
+def _cached_name_lookups() -> Iterator[None]:
+    """Look up each host once. Name servers drop queries in a burst, and each lost one costs five seconds."""
+    original = socket.getaddrinfo
+    cached, lock = cache(original), threading.Lock()
+
+    def look_up(*arguments: Any, **options: Any) -> Any:
+        with lock:
+            return cached(*arguments, **options)
+
+    socket.getaddrinfo = look_up  # urllib has no argument for a resolver.
+    try:
+        yield
+    finally:
+        socket.getaddrinfo = original
 
 
 def _tls_context(cafile: str | None) -> ssl.SSLContext:

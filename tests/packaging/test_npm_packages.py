@@ -6,6 +6,7 @@ import io
 import json
 import os
 import shutil
+import socket
 import tarfile
 from contextlib import redirect_stderr
 from pathlib import Path
@@ -89,6 +90,14 @@ class DownloadTests(SynchronousTestCase):
         self.publish("@b/c", "scoped/@b/c/-/c-1.0.0.tgz")
         self.assertEqual(self.install("a", "@b/c"), {"a/lib/read.js", "@b/c/lib/read.js"})
         self.assertEqual(len(self.registry.requests), 2)
+
+    def test_the_name_of_the_registry_is_looked_up_once(self):
+        for name in "abc":
+            self.publish(name, f"mirror/{name}/-/{name}-1.0.0.tgz")
+        with mock.patch("socket.getaddrinfo", wraps=socket.getaddrinfo) as look_up:
+            self.assertEqual(len(self.install(*"abc")), 3)
+            self.assertIs(socket.getaddrinfo, look_up)
+        look_up.assert_called_once()
 
     @second_tier
     def test_npm_takes_over_if_the_registry_keeps_its_archives_elsewhere(self):
