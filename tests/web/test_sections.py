@@ -38,7 +38,7 @@ class SectionTests(ApiCase):
             "/admin/appearance": "Settings",
             "/admin/settings?section=parts": "Settings",
             "/admin/mail-reports": "Mail and DNS",
-            "/admin/jobs": "Servers",
+            "/admin/jobs": "Services",
             "/notifications/settings": "Notifications",
             "/admin/users/ada": "Users",
             "/admin/users/ada/profile": "Users",

@@ -18,13 +18,13 @@ _GENERAL: Final = "running/repair"
 # By `SOURCE`, `SOURCE:KEY` or `SOURCE:SUBJECT`. The values are paths in docs/.
 SECTIONS: Final = {
     # Checks
-    "servers": "running/repair#a-server-is-down",
+    "servers": "running/repair#a-service-is-down",
     "servers:few": "running/machines#add-a-machine",
     "servers:copies": "running/repair#a-tablet-is-degraded-damaged-or-unavailable",
     "servers:lag": "running/repair#a-tablet-is-degraded-damaged-or-unavailable",
     "servers:tablets": "running/repair#a-tablet-is-degraded-damaged-or-unavailable",
     "machines": "running/machines#which-failures-a-cloud-survives",
-    "reports": "running/repair#a-server-is-down",
+    "reports": "running/repair#a-service-is-down",
     "reports:clocks": "running/repair#the-system-clock-is-wrong",
     **{
         f"reports:connections-{kind}": "running/repair#a-connection-limit-is-almost-reached"
@@ -56,7 +56,7 @@ SECTIONS: Final = {
     "scans": "running/spam#when-a-virus-is-found-or-a-scan-fails",
     "old-server": "running/move-in#set-up-split-delivery",
     "oidc": "running/oidc#set-up-openid-connect",
-    "failures": "running/repair#a-server-is-down",
+    "failures": "running/repair#a-service-is-down",
     "failures:checks": "running/monitor#read-the-server-logs",
     "failures:database": "running/external-storage#use-postgresql",
     "failures:too-new": "running/upgrade#finalize-an-upgrade",

@@ -78,7 +78,7 @@ def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Entry]]:
     ]
     tablets = [_Tab("tablets", tr("Tablets"))] if has_tablets else []
     servers = [
-        _Tab("servers", tr("Servers")),
+        _Tab("servers", tr("Services")),
         *tablets,
         _Tab("cells", tr("Raw data")),
         _Tab("jobs", tr("Jobs")),
@@ -97,7 +97,7 @@ def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Entry]]:
             _Entry(tr("Settings"), "settings", settings),
             _Entry(tr("Mail and DNS"), "send", mail),
             _Entry.single("backups", tr("Backups"), "archive"),
-            _Entry(tr("Servers"), "server", servers),
+            _Entry(tr("Services"), "server", servers),
             _Entry.single("audit", tr("Audit log"), "history"),
         ],
     }

@@ -29,7 +29,7 @@ class AlertTests(AlertCase):
         self.advance(7 * MINUTE_S)
         self.assertEqual(self.told(), ["Warning: imap-1, archive"])
         self.assertIn("penncloud node start imap-1", self.inbox()[0].get_content())
-        link = r"Help: http\S+/help/running/repair#a-server-is-down\s"
+        link = r"Help: http\S+/help/running/repair#a-service-is-down\s"
         self.assertRegex(self.inbox()[0].get_content(), link)
         self.frontend("http-3")
         self.advance(2 * HOUR_S)

@@ -31,7 +31,7 @@ class OverviewTests(OverviewCase):
         self.assertRegex(
             page, r"(?s)storage-2:.*<code>penncloud node start storage-2</code>.*smtp-2:"
         )
-        self.assertIn('href="/help/running/repair#a-server-is-down"', page)
+        self.assertIn('href="/help/running/repair#a-service-is-down"', page)
         self.assertIn(summary, (await self.admin.call("GET", "/overview"))["summary"])
 
     async def test_a_warning_is_accepted_and_reopened(self):

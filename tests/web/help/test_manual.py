@@ -90,7 +90,7 @@ class LinkTests(SynchronousTestCase):
         ]
         anchors = [each.help.partition("#")[2] for each in with_help("reports", findings)]
         self.assertEqual(
-            anchors, ["a-disk-is-full-or-slow", "the-system-clock-is-wrong", "a-server-is-down"]
+            anchors, ["a-disk-is-full-or-slow", "the-system-clock-is-wrong", "a-service-is-down"]
         )
 
     def test_the_table_of_contents_has_all_pages_of_members(self):

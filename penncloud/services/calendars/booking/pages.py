@@ -162,7 +162,7 @@ class BookingPages:
         )
 
     async def end_link(self, page: BookingPage) -> BookingPage:
-        """End the link of a page for good. The caller checks the right."""
+        """Revoke the link of a page. The caller checks the right."""
         return await self._change(page, lambda old: replace(old, secret="", host=UNKNOWN)) or page
 
     async def delete(self, user: str, key: str) -> None:

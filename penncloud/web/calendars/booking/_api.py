@@ -108,7 +108,7 @@ async def start_booking_link(call: Call, key: Name) -> BookingPageInfo:
 
 @api.route("DELETE", "/booking-pages/{key}/link", _MISSING)
 async def end_booking_link(call: Call, key: Name) -> None:
-    """End the link of a booking page."""
+    """Revoke the link of a booking page."""
     await _pages(call).end_link(await _pages(call).get(call.user, key))
 
 
