@@ -40,18 +40,18 @@ async def recipient_names(
     cloud: Cloud, reader: str, recipients: Sequence[NamedAddress]
 ) -> RecipientNames:
     """Name the recipients of a message for a reader, who comes first."""
-    users = {each: _local_user(each.address, cloud.cluster.domains) for each in recipients}
+    users = {each: _local_user(cloud, each.address) for each in recipients}
     unique = {users[x] or comparable(x.address) or x.name: x for x in recipients}
     shown = sorted(unique.values(), key=lambda each: users[each] != reader)[:_MAX_SHOWN]
     people = await cloud.people.get_many(users[x] for x in shown if users[x] not in ("", reader))
     me = translate(_ME)
-    names = {
-        each: _first_name(
-            people[users[each]].full_name or users[each] if users[each] else each.name
-        )
-        for each in shown
-        if users[each] != reader
-    }
+
+    def full_name(each: NamedAddress) -> str:
+        if user := users[each]:
+            return people[user].full_name or cloud.renamed.username(user)
+        return each.name
+
+    names = {each: _first_name(full_name(each)) for each in shown if users[each] != reader}
     taken = Counter(map(_compared, [*names.values(), me, "me"]))
 
     def name_of(each: NamedAddress) -> str:
@@ -65,10 +65,10 @@ async def recipient_names(
     return RecipientNames(named, len(unique) - len(shown))
 
 
-def _local_user(address: str, domains: Sequence[str]) -> str:
-    """Return the name of the user, group or alias in an address of this cloud, or else ""."""
+def _local_user(cloud: Cloud, address: str) -> str:
+    """Return the key of the user, group or alias in an address of this cloud, or else ""."""
     local, _, domain = comparable(address).lower().rpartition("@")
-    return local.partition("+")[0] if domain in domains else ""
+    return cloud.renamed.key(local.partition("+")[0]) if domain in cloud.cluster.domains else ""
 
 
 def _first_name(name: str) -> str:

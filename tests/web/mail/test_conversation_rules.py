@@ -149,10 +149,19 @@ class ConversationRuleTests(MailCase):
                 "to e@x.org, a@x.org, b@x.org",
             ),
         ):
-            await self.arrive("Plan", to=to)
-            page = (await self.bob.get(f"/mail/inbox/{self.count}")).text
-            line = re.search("<summary>(to .*?)</summary>", page)[1]
-            self.assertEqual(html.unescape(re.sub("<.*?>", "", line)), expected)
+            self.assertEqual(await self.recipients_line(to), expected)
+
+    async def test_renamed_recipients_are_recognized_by_every_name(self):
+        await self.cloud.renaming.rename("admin", "bob", "rob")
+        await self.cloud.renaming.rename("admin", "alice", "alicia")
+        to = f"alice@{self.domain}, rob@{self.domain}"
+        self.assertEqual(await self.recipients_line(to), "to me, alicia")
+
+    async def recipients_line(self, to):
+        await self.arrive("Plan", to=to)
+        page = (await self.bob.get(f"/mail/inbox/{self.count}")).text
+        line = re.search("<summary>(to .*?)</summary>", page)[1]
+        return html.unescape(re.sub("<.*?>", "", line))
 
     async def test_draft_of_a_mail_app_keeps_its_headers(self):
         kept = {"Reply-To": "Zoë <z@x.org>", "X-Priority": "1 (Highest)", "Organization": "Büro"}
