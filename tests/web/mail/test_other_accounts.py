@@ -7,15 +7,17 @@ from msgspec.structs import replace
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion
+from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.mail.imports.logins import LoginRefused, Password
 from penncloud.services.mail.imports.source import Content, SourceMessage
-from penncloud.services.mail.other_accounts.accounts import OtherAccounts
+from penncloud.services.mail.other_accounts.accounts import ATTEMPTS, OtherAccounts, TypedAccount
 from penncloud.services.mail.other_accounts.arrivals import Arrivals
 from penncloud.services.mail.other_accounts.feature import OtherAccountsFeature
 from penncloud.services.mail.other_accounts.rows import KEYS, KEYS_ROW, FetchPosition, MailServer
 from penncloud.services.mail.other_accounts.servers import MICROSOFT, FoundServers, find_servers
 from penncloud.services.mail.settings.filters import FilterCondition, MailFilter
 from penncloud.services.mail.settings.mail_settings import change_settings
+from tests.harness.memory_table import WRITES
 from tests.services.dns_zone import Zone
 from tests.web.core.case import FrontendCase
 
@@ -35,7 +37,7 @@ class OtherAccountTests(FrontendCase):
         self.store = self.cloud.feature(OtherAccountsFeature).store
         self.provider = mock.AsyncMock(return_value=FetchPosition(1, 0, 0.0))
         self.enterContext(mock.patch.object(OtherAccounts, "_try", self.provider))
-        self.enterContext(mock.patch.object(self.store, "wake", mock.AsyncMock()))
+        self.enterContext(mock.patch.object(self.store, "schedule_check", mock.AsyncMock()))
         await self.cloud.accounts.create("ada", "correct horse")
         self.browser = self.frontend.browser()
         await self.browser.log_in("ada")
@@ -68,6 +70,23 @@ class OtherAccountTests(FrontendCase):
             self.assertIn(ADDRESS, text)
             self.assertNotIn(SECRET, text)
             self.assertNotIn(self.account.login.key_id, text)
+
+    async def test_simultaneous_attempts_cannot_exceed_the_limit(self):
+        await self.log_in()
+        for _ in range(ATTEMPTS.events - 1):
+            await self.cloud.throttle.add(ATTEMPTS, "ada")
+
+        async def take_last_attempt(_request):
+            hook.stop()
+            await self.cloud.throttle.take(ATTEMPTS, "ada")
+
+        requester = await self.cloud.accounts.get("ada")
+        accounts = self.cloud.feature(OtherAccountsFeature).of("ada", requester, mock.AsyncMock())
+        typed = TypedAccount(ADDRESS, "mail.uni.test", "mail.uni.test", "", Password(SECRET))
+        hook = self.frontend.table.before(WRITES, take_last_attempt)
+        with self.assertRaises(TooManyAttempts):
+            await accounts.connect(typed)
+        self.provider.assert_not_called()
 
     async def test_login_reaches_no_other_server(self):
         await self.connect()

@@ -33,7 +33,7 @@ from penncloud.services.mail.other_accounts.connections import (
     RESPONSE_S,
     Connections,
     ask_microsoft,
-    in_time,
+    with_timeout,
 )
 from penncloud.services.mail.other_accounts.credentials import AccountLogin
 from penncloud.services.mail.other_accounts.rows import (
@@ -188,7 +188,7 @@ class OtherAccounts:
         await self._begin_attempt()
         position = await self._try(address, servers, typed.login)
         label = await self._label(address)
-        await self._store.wake(self._user, id_, MARGIN_S)  # in case this process dies
+        await self._store.schedule_check(self._user, id_, MARGIN_S)  # in case this process dies
         login = await self._store.credentials.seal(servers, typed.login)
         new = OtherAccount(
             address=address,
@@ -222,7 +222,7 @@ class OtherAccounts:
         except PennCloudError:
             await self._store.remove(self._user, stored)
             raise
-        await self._store.wake(self._user, id_)
+        await self._store.schedule_check(self._user, id_)
         await self._record("connect other account", stored)
         return status_of(stored)
 
@@ -259,9 +259,11 @@ class OtherAccounts:
     async def _change(
         self, account: OtherAccount, change: Callable[[OtherAccount], OtherAccount]
     ) -> AccountStatus:
-        await self._store.wake(self._user, account.id, MARGIN_S)  # in case this process dies
+        await self._store.schedule_check(
+            self._user, account.id, MARGIN_S
+        )  # in case this process dies
         await self._store.change(self._user, account, change)
-        await self._store.wake(self._user, account.id)
+        await self._store.schedule_check(self._user, account.id)
         return await self.get(account.id)
 
     async def _require_room(self, id_: str) -> None:
@@ -271,8 +273,7 @@ class OtherAccounts:
     async def _begin_attempt(self) -> None:
         await self._common.migrations.require_finalized(NEW_FORMATS)
         await account_for(self._common.table, self._user, self._requester)
-        await self._common.throttle.check(ATTEMPTS, self._user)
-        await self._common.throttle.add(ATTEMPTS, self._user)
+        await self._common.throttle.take(ATTEMPTS, self._user)
 
     async def _try(
         self, address: str, servers: AccountServers, login: AccountLogin
@@ -283,7 +284,7 @@ class OtherAccounts:
         try:
             with closing(self._connections.new(servers, login)) as client:
                 opening = client.run_in_thread(client.inbox)
-                inbox = await in_time(environment, opening, servers.imap.host, RESPONSE_S)
+                inbox = await with_timeout(environment, opening, servers.imap.host, RESPONSE_S)
             await self._check_sending(address, servers, login)
         except SourceError as error:
             raise BadAccount(message_of(error)) from error

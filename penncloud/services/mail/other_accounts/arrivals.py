@@ -150,7 +150,7 @@ class Arrivals:
             message=position,
             cause=cause,
         )
-        await self._store.tell(owner, subject, text, f"{account.id} {position}")
+        await self._store.send_notice(owner, subject, text, f"{account.id} {position}")
 
 
 def _return_path(summary: Summary) -> str:

@@ -31,7 +31,9 @@ _KEPT_S: Final = 150.0
 _T = TypeVar("_T")
 
 
-async def in_time(environment: Environment, work: Awaitable[_T], host: str, limit_s: float) -> _T:
+async def with_timeout(
+    environment: Environment, work: Awaitable[_T], host: str, limit_s: float
+) -> _T:
     """Await work with a server. Raises TryLater if it takes too long; then close the connection."""
 
     async def wait() -> _T:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import partial
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
+from penncloud.services.base.jobs.migrator import all_owners
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.parts import Part
 from penncloud.services.base.secrets import Secret, StoredSecret
@@ -68,13 +70,10 @@ class OtherAccountsFeature(Feature):
         return [Secret("other-accounts", label, self._logins, remedy=remedy)]
 
     async def _logins(self) -> AsyncIterator[StoredSecret]:
-        after = ""
-        while owners := await next_owners(self._table, after, 100):
-            for owner in owners:
-                for account in await self.store.all(owner):
-                    if account.login is not None:
-                        yield StoredSecret(account.login.key_id, owner)
-            after = owners[-1]
+        async for owner in all_owners(partial(next_owners, self._table)):
+            for account in await self.store.all(owner):
+                if account.login is not None:
+                    yield StoredSecret(account.login.key_id, owner)
 
     async def account_disabled(self, user: str) -> None:
         await self.store.delete_logins(user)
@@ -89,8 +88,10 @@ class OtherAccountsFeature(Feature):
             yield json_file("accounts.json", [status_of(each) for each in accounts])
 
     async def consequences(self, action: Action) -> Sequence[Consequence]:
+        if action.is_group:
+            return []
         found = []
-        for account in () if action.is_group else await self.store.all(action.name):
+        for account in await self.store.all(action.name):
             if account.login is not None:
                 text = tr(
                     "Mail for {address} is no longer fetched, and the login of that account is deleted.",
@@ -111,4 +112,4 @@ class OtherAccountsFeature(Feature):
         for owner in ACCOUNT_ROWS.values_of(row) or ():
             await self.store.delete_logins(owner)
             for account in await self.store.all(owner):
-                await self.store.wake(owner, account.id)
+                await self.store.schedule_check(owner, account.id)

@@ -26,7 +26,7 @@ from penncloud.services.mail.other_accounts.connections import (
     RESPONSE_S,
     Connections,
     ask_microsoft,
-    in_time,
+    with_timeout,
 )
 from penncloud.services.mail.other_accounts.rows import PART, FetchPosition, OtherAccount
 from penncloud.services.mail.other_accounts.store import AccountStore, with_problem, without_problem
@@ -141,18 +141,20 @@ class Fetcher:
     async def _fetch(self, owner: str, account: OtherAccount, client: ImapAccount) -> bool:
         environment, host = self._environment, account.servers.imap.host
         started, position = environment.now(), account.position
-        inbox = await in_time(environment, client.run_in_thread(client.inbox), host, RESPONSE_S)
+        inbox = await with_timeout(
+            environment, client.run_in_thread(client.inbox), host, RESPONSE_S
+        )
         if inbox.validity != position.validity or 0 < inbox.next_uid <= position.uid:
             # The UIDs mean other messages now (RFC 9051, 2.3.1.1). The day allows for wrong clocks.
             since = max(position.new_since, account.checked - _DAY_S)
             search = client.run_in_thread(client.last_uid_before, since)
-            uid = await in_time(environment, search, host, _DOWNLOAD_S)
+            uid = await with_timeout(environment, search, host, _DOWNLOAD_S)
             position = FetchPosition(inbox.validity, uid, since, renumbered_uid=inbox.last_uid)
         if inbox.last_uid > position.uid:
             max_bytes = self._common.cluster.max_message_bytes
             messages = client.inbox_messages(position.validity, position.uid, max_bytes)
             download = partial(client.run_in_thread, next, messages, None)
-            while found := await in_time(environment, download(), host, _DOWNLOAD_S):
+            while found := await with_timeout(environment, download(), host, _DOWNLOAD_S):
                 uid, message = found
                 with closing(message.content):
                     if _is_new(position, uid, message):

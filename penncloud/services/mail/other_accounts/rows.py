@@ -32,7 +32,7 @@ class MailServer(Stored, frozen=True):
 
 
 class AccountServers(Stored, frozen=True):
-    """Where an account is. Its credentials can be decrypted only together with these values."""
+    """An account's username and servers. Its login can be decrypted only together with these."""
 
     username: str
     imap: MailServer
@@ -49,7 +49,7 @@ class SealedLogin(Stored, frozen=True):
 
 
 class FetchPosition(Stored, frozen=True):
-    """How far the inbox has been fetched: up to `uid`, while its UIDVALIDITY is `validity`.
+    """The `uid` of the last fetched message. It applies while the UIDVALIDITY is `validity`.
 
     After the server has renumbered its messages, those up to `renumbered_uid` count as new only if they
     have arrived at `new_since` or later.

@@ -51,7 +51,7 @@ _PROVIDERS: Final = {
 
 
 def guard(common: Common) -> OutsideHttp:
-    """Return the check of addresses that migrations use too."""
+    """Return the filter for the IP addresses that users may connect to. Migrations use it too."""
     return common.outside.http(common.http.private_calendar_networks, "private_calendar_networks")
 
 

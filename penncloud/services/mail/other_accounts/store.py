@@ -90,7 +90,7 @@ class AccountStore(OtherSenders):
         )
         return new if new and is_same(new) else None
 
-    async def wake(self, owner: str, id_: str, delay_s: float = 0.0) -> None:
+    async def schedule_check(self, owner: str, id_: str, delay_s: float = 0.0) -> None:
         await self._common.jobs.schedule(CHECK, f"{owner}/{id_}", delay_s)
 
     async def stop_refused(self, owner: str, account: OtherAccount, error: Exception) -> None:
@@ -102,7 +102,7 @@ class AccountStore(OtherSenders):
             return replace(with_problem(old, message_of(error)), is_refused=True, is_reported=False)
 
         await self.change(owner, account, refused)
-        await self.wake(owner, account.id)
+        await self.schedule_check(owner, account.id)
 
     async def report(self, owner: str, account: OtherAccount) -> None:
         """Tell the owner of the account's problem, unless that has been done."""
@@ -123,14 +123,14 @@ class AccountStore(OtherSenders):
             )
         subject = tr("Problem with your account {address}", address=account.address)
         token = f"{_key_id(account)} {account.checked} {account.is_refused}"
-        await self.tell(owner, subject, text, token)
+        await self.send_notice(owner, subject, text, token)
         await self.change(
             owner,
             account,
             lambda old: replace(old, is_reported=True) if old.problem == account.problem else old,
         )
 
-    async def tell(self, owner: str, subject: str, text: str, token: str) -> None:
+    async def send_notice(self, owner: str, subject: str, text: str, token: str) -> None:
         """Put a notice into the owner's inbox, once for a token."""
         await self._common.offered(NoticeSender).send(
             self._common.renamed.address(owner),
