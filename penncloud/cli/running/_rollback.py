@@ -6,7 +6,7 @@ import argparse
 import shlex
 import signal
 from contextlib import ExitStack
-from typing import Final
+from typing import Final, NoReturn
 
 from penncloud.cli.running._questions import ask
 from penncloud.cli.running._rollback_backups import find_backup
@@ -37,7 +37,7 @@ from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.store.client.directory import ClusterView
 from penncloud.store.coordinator.machines import by_machine, machine_of
 
-_ANY_BACKUP: Final = "TARGET --name NAME"
+_NEEDS_STEPS: Final = "nothing was changed. This rollback needs the steps above"
 _CONTAINER_TURN_S: Final = 60.0
 _REOPENS_ACCESS: Final = (
     "Warning: the earlier release cannot keep revocations. Disabled and deleted accounts, old passwords,"
@@ -177,16 +177,27 @@ async def _offer_restore(arguments: argparse.Namespace, observer: Observer, plan
         if backup_plan is not None and not backup.resumes_plan:
             report("Automatic backups will be off: see `penncloud backup-plan show` afterwards.")
         return backup
-    selected = shlex.join(backup.arguments) if backup else _ANY_BACKUP
+    selected = _restore_arguments(backup)
     report(
         advice.restore_steps(
             name, selected, has_external_store=has_external_store, is_alone=is_alone
         )
     )
-    raise UpgradeFailed("nothing was changed. This rollback needs the steps above")
+    raise UpgradeFailed(_NEEDS_STEPS)
+
+
+def refuse_container_rollback(backup: Backup | None) -> NoReturn:
+    """Print how to restore a backup into a container by hand, and raise UpgradeFailed."""
+    report(advice.CONTAINER_RESTORE.format(backup=_restore_arguments(backup)))
+    raise UpgradeFailed(_NEEDS_STEPS)
+
+
+def _restore_arguments(backup: Backup | None) -> str:
+    return shlex.join(backup.arguments) if backup else "TARGET --name NAME"
 
 
 def can_exchange(layout: Layout | None) -> bool:
+    """Return whether a rollback can swap this machine's data for a restored backup."""
     if layout is None or has_own_disks(layout):
         return False
     topology = read_topology(layout)
@@ -196,6 +207,7 @@ def can_exchange(layout: Layout | None) -> bool:
 async def name_backup(
     arguments: argparse.Namespace, observer: Observer, version: int
 ) -> Backup | None:
+    """Find the newest backup with at most this data version, and print what restoring it loses."""
     backup = await find_backup(arguments, observer.common, version)
     if backup is None:
         report(
@@ -231,10 +243,7 @@ async def _prepare_container(arguments: argparse.Namespace, observer: Observer) 
                 needed = await common.finalization.postpone()
     if needed != COMPATIBILITY_FLOOR:
         report("The previous release cannot read the present data: the upgrade is final.")
-        backup = await name_backup(arguments, observer, COMPATIBILITY_FLOOR)
-        selected = shlex.join(backup.arguments) if backup else _ANY_BACKUP
-        report(advice.CONTAINER_RESTORE.format(backup=selected))
-        raise UpgradeFailed("nothing was changed. This rollback needs the steps above")
+        refuse_container_rollback(await name_backup(arguments, observer, COMPATIBILITY_FLOOR))
     if arguments.dry_run:
         report("A rollback would keep all data. Nothing was changed.")
     else:

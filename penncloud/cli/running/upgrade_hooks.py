@@ -11,11 +11,9 @@ Run as `python -m`. Messages go to stderr. `upgrade` and `rollback` print a verd
 from __future__ import annotations
 
 import argparse
-import shlex
 import sys
 from collections.abc import Callable
 from contextlib import redirect_stdout
-from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -27,11 +25,20 @@ from twisted.internet.task import deferLater
 from penncloud.cli._cluster import add_data_option
 from penncloud.cli._command import actor
 from penncloud.cli._main import run_parser
-from penncloud.cli.running._rollback import can_exchange, check_switch, name_backup
+from penncloud.cli.running._rollback import (
+    can_exchange,
+    check_switch,
+    name_backup,
+    refuse_container_rollback,
+)
 from penncloud.cli.running._upgrade_machine import connected, report, with_environment
-from penncloud.deploy.data_directory.exchange import begin_exchange, complete_exchange
+from penncloud.deploy.data_directory.exchange import (
+    aside_directory,
+    begin_exchange,
+    complete_exchange,
+)
 from penncloud.deploy.data_directory.layout import Layout
-from penncloud.deploy.upgrade import advice, conditions
+from penncloud.deploy.upgrade import conditions
 from penncloud.deploy.upgrade.observer import Observer
 from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed
 from penncloud.deploy.upgrade.restoring import Backup, Restoration
@@ -188,9 +195,7 @@ class Hooks:
         store = observer.common.cluster.store
         has_all_data = len(by_machine(view.nodes)) == 1 and not (store.url or store.blobs)
         if not (backup and has_all_data and can_exchange(observer.layout)):
-            selected = shlex.join(backup.arguments) if backup else "TARGET --name NAME"
-            report(advice.CONTAINER_RESTORE.format(backup=selected))
-            raise UpgradeFailed("nothing was changed. This rollback needs the steps above")
+            refuse_container_rollback(backup)
         report("The cloud is unavailable during the restore. Its present data is kept aside.")
         if not backup.resumes_plan:
             report("Automatic backups will be off: see `penncloud backup-plan show` afterwards.")
@@ -212,8 +217,7 @@ async def _restore(arguments: argparse.Namespace, environment: Environment) -> N
     except (PennCloudError, OSError):
         await restoration.discard()
         raise
-    now = datetime.fromtimestamp(environment.now(), UTC)
-    aside = layout.root / f"before-rollback-{now:%Y%m%dT%H%M%SZ}"
+    aside = aside_directory(layout, environment.now())
     report(f"Moving the replaced data to {aside}: delete it when you no longer need it.")
     begin_exchange(layout, aside)
     complete_exchange(layout)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 import shutil
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +20,11 @@ _SERVER: Final = re.compile(r"(coordinator|storage)-[0-9]+")
 
 def temporary_layout(layout: Layout) -> Layout:
     return Layout(layout.root / "rollback")
+
+
+def aside_directory(layout: Layout, unix_s: float) -> Path:
+    """Return the directory that keeps the data which a rollback replaces at this time."""
+    return layout.root / f"before-rollback-{datetime.fromtimestamp(unix_s, UTC):%Y%m%dT%H%M%SZ}"
 
 
 def begin_exchange(layout: Layout, aside: Path) -> None:

@@ -1,4 +1,4 @@
-"""What upgrades have to know about the installations of earlier releases."""
+"""Recognizes the installations of earlier releases, and what they support."""
 
 from __future__ import annotations
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
@@ -16,6 +15,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.deploy.data_directory.exchange import (
+    aside_directory,
     begin_exchange,
     complete_exchange,
     has_begun_exchange,
@@ -237,10 +237,10 @@ class Rollback(Procedure):
             self._report(f"The restore has failed: {error}")
             await self._abandon_restore(switch)
             raise UpgradeFailed("nothing was restored; the cloud runs as before") from error
-        began = datetime.fromtimestamp(switch.began_at, UTC)
-        aside = self._journal.place / f"before-rollback-{began:%Y%m%dT%H%M%SZ}"
+        layout = Layout(self._journal.place)
+        aside = aside_directory(layout, switch.began_at)
         journal.write(replace(switch, aside=str(aside)))
-        begin_exchange(Layout(self._journal.place), aside)
+        begin_exchange(layout, aside)
 
     def _restoration(self, switch: Switch) -> Restoration:
         assert self._observer.layout is not None
