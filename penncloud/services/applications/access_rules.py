@@ -1,4 +1,4 @@
-"""What a restore keeps revoked of applications. Their tokens end with every restore."""
+"""Keeps applications removed or restricted after a restore. Every restore revokes their tokens."""
 
 from __future__ import annotations
 

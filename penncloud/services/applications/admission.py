@@ -52,7 +52,7 @@ class Route(msgspec.Struct, frozen=True):
 
 @frozen
 class Admission:
-    """Who can get into an application without an administrator's further action, and what is risky."""
+    """The routes into an application that need no administrator, and warnings about them."""
 
     routes: Sequence[Route]
     warnings: Sequence[Finding]

@@ -1,4 +1,4 @@
-"""Who loses the use of which application through an action."""
+"""Previews which users lose an application when they leave a group."""
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ async def lost_applications(
     """Yield the applications that members can use only through the group that they leave."""
     group = await common.groups.get(action.name)
     limited = [each for each in await clients.all() if group.identity in each.groups]
-    for user in action.leavers_of(group.name, group.members) if limited else ():
+    if not limited:
+        return
+    for user in action.leavers_of(group.name, group.members):
         if before := await find_standing(common, user):
             after = evolve(before, groups=[x for x in before.groups if x.name != group.name])
             for client in limited:

@@ -58,12 +58,14 @@ class Usernames:
         row = self._row(client.id)
         columns = [self._column(username_of(each)) for each in self._common.renamed.all_names(user)]
         own = [each for each in await row.get_many(columns) if each and each.name == user]
+        if not own:
+            return
 
         def without_name(old: KnownUser | None) -> KnownUser:
             # Unknown fields are deleted too, because they could be personal data.
             return old if old and old.name != user else KnownUser(own[0].subject)
 
-        for column in columns if own else ():
+        for column in columns:
             await row.update(column, without_name)
 
     async def release(self, client: Client, username: str) -> bool:

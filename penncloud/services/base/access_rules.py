@@ -103,7 +103,7 @@ class Difference(Generic[_V]):
 
 @frozen
 class AccessRule:
-    """How a restore treats the columns that are declared with `pattern` in `rows`.
+    """The rule for restoring the columns that are declared with `pattern` in `rows`.
 
     carry: returns the value to restore, or None for no cell. Without it, other rules only read the column.
     sees_new: `carry` also gets the cells that the backup lacks.

@@ -23,7 +23,7 @@ MailChoice = Literal["keep", "forward", "refuse"]
 
 
 class Action(msgspec.Struct, frozen=True):
-    """What an administrator is about to do to the user or group `name`.
+    """An administrator's planned change of the user or group `name`.
 
     heir: the new owner of the data, for "delete".
     members: who leaves the group, for "remove".

@@ -9,13 +9,11 @@ from msgspec.structs import replace
 from penncloud.services.base.access_rules import AccessRule, Comparison, Difference
 from penncloud.services.calendars.calendars import link_position
 from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS
-from penncloud.services.calendars.sharing import LINK_MAKER
+from penncloud.services.calendars.sharing import LINK_MAKER, LINK_RIGHT
 from penncloud.services.calendars.view import LINK
 from penncloud.services.collections.cells import COLLECTIONS, TRASHED_COLLECTIONS
 from penncloud.services.collections.collections import Collection
 from penncloud.services.identity.access_rules import was_deleted
-
-_RIGHT: Final = "link-right"
 
 
 async def _calendar(cell: Difference[Collection]) -> Collection | None:
@@ -31,20 +29,22 @@ async def _calendar(cell: Difference[Collection]) -> Collection | None:
     present = next((each.properties for each in calendars if each.id == saved.id), {})
     properties = dict(saved.properties)
     if present.get(LINK) != properties[LINK]:
-        for name in (LINK, _RIGHT, LINK_MAKER):
+        for name in (LINK, LINK_RIGHT, LINK_MAKER):
             properties.pop(name, None)
-    elif properties.get(_RIGHT) == "read" and present.get(_RIGHT) != "read":
-        properties[_RIGHT] = "busy"
+    elif properties.get(LINK_RIGHT) == "read" and present.get(LINK_RIGHT) != "read":
+        properties[LINK_RIGHT] = "busy"
     closed = replace(saved, properties=properties)
     return cell.choose(closed, "link", *_revocation(cell.owner, saved))
 
 
 async def _listed_link(cell: Difference[int]) -> int | None:
     """Keep a link unlisted whose calendar is in both trashes, where `_calendar` sees no difference."""
+    if cell.present is not None:
+        return cell.saved
     owner, comparison = cell.key.partition(" ")[0], cell.comparison
     saved = await CALENDAR_ROWS.open(comparison.saved, owner).values(TRASHED_COLLECTIONS)
     present = await CALENDAR_ROWS.open(comparison.present, owner).values(TRASHED_COLLECTIONS)
-    for each in saved if cell.present is None else ():
+    for each in saved:
         if each in present and link_position(owner, each.properties.get(LINK, "")) == cell.key:
             return cell.choose(None, "link", *_revocation(owner, each))
     return cell.saved

@@ -1,4 +1,4 @@
-"""What an action does to the shares and public links of calendars, and to future meetings."""
+"""Previews the effects of an action on the shares and public links of calendars, and to future meetings."""
 
 from __future__ import annotations
 

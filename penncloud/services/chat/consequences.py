@@ -1,4 +1,4 @@
-"""What an action does to channels and webhooks."""
+"""Previews the effects of an action on channels and webhooks."""
 
 from __future__ import annotations
 

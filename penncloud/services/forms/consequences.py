@@ -1,4 +1,4 @@
-"""What an action does to forms and their public links."""
+"""Previews the effects of an action on forms and their public links."""
 
 from __future__ import annotations
 

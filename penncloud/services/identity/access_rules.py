@@ -1,4 +1,4 @@
-"""What a restore keeps revoked of groups, shares, aliases, invitations and the cloud's settings."""
+"""Keeps memberships, shares, aliases and invitations revoked, and settings restricted, after a restore."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an action does to memberships and credentials, and to the shares and links of any feature."""
+"""Previews the effects of an action on memberships, credentials, and the shares and links of any feature."""
 
 from __future__ import annotations
 

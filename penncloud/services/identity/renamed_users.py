@@ -113,13 +113,13 @@ class RenamedUsers:
         """
         if not self._accounts:
             return document
-        return cast("_T", self._translated(document, holds_keys=False))
+        return cast("_T", self._in_fields(document, holds_keys=False))
 
     def in_message(self, text: _T) -> _T:
         """Return a result of `tr` with current usernames in place of keys. Anything else is unchanged."""
         if not (self._accounts and isinstance(text, Message)):
             return text
-        return cast("_T", self._reworded(text.wording, holds_keys=False).message())
+        return cast("_T", self._in_wording(text.wording, holds_keys=False).message())
 
     def in_preview(self, preview: Preview) -> Preview:
         """Return a preview that names users by their current usernames."""
@@ -132,33 +132,33 @@ class RenamedUsers:
             return consequence
         return replace(consequence, text=text, subject=self.username(consequence.subject))
 
-    def _reworded(self, value: Any, *, holds_keys: bool) -> Any:
+    def _in_wording(self, value: Any, *, holds_keys: bool) -> Any:
         if isinstance(value, Listed):
-            items = (self._reworded(each, holds_keys=holds_keys) for each in value.items)
+            items = (self._in_wording(each, holds_keys=holds_keys) for each in value.items)
             return replace(value, items=tuple(items))
         if isinstance(value, Wording):
             with_keys = set(_KEY_PLACEHOLDER.findall(value.text))
             if holds_keys:
                 with_keys.add("items")  # of `Listed.of`
             values = {
-                name: self._reworded(each, holds_keys=name in with_keys)
+                name: self._in_wording(each, holds_keys=name in with_keys)
                 for name, each in value.values.items()
             }
             return replace(value, values=values)
         return self.username(value) if holds_keys and isinstance(value, str) else value
 
-    def _translated(self, value: Any, *, holds_keys: bool) -> Any:
+    def _in_fields(self, value: Any, *, holds_keys: bool) -> Any:
         if isinstance(value, str):
             return self.username(value) if holds_keys else value
         if isinstance(value, list | tuple):
-            return [self._translated(each, holds_keys=holds_keys) for each in value]
+            return [self._in_fields(each, holds_keys=holds_keys) for each in value]
         if isinstance(value, dict):
             return {
-                field: self._translated(each, holds_keys=field in _KEY_FIELDS)
+                field: self._in_fields(each, holds_keys=field in _KEY_FIELDS)
                 for field, each in value.items()
             }
         if isinstance(value, msgspec.Struct):
-            fields = self._translated(msgspec.structs.asdict(value), holds_keys=False)
+            fields = self._in_fields(msgspec.structs.asdict(value), holds_keys=False)
             if getattr(value, "is_named_by_key", False):
                 fields["name"] = self.username(fields["name"])
             return replace(value, **fields)

@@ -19,7 +19,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.consequences import Consequence, Effect, Preview
+from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.legacy import NEW_FORMATS
@@ -197,47 +197,29 @@ def _conflict(name: str, *, is_group: bool) -> Finding:
 
 def _consequences(account: Account, old: str, new: str, domain: str) -> list[Consequence]:
     old_address, new_address = f"{old}@{domain}", f"{new}@{domain}"
-    found: list[tuple[Effect, str, str, str]] = [
-        (
-            "change",
-            "username",
-            new,
-            tr(
-                "The username {old} becomes {new}. All data, shares and groups stay.",
-                old=old,
-                new=new,
-            ),
-        ),
-        (
-            "change",
-            "address",
-            new_address,
-            tr("New mail and invitations are sent from {address}.", address=new_address),
-        ),
-        (
-            "change",
-            "address",
-            old_address,
-            tr(
-                "{address} stays an alias. Mail apps send from it until they are changed.",
-                address=old_address,
-            ),
-        ),
-        (
-            "change",
-            "login",
-            old,
-            tr(
-                "Connected apps and links keep working, and {old} still logs in. Nobody else can get "
-                "that name.",
-                old=old,
-            ),
-        ),
+    renamed = tr(
+        "The username {old} becomes {new}. All data, shares and groups stay.", old=old, new=new
+    )
+    sender = tr("New mail and invitations are sent from {address}.", address=new_address)
+    alias = tr(
+        "{address} stays an alias. Mail apps send from it until they are changed.",
+        address=old_address,
+    )
+    login = tr(
+        "Connected apps and links keep working, and {old} still logs in. Nobody else can get "
+        "that name.",
+        old=old,
+    )
+    found = [
+        Consequence("change", "username", new, renamed),
+        Consequence("change", "address", new_address, sender),
+        Consequence("change", "address", old_address, alias),
+        Consequence("change", "login", old, login),
     ]
     if account.ldap_id or account.link:
         text = tr("The name in the directory or at the identity provider does not change.")
-        found.append(("change", "directory", old, text))
-    return [Consequence(*each) for each in found]
+        found.append(Consequence("change", "directory", old, text))
+    return found
 
 
 def _application_warning(old: str, new: str) -> Consequence:

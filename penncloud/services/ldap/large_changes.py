@@ -18,7 +18,7 @@ Removal = tuple[str, str]
 
 
 class LargeChanges:
-    """Selects the removals that wait. Each method takes those of one kind, and returns those that wait.
+    """Selects the removals that need confirmation. Each method filters the removals of one kind.
 
     Removals that began to wait in an `earlier` run are judged apart from new ones. So a single departure
     takes effect while a large change waits.

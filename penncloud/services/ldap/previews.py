@@ -38,7 +38,7 @@ def _action(step: Step) -> Action | None:
     if step.action == "disable":
         return Action("disable", step.name)
     if step.members:
-        return Action("remove", step.name, is_group=True, members=step.members)
+        return Action.removal(step.name, step.members)
     return None
 
 

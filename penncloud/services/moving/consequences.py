@@ -1,4 +1,4 @@
-"""What an action does to the migrations in progress."""
+"""Previews the effects of an action on the migrations in progress."""
 
 from __future__ import annotations
 

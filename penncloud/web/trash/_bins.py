@@ -1,4 +1,4 @@
-"""What the page and the API of the trash share."""
+"""Helpers for both the page and the API of the trash."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What visitors do: request a slot, confirm it, reschedule and cancel.
+"""Lets visitors request a slot, confirm it, reschedule and cancel.
 
 A request holds no slot. Its mail has a secret link, at which the visitor confirms and later changes it.
 
@@ -118,7 +118,7 @@ class Visit:
 
 
 @frozen
-class _Guarded(Scheduler):
+class _GuardedScheduler(Scheduler):
     """A scheduler that lets `guard` refuse each attempt of a write, or add operations to it."""
 
     _scheduler: Scheduler
@@ -137,7 +137,10 @@ class _Guarded(Scheduler):
 
 @frozen
 class Bookings(ReplyListener):
-    """Every method raises Unavailable. Those that write events also raise what `CalendarView.put` does."""
+    """Requests, confirms, moves and cancels visitors' bookings.
+
+    Every method raises Unavailable. Writing an event also raises the errors of `CalendarView.put`.
+    """
 
     _common: Common
     _feature: CalendarsFeature
@@ -421,7 +424,7 @@ class Bookings(ReplyListener):
     def _guarded(
         self, view: CalendarView[Manage], guard: Callable[[Change], Awaitable[None]]
     ) -> CalendarView[Manage]:
-        return evolve(view, scheduler=_Guarded(self._feature.scheduling, guard))
+        return evolve(view, scheduler=_GuardedScheduler(self._feature.scheduling, guard))
 
     def _row(self, owner: str) -> Row:
         return CALENDAR_ROWS.open(self._common.table, owner)

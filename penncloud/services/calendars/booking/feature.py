@@ -88,7 +88,9 @@ class BookingFeature(Feature):
     async def consequences(self, action: Action) -> Sequence[Consequence]:
         links = link_consequences(self._common, self.links, action, are_transferred=False)
         found = [each async for each in links]
-        for page in await self.pages.owned_by(action.name) if action.verb == "delete" else ():
+        if action.verb != "delete":
+            return found
+        for page in await self.pages.owned_by(action.name):
             title = page.settings.title
             if action.heir:
                 text = tr(

@@ -48,7 +48,7 @@ async def find_event(
 
 @frozen
 class BookingMaintenance:
-    """Every method raises Unavailable."""
+    """The job that follows up on an owner's bookings. Every method raises Unavailable."""
 
     _common: Common
     _calendars: Calendars

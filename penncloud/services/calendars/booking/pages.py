@@ -91,9 +91,10 @@ class BookingPages:
     async def get(self, user: str, key: str) -> BookingPage:
         """Return a page that a user manages. Raises NoSuchBookingPage."""
         owner = key.partition(SEPARATOR)[0]
-        for page in await self.owned_by(owner) if owner in await self._owners(user) else ():
-            if page.key == key:
-                return page
+        if owner in await self._owners(user):
+            for page in await self.owned_by(owner):
+                if page.key == key:
+                    return page
         raise NoSuchBookingPage
 
     async def create(self, user: str, calendar: str, settings: BookingSettings) -> BookingPage:
@@ -171,7 +172,9 @@ class BookingPages:
 
     async def find_linked(self, owner: str, secret: str) -> BookingPage | None:
         """Return the page with a link, even if that is suspended."""
-        for page in await self.owned_by(owner) if secret else ():
+        if not secret:
+            return None
+        for page in await self.owned_by(owner):
             if hmac.compare_digest(page.secret.encode(), secret.encode(errors="replace")):
                 return page
         return None

@@ -25,7 +25,7 @@ MAINTENANCE: Final = JobKind(
 
 
 class BookingSettings(Stored, frozen=True, kw_only=True):
-    """What the owner of a booking page chooses.
+    """The settings of a booking page.
 
     `hours` has seven strings from Monday on, such as "09:00-12:00, 13:00-17:00", in `time_zone`.
     `buffer_minutes` stay free before and after a booking. A `daily_limit` of 0 is no limit.
@@ -107,7 +107,7 @@ class Booking(Stored, frozen=True, kw_only=True):
 
 
 class BookingNews(Stored, frozen=True, kw_only=True):
-    """What a visitor has done, until the host is notified. `calendar` is a `CalendarView.key`."""
+    """A pending notification of the host about a booking. `calendar` is a `CalendarView.key`."""
 
     kind: Literal["booked", "moved", "canceled"]
     host: Identity

@@ -59,7 +59,10 @@ def uid_prefix(page: BookingPage) -> str:
 
 @frozen
 class Slots:
-    """Every method raises Unavailable and TooManyRepetitions. The event `without_uid` blocks nothing."""
+    """Finds free slots, and claims rooms for them. The event `without_uid` blocks nothing.
+
+    Every method raises Unavailable and TooManyRepetitions.
+    """
 
     _common: Common
     _calendars: Calendars

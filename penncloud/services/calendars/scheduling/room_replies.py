@@ -58,8 +58,10 @@ def room_reply(
 
 def with_room_replies(message: CalendarObject, replies: Iterable[RoomReply]) -> CalendarObject:
     """Return an invitation that names a room as the location only where the room is booked."""
+    if method_of(message) != "REQUEST":
+        return message
     answered = message
-    for each in replies if method_of(message) == "REQUEST" else ():
+    for each in replies:
         with suppress(BadObject):
             answered = apply_reply(answered, each.message, each.address) or answered
     if answered is message:

@@ -1,4 +1,4 @@
-"""What a restore keeps revoked in channels: members, managers, webhooks, and being public."""
+"""Keeps channels private, and their members, managers and webhooks removed, after a restore."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ async def _member(cell: Difference[bool]) -> bool | None:
 
 
 async def _list_cell(cell: Difference[Any]) -> Any:
-    """Let a user's list of channels follow what `_member` decides."""
+    """Keep a channel out of a user's list if `_member` keeps the user out of the channel."""
     channel = await _left_channel(cell.comparison, cell.key, cell.owner)
     if channel is None or cell.comparison.choices.reopening("channel", channel.name):
         return cell.saved

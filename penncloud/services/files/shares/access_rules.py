@@ -1,4 +1,4 @@
-"""What a restore keeps revoked of the shares and public links of files."""
+"""Keeps the shares and public links of files revoked after a restore."""
 
 from __future__ import annotations
 

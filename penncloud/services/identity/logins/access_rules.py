@@ -1,4 +1,4 @@
-"""What a restore keeps revoked of accounts and their credentials."""
+"""Keeps accounts disabled, and their credentials revoked, after a restore."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def _with_two_factor(cell: Difference[Account], account: Account, present: Accou
 
 
 def _with_safe_password(cell: Difference[Account], account: Account, present: Account) -> Account:
-    """Let neither password work if it has changed: the old may be phished, the new an intruder's."""
+    """Disable a password that has changed. The old one may be phished, and the new one an intruder's."""
     name, comparison = cell.owner, cell.comparison
     is_in_directory = bool(account.ldap_id) and account.ldap_id == present.ldap_id
     if is_in_directory or account.password_hash == present.password_hash:
@@ -200,7 +200,7 @@ async def _known_clients(cell: Difference[StoredClients]) -> StoredClients:
 
 
 async def _revocation(cell: Difference[Any]) -> Any:
-    """Let a revocation that has begun end, for the accounts that the backup has."""
+    """Keep the state of a revocation, so that an unfinished one completes after the restore."""
     is_saved = await find_account(cell.comparison.saved, cell.owner) is not None
     if not is_saved or cell.present is None or await was_deleted(cell.comparison, cell.owner):
         return cell.saved

@@ -1,4 +1,4 @@
-"""What an action does to mail addresses: each is resolved as it is now, and as it will be."""
+"""Previews the effects of an action on mail addresses, by resolving each one before and after it."""
 
 from __future__ import annotations
 

@@ -103,7 +103,7 @@ class DisabledUsers:
 
     @retry_on_conflict
     async def replace_target(self, name: str, successor: str) -> None:
-        """Let the forwards to a deleted owner follow a successor, or end them. End the owner's own."""
+        """Redirect the forwards to a deleted owner to `successor`, or end them. End the owner's own."""
         async for each in self._row.scan(_TARGETS):
             if each.key == name:
                 await self._row.mutate(each.replace(None))
@@ -119,7 +119,7 @@ async def redirect(
 ) -> Destination:
     """Apply the choices of the disabled users behind a destination that reaches nobody.
 
-    Mail whose forward leads nowhere, or in a circle, is kept. `path` has the users who have forwarded it.
+    Mail whose forward leads nowhere, or in a cycle, is kept. `path` has the users who have forwarded it.
     """
     parts: list[Destination] = []
     for user in found.recipients:

@@ -28,7 +28,7 @@ _COMPARED_FIELDS: Final = ("from", "to", "cc", "subject", "content-type")
 _EMPTY_LINE: Final = re.compile(rb"\n\r?\n")
 
 
-class _Identity:
+class _ContentDigest:
     """Hashes what copies of a message share: the author's main header fields, and the whole body."""
 
     def __init__(self, summary: Summary) -> None:
@@ -50,19 +50,19 @@ class _Identity:
 
 def fetched_token(summary: Summary, pieces: Iterable[bytes]) -> str:
     """Return the token of a fetched message that has a Message-ID."""
-    identity = _Identity(summary)
+    digest = _ContentDigest(summary)
     for piece in pieces:
-        identity.add(piece)
-    return identity.token
+        digest.add(piece)
+    return digest.token
 
 
 async def stored_token(summary: Summary, bodies: Bodies, body_id: str) -> str:
     """Return the `fetched_token` of a stored message. Raises NoSuchMessage."""
-    identity = _Identity(summary)
+    digest = _ContentDigest(summary)
     async with aclosing(bodies.read(body_id)) as pieces:
         async for piece in pieces:
-            identity.add(piece)
-    return identity.token
+            digest.add(piece)
+    return digest.token
 
 
 async def is_in_junk(mailbox: Mailbox[Edit], body_id: str) -> bool:

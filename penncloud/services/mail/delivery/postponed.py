@@ -155,9 +155,9 @@ class PostponedDeliveries:
         self.row = POSTPONED_ROW.open(common.table)
 
     async def split(self, owners: Sequence[str], entry: NewEntry) -> tuple[list[str], list[str]]:
-        """Return the owners who get a message now, and those for `add`: many behind groups and aliases.
+        """Split the owners into those who get a message now, and the members of large groups, for `add`.
 
-        Nobody waits whom an address reaches alone, because its sender is told the result.
+        The only recipient of an address is never postponed, because the sender gets its result.
         """
         reached = Counter(entry.delivered_to.values())
         shared = {owner for owner, address in entry.delivered_to.items() if reached[address] > 1}

@@ -116,7 +116,7 @@ class GroupDeliveryJob:
             await self._send_vacation_replies(vacations, entry)
 
     async def _still_waiting(self, entry: NewEntry, owners: Sequence[str]) -> list[str]:
-        """Leave out the owners who have forwarded or deleted the message, or who have been deleted."""
+        """Return the owners who still exist, and have neither forwarded nor deleted the message."""
         delivery, table = self._delivery, self._common.table
         references = {mailbox_reference("inbox", each): each for each in owners}
         held = await delivery.bodies.references_among(entry.id, list(references))

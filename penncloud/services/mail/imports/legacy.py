@@ -1,4 +1,4 @@
-"""Where the imports of 0.3 to 0.5 put messages, so that a repeated import recognizes them."""
+"""Computes where the imports of 0.3 to 0.5 put messages, so that a repeated import recognizes them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an action does to mailing lists."""
+"""Previews the effects of an action on mailing lists."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a restore keeps revoked of forwarding, aliases and the keys of mail."""
+"""Keeps forwarding, aliases and the keys for mail revoked after a restore."""
 
 from __future__ import annotations
 

@@ -39,7 +39,7 @@ _MAX_PAGES: Final = 10
 
 
 class RecipientStatus(msgspec.Struct, frozen=True):
-    """How far a message has come on its way to one recipient, and since when.
+    """The delivery status of a message for one recipient, and when it last changed.
 
     `delivered`: this cloud or the recipient's `server` has taken it. `accepted`: a mailing list or the
     previous mail system takes over. `held`: by an administrator. `unknown`: it has left the queue, and its

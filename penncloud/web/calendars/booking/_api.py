@@ -23,10 +23,11 @@ from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 api: Final = Endpoints("calendars")
 
 _MISSING: Final = Refusal(404, "no_such_booking_page", NoSuchBookingPage)
+_INVALID: Final = Refusal(409, "bad_booking_page", BadBookingPage)
 _REFUSALS: Final = (
     Refusal(404, "no_such_calendar", NoSuchCollection),
     Refusal(403, "not_allowed", NotAllowed),
-    Refusal(409, "bad_booking_page", BadBookingPage),
+    _INVALID,
 )
 _SLOT_DAYS: Final = 31
 
@@ -99,7 +100,7 @@ async def delete_booking_page(call: Call, key: Name) -> None:
     await _pages(call).delete(call.user, key)
 
 
-@api.route("PUT", "/booking-pages/{key}/link", _MISSING, _REFUSALS[2])
+@api.route("PUT", "/booking-pages/{key}/link", _MISSING, _INVALID)
 async def start_booking_link(call: Call, key: Name) -> BookingPageInfo:
     """Give a booking page a new link, unless its link is active."""
     page = await _pages(call).start_link(call.user, key)

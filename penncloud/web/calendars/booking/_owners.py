@@ -96,10 +96,12 @@ class OwnerPages:
         typed = values_of(settings, FIELDS)
         typed |= {f"hours-{day}": hours for day, hours in enumerate(settings.hours)}
         typed["calendar"] = DEFAULT
-        for view in await self._pages.calendars_of(request.login.name) if page else ():
-            if page and (view.owner, view.collection.id) == (page.owner, page.calendar):
-                typed["calendar"] = view.key
-        typed["base"] = Base.of(editable_values(page)) if page else ""
+        typed["base"] = ""
+        if page:
+            typed["base"] = Base.of(editable_values(page))
+            for view in await self._pages.calendars_of(request.login.name):
+                if (view.owner, view.collection.id) == (page.owner, page.calendar):
+                    typed["calendar"] = view.key
         return await self._form(request, page, typed)
 
     async def save_booking_settings(self, request: WebRequest) -> bytes:
@@ -165,7 +167,7 @@ def _typed_settings(form: Form) -> BookingSettings:
 
 
 def _number(text: str) -> int:
-    """Return a typed number; for other text, one that is outside every range."""
+    """Parse a typed number. Other text gives -1, which every range check rejects."""
     with suppress(ValueError):
         return int(text.strip() or 0)
     return -1
