@@ -1,7 +1,9 @@
 """People edit a Word file in turns, and what they type survives a lost network and a closed tab."""
 
 import re
+from base64 import b64encode
 from io import BytesIO
+from random import Random
 from zipfile import ZipFile
 
 from playwright.sync_api import expect
@@ -9,6 +11,7 @@ from playwright.sync_api import expect
 from penncloud.services.word.empty_document import empty_document
 from tests.journeys.browser import intercept, wait_for
 from tests.journeys.document_case import DocumentJourney, wait_for_state
+from tests.journeys.journey import PASSWORD
 from tests.tiers import second_tier
 
 PATH = "/dav/Plan.docx"
@@ -33,6 +36,22 @@ def save(page):
     wait_for_state(page, "saved")
 
 
+def has_label(page):
+    return "word/" in page.evaluate("Object.keys(localStorage) + ''")
+
+
+def text_in(content):
+    return re.sub(r"<[^>]*>|\n", "", ZipFile(BytesIO(content)).read("word/document.xml").decode())
+
+
+def large_file():
+    """Return a document without text that does not fit into localStorage."""
+    content = BytesIO(empty_document("en"))
+    with ZipFile(content, "a") as package:
+        package.writestr("noise.xml", b"<a>%b</a>" % b64encode(Random(0).randbytes(4_000_000)))
+    return content.getvalue()
+
+
 class WordJourney(DocumentJourney):
     def open_word(self, visitor, page=None, state="saved"):
         page = page or visitor.page
@@ -41,8 +60,7 @@ class WordJourney(DocumentJourney):
         return page
 
     def stored_text(self, visitor, path=PATH):
-        package = ZipFile(BytesIO(self.call(visitor, "GET", path).body()))
-        return re.sub(r"<[^>]*>|\n", "", package.read("word/document.xml").decode())
+        return text_in(self.call(visitor, "GET", path).body())
 
 
 class WordTests(WordJourney):
@@ -84,16 +102,58 @@ class WordTests(WordJourney):
             write(page, word)
             page.keyboard.press("Control+s")
             wait_for_state(page, "offline")
-            wait_for(
-                page, lambda x=page: "word/" in x.evaluate("Object.keys(localStorage) + ''"), "it"
-            )
+            wait_for(page, lambda x=page: has_label(x), "the stored save")
             page.close()
             if is_replaced:
                 self.call(ann, "PUT", PATH, empty_document("de"))
         page = self.open_word(ann)
         expect(bar(page, "conflict")).to_contain_text("in a copy")
+        expect(pages(page).locator(":focus")).to_have_count(0)
         self.assertEqual(self.stored_text(ann), "")
         self.assertEqual(self.stored_text(ann, "/dav/Plan (conflict copy).docx"), "FirstSecond")
+
+    def leave_unsaved(self, visitor, content):
+        """Type in a tab that cannot save, and close it."""
+        self.call(visitor, "PUT", PATH, content)
+        self.enterContext(visitor.ignoring("ERR_FAILED", "status of 404"))
+        page = self.open_word(visitor, visitor.context.new_page())
+        intercept(page, "**/file/document/**", lambda route: route.abort())
+        write(page, "Left")
+        page.keyboard.press("Control+s")
+        wait_for(page, lambda: has_label(page), "the stored save")
+        with page.expect_download() as download:
+            page.get_by_role("button", name="More actions").click()
+            page.get_by_role("link", name="Download").click()
+        self.assertEqual(text_in(download.value.path().read_bytes()), "Left")
+        page.close()
+
+    @second_tier
+    def test_a_large_file_outlasts_its_tab_and_the_login_and_any_page_sends_it(self):
+        ann = self.new_user("wordella", at_home=True)
+        self.leave_unsaved(ann, large_file())
+        ann.context.clear_cookies()
+        ann.page.reload()
+        ann.page.evaluate("pageModule('js/app/privacy.js').then((module) => module.forgotten)")
+        self.log_in(ann, ann.name, PASSWORD)
+        wait_for(ann.page, lambda: not has_label(ann.page), "the save")
+        self.assertEqual(self.stored_text(ann), "Left")
+
+    @second_tier
+    def test_changes_to_a_deleted_file_are_offered_until_the_logout(self):
+        ann = self.new_user("wordfred")
+        page = ann.page
+        self.leave_unsaved(ann, large_file())
+        self.call(ann, "DELETE", PATH)
+        page.goto(self.origin(ann) + "/files/")
+        expect(page.locator("#word-banners")).to_contain_text("Your last changes are not saved")
+        self.check_page(ann)
+        with page.expect_download() as download:
+            page.get_by_role("button", name="Download your version").click()
+        self.assertEqual(text_in(download.value.path().read_bytes()), "Left")
+        page.once("dialog", lambda dialog: dialog.accept())
+        self.log_out(page)
+        expect(page.get_by_role("button", name="Log in", exact=True)).to_be_visible()
+        wait_for(page, lambda: page.evaluate("indexedDB.databases()") == [], "the deletion")
 
     @second_tier
     def test_the_visitor_of_a_link_edits(self):

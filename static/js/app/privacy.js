@@ -63,9 +63,12 @@ async function forgetNotifications() {
   await (await registration?.pushManager?.getSubscription())?.unsubscribe();
 }
 
+/** A database stays as long as a key with its name does, see word/stored-saves.js. */
 async function forgetDatabases() {
   for (const { name } of await indexedDB.databases()) {
-    indexedDB.deleteDatabase(name);
+    if (localStorage.getItem(name) === null) {
+      indexedDB.deleteDatabase(name);
+    }
   }
 }
 

@@ -4,6 +4,7 @@ import { onConnection } from "../core/events.js";
 import { userName } from "../core/http.js";
 import { tr, trn } from "../core/i18n.js";
 import { showNotice } from "../core/notice.js";
+import { unsavedWordFiles } from "../word/storage-keys.js";
 import { allActions, isReserved, offlineSettings } from "./actions.js";
 import { adoptOldChatMessages } from "./chat.js";
 import { stayInContact } from "./contact.js";
@@ -32,6 +33,12 @@ function show() {
   }
 }
 
+function sendWordFiles() {
+  if (!document.hidden && navigator.onLine && unsavedWordFiles.names().length) {
+    import("../word/background.js").catch(() => {}); // The next page tries again.
+  }
+}
+
 function start() {
   document.getElementById("main")?.before(banner);
   // This page came from the server, so compose forms restore their own drafts and the offline backups are not needed.
@@ -41,6 +48,9 @@ function start() {
   } catch (/** @type {any} */ error) {
     showNotice(error.message);
   }
+  sendWordFiles();
+  addEventListener("online", sendWordFiles);
+  document.addEventListener("visibilitychange", sendWordFiles);
   addEventListener("outbox", show);
   show();
   const syncNow = stayInContact((outcome) => {

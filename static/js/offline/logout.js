@@ -1,9 +1,8 @@
 // Asks before a logout deletes what is unsent.
 
 import { forgetCopy } from "../app/privacy.js";
-import { Drafts } from "../core/drafts.js";
 import { trn } from "../core/i18n.js";
-import { UNSAVED_WORD_FILES } from "../word/storage-keys.js";
+import { unsavedWordFiles } from "../word/storage-keys.js";
 import { allActions, removeAction } from "./actions.js";
 
 const MAX_LISTED = 5;
@@ -19,9 +18,7 @@ function summaryOf({ label, fields, plainText }) {
 /** Say what is unsent, and cancel the logout unless the user agrees. The copy goes at once, because the logout may not reach the server. @param {Event} event */
 export function prepareLogout(event) {
   const actions = allActions();
-  /** @type {Drafts<{ name: string }>} */
-  const wordFiles = new Drafts(UNSAVED_WORD_FILES);
-  const unsent = [...actions.map(summaryOf), ...wordFiles.names().map((key) => `• ${wordFiles.read(key)?.name}`)];
+  const unsent = [...actions.map(summaryOf), ...unsavedWordFiles.names().map((key) => `• ${unsavedWordFiles.read(key)?.name}`)];
   const question = trn("{count} item has not been sent yet. Log out and delete it?", "{count} items have not been sent yet. Log out and delete them?", unsent.length);
   const lines = [question, "", ...unsent.slice(0, MAX_LISTED), ...(unsent.length > MAX_LISTED ? ["…"] : [])];
   if (unsent.length && !confirm(lines.join("\n"))) {
@@ -29,6 +26,6 @@ export function prepareLogout(event) {
     return;
   }
   actions.forEach((each) => removeAction(each.id));
-  wordFiles.names().forEach((key) => wordFiles.remove(key));
+  unsavedWordFiles.names().forEach((key) => unsavedWordFiles.remove(key));
   forgetCopy().catch(() => {});
 }

@@ -5,14 +5,15 @@ import { shortcutKey } from "../core/i18n.js";
 import { newId } from "../core/ids.js";
 import { clickedLink } from "../core/leaving.js";
 import { showNotice } from "../core/notice.js";
-import { Outbox } from "../core/outbox.js";
 import { connectFileActions } from "../documents/file-actions.js";
 import { askForName, documentUrl, isGuest, root, storageKey } from "../documents/place.js";
 import { connectComments } from "./comments.js";
+import { download } from "./download.js";
 import { createEditor } from "./editor/editor.js";
 import { WordServer } from "./server.js";
 import { Session } from "./session.js";
 import { UNSAVED_WORD_FILES } from "./storage-keys.js";
+import { StoredSaves } from "./stored-saves.js";
 import { Unsaved } from "./unsaved.js";
 import { connectBars, showSession } from "./view.js";
 
@@ -23,13 +24,15 @@ const HIDDEN_POLL_MS = 60_000;
 
 const tab = newId();
 const server = new WordServer(documentUrl, tab);
-const unsaved = new Unsaved(new Outbox(isGuest ? `${storageKey}:word/` : `${UNSAVED_WORD_FILES}${root.dataset.document}/`));
+const unsaved = new Unsaved(new StoredSaves(isGuest ? `${storageKey}:word/` : `${UNSAVED_WORD_FILES}${root.dataset.document}/`));
 /** @type {Awaited<ReturnType<typeof createEditor>> | undefined} */
 let editor;
 /** @type {{ url: string, seen: Session["news"] } | null} A click on a link that waits for the last save and the lock's release. */
 let leaving = null;
 let hadLock = false;
 let hasOpened = false;
+/** @type {Session["inspection"]} */
+let shownContent = null;
 const showComments = connectComments(root, (passage) => editor?.showPassage(passage));
 
 const session = new Session({
@@ -48,6 +51,7 @@ const session = new Session({
       showComments(session.inspection);
     }
     focusWhenEditable();
+    blurWhenReplaced();
     leaveWhenSaved();
   },
 });
@@ -64,6 +68,15 @@ function focusWhenEditable() {
   }
   hasOpened = true;
   hadLock = session.hasLock;
+}
+
+/** Somebody who types without looking would go on at the beginning of the other person's text. */
+function blurWhenReplaced() {
+  const { inspection, news } = session;
+  if (inspection !== shownContent && (news.conflict || news.isReplaced)) {
+    root.querySelector("[data-pages] :focus")?.blur();
+  }
+  shownContent = inspection;
 }
 
 function leaveWhenSaved() {
@@ -128,6 +141,12 @@ document.addEventListener("visibilitychange", () => {
 });
 
 root.querySelector("[data-print]").addEventListener("click", () => editor?.print());
+root.querySelector("a[download]")?.addEventListener("click", async (/** @type {Event} */ event) => {
+  if (editor && !session.saver.isSaved) {
+    event.preventDefault(); // The server's file lacks the last changes.
+    download(root.dataset.name, await editor.save());
+  }
+});
 connectBars(session, unsaved);
 askForName(() => session.refresh());
 if (!isGuest) {

@@ -21,7 +21,7 @@ const REFUSED_RETRY_MS = 30_000;
  * @typedef {object} Parts
  * @property {string} tab
  * @property {import("./unsaved.js").Unsaved} unsaved
- * @property {() => Promise<{ name: string, bytes: Uint8Array }>} read returns the editor's content
+ * @property {() => Promise<{ name: string, address: string, bytes: Uint8Array }>} read returns the editor's content
  * @property {(save: Save) => Promise<Receipt>} send
  * @property {(receipt: Receipt, save: Save) => void} onReceipt
  * @property {() => number} now

@@ -12,7 +12,10 @@ const DOWNLOAD_TIMEOUT_MS = 600_000;
 
 /** @typedef {{ name: string, is_this: boolean, is_own: boolean }} Waiting */
 /** @typedef {{ holder: "this" | "tab" | "app", name: string, is_own: boolean, waiting: Waiting | null }} Lock */
-/** @typedef {{ name: string, folder: string, address: string, etag: string, is_typed: boolean, can_edit: boolean, lock: Lock | null }} FileState */
+/**
+ * @typedef {{ name: string, folder: string, folder_url: string, address: string, etag: string, is_typed: boolean, can_edit: boolean,
+ *   lock: Lock | null }} FileState
+ */
 /**
  * @typedef {{ etag: string, digest: string, notices: string[], read_only_reason: string, can_override: boolean, comment_count: number,
  *   comments_html: string }} Inspection

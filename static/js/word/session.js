@@ -51,6 +51,8 @@ export class Session {
   };
   /** The page is closing. It may still send a save, but must not take the lock again. */
   isLeft = false;
+  /** The user waits for the lock. The server knows only the next holder, so a later one asks again when that place is free. */
+  hasAsked = false;
   saver;
   #parts;
   /** The ETag of the content on which the editor's is based. */
@@ -61,7 +63,6 @@ export class Session {
   #activeAt = -Infinity;
   #syncAt = -Infinity;
   #hasSaved = false;
-  #hasAsked = false;
   #isAskDue = false;
   #isHandingOver = false;
   /** The editor has a content that will never be in the file, so it has to load the file again. */
@@ -69,15 +70,17 @@ export class Session {
   #isLoading = false;
   #isSyncing = false;
   #wasEditable = false;
+  #leftSavesLoaded;
 
   /** @param {Parts} parts */
   constructor(parts) {
     this.#parts = parts;
+    this.#leftSavesLoaded = parts.unsaved.load();
     this.saver = new Saver({
       tab: parts.tab,
       unsaved: parts.unsaved,
       now: parts.now,
-      read: async () => ({ name: this.file?.name ?? "", bytes: await /** @type {Editor} */ (this.editor).save() }),
+      read: async () => ({ name: this.file?.name ?? "", address: this.file?.address ?? "", bytes: await /** @type {Editor} */ (this.editor).save() }),
       send: (save) => parts.server.save(save),
       onReceipt: (receipt, save) => this.#received(receipt, save),
     });
@@ -164,10 +167,13 @@ export class Session {
   /** Do what is due. The promise resolves when that has succeeded or failed. */
   async tick() {
     const { now } = this.#parts;
+    if (!this.editor) {
+      await this.#leftSavesLoaded;
+    }
     if (this.#shouldHandOver()) {
       this.handOver();
     }
-    if (this.#isHandingOver || this.#isDiverted || this.otherLock) {
+    if (!this.isEditable) {
       this.saver.hurry();
     }
     const saving = this.saver.tick().then(() => this.#changed());
@@ -220,7 +226,7 @@ export class Session {
       this.#isSyncing = false;
     }
     // Nothing announces that a lock has expired.
-    const isWaiting = this.failure?.retryable || this.#hasAsked || this.#isHandingOver;
+    const isWaiting = this.failure?.retryable || this.hasAsked || this.#isHandingOver;
     const pauseMs = Math.min(pollMs(), isWaiting ? RETRY_MS : Infinity, this.file?.lock ? REFRESH_MS : Infinity);
     this.#syncAt = Math.min(this.#syncAt, now() + pauseMs);
     this.#changed();
@@ -230,7 +236,7 @@ export class Session {
     const { server, now } = this.#parts;
     if (this.#isAskDue) {
       this.#isAskDue = false;
-      this.#hasAsked = true;
+      this.hasAsked = true;
       return server.changeLock("ask");
     }
     if (this.#wantsLock() && !this.otherLock && !this.hasEnded) {
@@ -256,11 +262,14 @@ export class Session {
     if (hadEnded) {
       this.saver.retry();
     }
-    if (this.#hasAsked && !this.otherLock) {
+    if (this.hasAsked && !this.otherLock) {
       this.#activeAt = this.#parts.now();
       this.refresh();
     }
-    this.#hasAsked &&= Boolean(this.otherLock?.waiting?.is_this);
+    this.hasAsked &&= file.can_edit && this.otherLock?.holder === "tab";
+    if (this.hasAsked && !this.otherLock?.waiting) {
+      this.#isAskDue = true;
+    }
     if (this.otherLock || (this.#isHandingOver && !this.hasLock)) {
       this.#isHandingOver = false;
       this.#activeAt = -Infinity;

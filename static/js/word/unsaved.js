@@ -1,28 +1,31 @@
-// The contents of one Word file that the server has not confirmed. They are in the browser's storage if they fit.
-
-import { fromBase64, toBase64 } from "../documents/bytes.js";
-
-// Browsers give a site about five million characters, which drafts need too.
-const MAX_KEPT_BYTES = 2000000;
+// The contents of one Word file that the server has not confirmed. They are in memory, and soon also in the browser's storage.
 
 /**
- * A whole file, with the fields of `Save` in services/files/word/saving.py. `name` is that of the file.
- * @typedef {{ tab: string, session: string, sequence: number, base: string, name: string, bytes: Uint8Array }} Save
+ * A whole file, with the fields of `Save` in services/files/word/saving.py. `name` and `address` are those of the file.
+ * @typedef {{ tab: string, session: string, sequence: number, base: string, name: string, address: string, bytes: Uint8Array }} Save
  */
 
 export class Unsaved {
-  #outbox;
-  /** @type {Map<string, Save>} The latest content of each session, oldest session first. */
+  #stored;
+  /** @type {Map<string, Save>} The latest content of each session. */
   #saves = new Map();
+  /** @type {Map<string, Save>} What the storage has yet to write, or to remove if it is no longer in `#saves`. */
+  #changed = new Map();
+  /** @type {Set<string>} The sessions whose content the storage has refused. */
+  #refused = new Set();
+  #isWriting = false;
 
-  /** Take over what other tabs have left. If one of them is still open, both send it, which is harmless. @param {import("../core/outbox.js").Outbox<any>} outbox */
-  constructor(outbox) {
-    this.#outbox = outbox;
-    for (const session of outbox.stored.names()) {
-      outbox.takeOver(session);
-      const entry = outbox.entries.get(session);
-      if (entry) {
-        this.#saves.set(session, { ...entry, bytes: fromBase64(entry.bytes) });
+  /** @param {import("./stored-saves.js").StoredSaves} stored */
+  constructor(stored) {
+    this.#stored = stored;
+  }
+
+  /** Take over what other tabs have left. If one of them is still open, both send it, which is harmless. */
+  async load() {
+    for (const session of this.#stored.labels.names()) {
+      const save = await this.#stored.read(session);
+      if (save) {
+        this.#saves.set(session, save);
       }
     }
   }
@@ -31,9 +34,9 @@ export class Unsaved {
     return [...this.#saves.values()];
   }
 
-  /** Whether closing the tab would lose none of them. */
+  /** Whether the storage has taken all of them so far. */
   get isKept() {
-    return this.#outbox.isKept && this.all.every(({ bytes }) => bytes.length <= MAX_KEPT_BYTES);
+    return this.#refused.size === 0;
   }
 
   /** @param {string} session */
@@ -44,14 +47,36 @@ export class Unsaved {
   /** @param {Save} save */
   put(save) {
     this.#saves.set(save.session, save);
-    if (save.bytes.length <= MAX_KEPT_BYTES) {
-      this.#outbox.put(save.session, { ...save, bytes: toBase64(save.bytes) });
-    }
+    this.#store(save);
   }
 
   /** @param {string} session */
   remove(session) {
-    this.#saves.delete(session);
-    this.#outbox.remove(session);
+    const save = this.#saves.get(session);
+    if (save) {
+      this.#saves.delete(session);
+      this.#store(save);
+    }
+  }
+
+  /** Make one change at a time. A slow storage skips contents, and does not delay the sending. @param {Save} changed */
+  async #store(changed) {
+    this.#changed.set(changed.session, changed);
+    if (this.#isWriting) {
+      return;
+    }
+    this.#isWriting = true;
+    for (const [session, save] of this.#changed) {
+      this.#changed.delete(session);
+      if (!this.#saves.has(session)) {
+        this.#stored.remove(session, save.sequence);
+        this.#refused.delete(session);
+      } else if (await this.#stored.write(session, save)) {
+        this.#refused.delete(session);
+      } else {
+        this.#refused.add(session);
+      }
+    }
+    this.#isWriting = false;
   }
 }

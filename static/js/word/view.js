@@ -3,6 +3,7 @@
 import { tr } from "../core/i18n.js";
 import { showName } from "../documents/file-actions.js";
 import { isGuest, root } from "../documents/place.js";
+import { download } from "./download.js";
 
 /** @typedef {import("./session.js").Session} Session */
 
@@ -39,10 +40,17 @@ function holderText({ holder, name, is_own: isOwn }) {
   return isOwn ? tr("You are editing this file in another tab or on another device.") : tr("{name} is editing. You see the changes as they are saved.", { name: name || tr("A visitor") });
 }
 
+/** @param {import("./server.js").Waiting | null | undefined} next */
+function turnText(next) {
+  if (next && !next.is_this) {
+    return tr("{name} has asked before you. Your turn comes afterwards.", { name: next.name || tr("A visitor") });
+  }
+  return tr("You can edit as soon as the typing pauses.");
+}
+
 /** @param {Session} session */
-function showLock({ file, otherLock, hasLock, hasEnded, readOnlyReason, isEditable }) {
-  const hasAsked = otherLock?.waiting?.is_this;
-  const waitingText = hasAsked ? ` ${tr("You can edit as soon as the typing pauses.")}` : "";
+function showLock({ file, otherLock, hasLock, hasEnded, hasAsked, readOnlyReason, isEditable }) {
+  const waitingText = hasAsked ? ` ${turnText(otherLock?.waiting)}` : "";
   const bar = tell("locked", otherLock && !hasEnded && holderText(otherLock) + waitingText);
   const ask = find("button", bar);
   ask.hidden = otherLock?.holder !== "tab" || !file?.can_edit || Boolean(hasAsked || readOnlyReason);
@@ -80,13 +88,14 @@ function showLimits({ file, inspection, readOnlyReason }) {
 }
 
 /** @param {import("./server.js").FileState} file */
-function showFile({ name, folder, address, can_edit: canEdit }) {
+function showFile({ name, folder, folder_url: folderUrl, address, can_edit: canEdit }) {
   if (root.dataset.name !== name) {
     showName(name);
   }
   root.dataset.folder = folder;
   if (!isGuest) {
     root.dataset.url = `/f/${address}`;
+    find(".document-head > a").setAttribute("href", folderUrl);
     find("[data-rename]").hidden ||= !canEdit;
     for (const link of root.querySelectorAll("[data-versions]")) {
       link.setAttribute("href", `/file/details?${new URLSearchParams({ folder, name })}`);
@@ -111,13 +120,6 @@ export function showSession(session) {
   showLimits(session);
 }
 
-/** @param {Uint8Array} bytes */
-function download(bytes) {
-  const href = URL.createObjectURL(new Blob([/** @type {BlobPart} */ (bytes)]));
-  Object.assign(document.createElement("a"), { href, download: root.dataset.name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
-}
-
 /** Let the buttons of the bars work. @param {Session} session @param {import("./unsaved.js").Unsaved} unsaved */
 export function connectBars(session, unsaved) {
   /** @type {Record<string, () => unknown>} */
@@ -127,8 +129,8 @@ export function connectBars(session, unsaved) {
     "edit-anyway": () => session.editAnyway(),
     retry: () => session.saver.retry(),
     discard: () => confirm(tr("Discard the changes that are not saved?")) && session.discard(),
-    "download-unsaved": async () => download(session.editor && !session.saver.isSaved ? await session.editor.save() : unsaved.all[0].bytes),
-    "download-conflict": () => session.news.conflict && download(session.news.conflict.bytes),
+    "download-unsaved": async () => download(root.dataset.name, session.editor && !session.saver.isSaved ? await session.editor.save() : unsaved.all[0].bytes),
+    "download-conflict": () => session.news.conflict && download(root.dataset.name, session.news.conflict.bytes),
     "dismiss-conflict": () => (session.news.conflict = null),
     "dismiss-damage": () => (session.news.damage = null),
     "dismiss-replaced": () => (session.news.isReplaced = false),

@@ -11,6 +11,7 @@ from penncloud.services.identity.grants import Terms
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.word.word_files import CannotOpen
 from penncloud.store.table import Unavailable
+from tests.harness.clouds import cloud_on
 from tests.services.files.case import ROW, run_now
 from tests.services.files.word_case import ORIGINAL, WordWorld
 
@@ -33,6 +34,10 @@ class WordCase(TestCase):
     async def visitor(self, **options):
         link = await self.world.shares.create_link(self.world.docs, **options)
         return await self.world.open(Guest(link.token, "", "Vera"))
+
+    async def news(self):
+        cloud = cloud_on(self.world.table, self.world.environment)
+        return (await cloud.notifications.news("ann")).notifications
 
     async def check(self, content, versions):
         found = await self.world.text(), await self.world.versions()
@@ -171,6 +176,27 @@ class ConflictTests(WordCase):
             self.assertEqual((await tab.type(word)).session.outcome, "version")
         await self.check(b"PK synced", [ORIGINAL, b"PK picture carl", b"PK picture vera"])
 
+    async def test_the_owner_is_told_once_of_changes_that_became_a_version(self):
+        vera = await self.visitor(can_edit=True, can_edit_docx=True)
+        await vera.type(b"a")
+        self.assertEqual(await self.news(), [])
+        await self.world.replace(b"PK synced")
+        await vera.type(b"b")
+        await vera.type(b"c")
+        [news] = await self.news()
+        self.assertIn("are in a previous version", news.title)
+        self.assertEqual(news.text, "plan.docx")
+        self.assertTrue(news.url.startswith("/file/details?"))
+
+    async def test_the_owner_is_told_of_a_loss_only_if_the_editor_sees_no_versions(self):
+        await self.bob.send(self.bob.edit(b"PK"))
+        self.assertEqual(await self.news(), [])
+        await self.world.replace(ORIGINAL)
+        vera = await self.visitor(can_edit=True, can_edit_docx=True)
+        await vera.send(vera.edit(b"PK"))
+        [news] = await self.news()
+        self.assertIn("has lost something", news.title)
+
     async def test_a_file_that_another_has_locked_is_not_written(self):
         await self.ann.lock("hold")
         self.assertEqual((await self.bob.type(b"a")).session.outcome, "copy")
@@ -201,6 +227,13 @@ class LockTests(WordCase):
         self.assertEqual((await self.ann.lock("hold")).token, token_of(self.bob.id))
         self.world.time += HANDOVER_S
         self.assertEqual((await self.ann.lock("hold")).token, token_of(self.ann.id))
+
+    async def test_a_waiting_tab_keeps_its_turn_unless_the_holder_changes_tabs(self):
+        await self.ann.lock("hold")
+        await self.bob.lock("ask")
+        for asker, next_user in (("carl", "bob"), ("ann", "ann")):
+            lock = await (await self.world.open(asker)).lock("ask")
+            self.assertEqual(lock.editing.waiting.user, next_user)
 
     async def test_a_tab_that_closes_stops_waiting(self):
         await self.ann.lock("hold")

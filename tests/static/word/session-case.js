@@ -11,16 +11,26 @@ const turn = () => new Promise((resolve) => setImmediate(resolve));
 
 export const failure = (status) => Object.assign(new Error(`status ${status}`), { status, retryable: status === 0 });
 
-/** The part of core/outbox.js that is used, on a Map that outlasts a tab. */
-function outboxOn(storage) {
-  const entries = new Map();
+/** A StoredSaves on a Map that outlasts a tab. Writing fails while the Map has the property `isFull`. */
+export function storedIn(storage) {
+  const labels = new Map([...storage].map(([key, { name, sequence }]) => [key, { name, sequence }]));
   return {
-    entries,
-    isKept: true,
-    stored: { names: () => [...storage.keys()] },
-    takeOver: (name) => entries.set(name, storage.get(name)),
-    put: (name, entry) => storage.set(name, entry),
-    remove: (name) => storage.delete(name),
+    labels: { names: () => [...storage.keys()], read: (key) => labels.get(key), save: (key, label) => labels.set(key, label) },
+    read: async (key) => storage.get(key),
+    async write(key, save) {
+      if (storage.isFull) {
+        return false;
+      }
+      storage.set(key, save);
+      labels.set(key, { name: save.name, sequence: save.sequence });
+      return true;
+    },
+    remove(key, sequence) {
+      if (storage.get(key)?.sequence <= sequence) {
+        storage.delete(key);
+        labels.delete(key);
+      }
+    },
   };
 }
 
@@ -50,7 +60,7 @@ export class Cloud {
     const { lock } = this;
     const waiting = lock?.waiting ? { is_this: lock.waiting === tab, is_own: lock.waiting.user === tab.user } : null;
     const described = lock && { holder: lock.tab === tab ? "this" : "tab", name: lock.tab.user, waiting };
-    return { name: "a.docx", etag: this.text, is_typed: this.isTyped, can_edit: true, lock: described };
+    return { name: "a.docx", etag: this.text, is_typed: this.isTyped, can_edit: tab.canEdit, lock: described };
   }
 
   changeLock(tab, action) {
@@ -62,7 +72,7 @@ export class Cloud {
       }
     } else if (!lock || lock.tab === tab) {
       this.#lock = { ...lock, tab, expires };
-    } else if (action === "ask") {
+    } else if (action === "ask" && (!lock.waiting || lock.tab.user === tab.user)) {
       lock.waiting = tab;
     }
     return this.state(tab);
@@ -117,6 +127,7 @@ class Tab {
   text = "";
   isReadOnly = true;
   loads = 0;
+  canEdit = true;
   /** The error of each request, and that of each save. */
   refusal = null;
   saveRefusal = null;
@@ -147,7 +158,7 @@ class Tab {
     this.session = new Session({
       tab: this.id,
       server,
-      unsaved: new Unsaved(outboxOn(storage)),
+      unsaved: new Unsaved(storedIn(storage)),
       createEditor: (bytes, onEdit) => this.#createEditor(bytes, onEdit),
       onChange() {},
       now: () => cloud.now,

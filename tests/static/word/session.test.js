@@ -71,6 +71,20 @@ test("whoever asks gets the lock and the last edit when the typing pauses", asyn
   assert.equal(cloud.lock.tab, bob);
 });
 
+test("two people who ask get their turns in that order", async () => {
+  const { cloud, ann, bob } = await twoTabs();
+  const carl = await cloud.open("carl");
+  await keepTyping(cloud, ann, 2);
+  for (const tab of [bob, carl]) {
+    tab.session.askForLock();
+    await keepTyping(cloud, ann, 2);
+  }
+  await cloud.pass(12_000);
+  assert.equal(bob.type("b"), true);
+  await cloud.pass(15_000);
+  assert.deepEqual([cloud.lock.tab, carl.text, carl.isReadOnly], [carl, bob.text, false]);
+});
+
 test("another tab of the same user takes over at once", async () => {
   const { cloud, ann, bob: second } = await twoTabs("ann");
   await keepTyping(cloud, ann, 1);
@@ -137,6 +151,28 @@ test("after the end of a login, edits wait for the next one", async () => {
   ann.session.refresh();
   await cloud.pass(1000);
   assert.deepEqual([cloud.text, ann.session.status], ["old a", "saved"]);
+});
+
+test("when the right to edit ends, the tab says at once that its last edits are not saved", async () => {
+  const { cloud, ann } = await twoTabs();
+  ann.type("a");
+  await cloud.pass(3000);
+  ann.type("b");
+  Object.assign(ann, { canEdit: false, saveRefusal: failure(403) });
+  ann.session.refresh();
+  await cloud.pass(1000);
+  assert.equal(ann.session.status, "unsaved");
+});
+
+test("the user is warned while the browser's storage refuses the edits", async () => {
+  const { cloud, ann } = await twoTabs();
+  ann.refusal = failure(0);
+  for (const isFull of [true, false]) {
+    ann.storage.isFull = isFull;
+    ann.type("a");
+    await cloud.pass(2000);
+    assert.equal(ann.session.saver.fitsStorage, !isFull);
+  }
 });
 
 test("refused edits do not keep the lock for ever, and can be discarded", async () => {

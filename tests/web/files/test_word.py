@@ -57,6 +57,11 @@ class PageTests(WordCase):
         self.assertIn("Open in the editor", viewer.text)
         self.assertNotIn("wasm", viewer.header("content-security-policy"))
 
+    async def test_the_way_back_follows_a_renamed_folder(self):
+        tab = await self.tab("ann")
+        await self.dav("ann", 201, "MOVE", "docs", to="new")
+        self.assertEqual((await tab.state())["folder_url"], "/files/new")
+
     async def test_readers_get_the_editor_only_if_they_may_download(self):
         await self.give("rita", can_edit=False)
         self.assertFalse((await (await self.tab("rita")).state())["can_edit"])

@@ -25,9 +25,7 @@ from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import find_group
 
-UNSAVED: Final = Kind(
-    "unsaved_edits", tr("Changes that a spreadsheet could not save"), part="spreadsheets"
-)
+UNSAVED: Final = Kind("unsaved_edits", tr("Changes that an editor could not save"))
 _AT_ONCE: Final = 8
 
 
@@ -57,7 +55,7 @@ async def notify_of_unsaved(
 async def current_unsaved(
     trees: Trees, user: str, stored: Sequence[Notification]
 ) -> list[Notification]:
-    """Return the notifications of unsaved edits whose spreadsheet the user can still read.
+    """Return the notifications of unsaved edits whose file the user can still read.
 
     Those without a list of the lost values link to the file's versions.
     """

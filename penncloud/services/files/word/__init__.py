@@ -3,6 +3,7 @@
 - `service`: opens a file for a visitor, and tells its state
 - `locking`: one tab edits at a time, and holds the file's WebDAV lock meanwhile
 - `saving`: checks the whole file that a tab sends, and stores it without overwriting anybody
+- `notifications`: tells the owner when something is only in a previous version
 - `rows`: what is stored about an editing session
 
 A Word file has a `documents.access.Document` without a text, for its rights and its lasting id.

@@ -71,7 +71,10 @@ class FileLock:
             await self._take(tab)
 
     async def ask(self, tab: Tab) -> None:
-        """Take the lock if it is free. If another tab holds it, queue this tab as the next holder."""
+        """Take the lock if it is free. If another tab holds it, make this tab the next holder.
+
+        A tab that already waits keeps its turn, unless the holder only changes to another tab.
+        """
 
         def note_waiting(locks: Sequence[Lock]) -> Sequence[Lock]:
             return [self._asked(x, tab) if self._is_of_editor(x) else x for x in locks]
@@ -135,7 +138,10 @@ class FileLock:
         )
 
     def _asked(self, lock: Lock, tab: Tab) -> Lock:
-        patience_s = OWN_HANDOVER_S if tab.user and tab.user == lock.user else HANDOVER_S
+        is_own = bool(tab.user) and tab.user == lock.user
+        if self._waiting_for(lock) is not None and not is_own:
+            return lock
+        patience_s = OWN_HANDOVER_S if is_own else HANDOVER_S
         expires = min(lock.expires, self._now() + patience_s)
         return replace(self._with_waiting(lock, tab), expires=expires)
 

@@ -36,6 +36,7 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.word.locking import FileLock, token_of
+from penncloud.services.files.word.notifications import notify_owners
 from penncloud.services.files.word.rows import Session
 from penncloud.services.files.word.saving import Save, Saver, digest_of, find_copy
 from penncloud.services.identity.group_changes import AccessStamp
@@ -160,6 +161,7 @@ class WordDocuments:
                 )
                 is_locked = lock is not None and lock.token != token_of(save.tab_id)
                 session, etag = await saver.run(is_locked=is_locked)
+                await notify_owners(self._trees.storage.common, editable, session)
                 return await self._receipt(editable, key, session, etag)
         raise Unavailable("the file keeps changing")
 

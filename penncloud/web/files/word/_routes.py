@@ -29,6 +29,7 @@ from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._downloads import send_content
+from penncloud.web.files._entries import url_of
 from penncloud.web.files.documents import DOCUMENT_URL, confirm_login, open_document
 from penncloud.web.files.word._page import reader_language
 
@@ -69,9 +70,11 @@ class WordRoutes(Pages):
         file, lock = document.file, await self._word.holder(document, tab_id)
         # The page outlives its token if the user logs in again in another tab.
         request.setHeader("x-csrf-token", request.csrf)
+        is_user = isinstance(document.visitor, User)
         state = {
             "name": file.name,
             "folder": file.folder,
+            "folder_url": url_of(document.folder.names) if is_user else "",
             "address": document.address.key,
             "etag": file.etag,
             "is_typed": file.is_typed,

@@ -1,0 +1,84 @@
+// Sends what closed tabs of the Word editor have left, from any page, and shows a banner for each save that has a problem.
+//
+// A page loads this only if the browser has such a save. One of a tab that is still open is sent too, which is harmless.
+
+import { userName } from "../core/http.js";
+import { tr } from "../core/i18n.js";
+import { download } from "./download.js";
+import { sendLeftSave } from "./left-saves.js";
+import { WordServer } from "./server.js";
+import { UNSAVED_WORD_FILES } from "./storage-keys.js";
+import { StoredSaves } from "./stored-saves.js";
+
+const CHECK_MS = 5000;
+
+const stored = new StoredSaves(UNSAVED_WORD_FILES);
+const banners = Object.assign(document.createElement("div"), { id: "word-banners", role: "status" });
+// The editor takes care of its own file.
+const openDocument = /** @type {HTMLElement | null} */ (document.querySelector("[data-document]"))?.dataset.document;
+let isSending = false;
+let shown = "";
+
+/** @param {string} key */
+const documentOf = (key) => key.split("/")[0];
+const keys = () => stored.labels.names().filter((key) => documentOf(key) !== openDocument);
+
+/** @param {string} textContent @param {() => unknown} onclick */
+const button = (textContent, onclick) => Object.assign(document.createElement("button"), { type: "button", className: "small", textContent, onclick });
+
+/** @param {string} key @param {import("./stored-saves.js").Label} label */
+function bannerOf(key, { name, address, sequence, problem = "" }) {
+  const link = Object.assign(document.createElement("a"), { href: `/f/${address}`, textContent: name, dir: "auto" });
+  const downloadButton = button(tr("Download your version"), async () => {
+    const save = await stored.read(key);
+    if (save) {
+      download(name, save.bytes);
+    }
+  });
+  const discardButton = button(tr("Discard"), () => {
+    if (confirm(tr("Discard the changes that are not saved?"))) {
+      stored.remove(key, sequence);
+      show();
+    }
+  });
+  const banner = Object.assign(document.createElement("div"), { className: "banner" });
+  banner.append(link, problem, downloadButton, discardButton);
+  return banner;
+}
+
+function show() {
+  const problems = keys().flatMap((key) => {
+    const label = stored.labels.read(key);
+    return label?.problem ? [{ key, label }] : [];
+  });
+  const described = JSON.stringify(problems.map(({ key, label }) => [key, label.sequence, label.problem]));
+  if (described !== shown) {
+    shown = described;
+    banners.replaceChildren(...problems.map(({ key, label }) => bannerOf(key, label)));
+  }
+}
+
+/** @param {string} documentId @param {import("./unsaved.js").Save} save */
+async function send(documentId, save) {
+  const server = new WordServer((route, query) => `/file/document/${documentId}/${route}?${new URLSearchParams({ user: userName, ...query })}`, save.tab);
+  await server.state(); // It renews the CSRF token, and fails without an upload if the file is gone.
+  return server.save(save);
+}
+
+async function sendAll() {
+  if (isSending || document.hidden) {
+    return;
+  }
+  isSending = true;
+  for (const key of keys()) {
+    await sendLeftSave(key, { stored, send: (save) => send(documentOf(key), save), now: Date.now });
+    show();
+  }
+  isSending = false;
+}
+
+document.getElementById("main")?.before(banners);
+stored.labels.onChange(show);
+show();
+setInterval(sendAll, CHECK_MS);
+sendAll();
