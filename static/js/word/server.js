@@ -11,7 +11,7 @@ const TIMEOUT_MS_PER_BYTE = 0.1;
 const DOWNLOAD_TIMEOUT_MS = 600_000;
 
 /** @typedef {{ name: string, is_this: boolean, is_own: boolean }} Waiting */
-/** @typedef {{ holder: "this" | "tab" | "app", name: string, is_own: boolean, waiting: Waiting | null }} Lock */
+/** @typedef {{ holder: "this" | "tab" | "app", name: string, is_own: boolean, can_unlock: boolean, waiting: Waiting | null }} Lock */
 /**
  * @typedef {{ name: string, folder: string, folder_url: string, address: string, etag: string, is_typed: boolean, can_edit: boolean,
  *   lock: Lock | null }} FileState
@@ -49,7 +49,7 @@ export class WordServer {
     return whole(response.json());
   }
 
-  /** @param {"hold" | "ask" | "release"} action @returns {Promise<FileState>} */
+  /** @param {"hold" | "ask" | "release" | "unlock"} action @returns {Promise<FileState>} */
   async changeLock(action) {
     const headers = { "content-type": "application/json", "x-csrf-token": this.#csrf };
     // A release has to outlive its page.

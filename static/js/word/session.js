@@ -64,6 +64,7 @@ export class Session {
   #syncAt = -Infinity;
   #hasSaved = false;
   #isAskDue = false;
+  #isUnlockDue = false;
   #isHandingOver = false;
   /** The editor has a content that will never be in the file, so it has to load the file again. */
   #isDiverted = false;
@@ -144,6 +145,12 @@ export class Session {
 
   askForLock() {
     this.#isAskDue = true;
+    this.refresh();
+  }
+
+  /** End the lock of an app. */
+  unlock() {
+    this.#isUnlockDue = true;
     this.refresh();
   }
 
@@ -234,6 +241,10 @@ export class Session {
 
   async #readState() {
     const { server, now } = this.#parts;
+    if (this.#isUnlockDue) {
+      this.#isUnlockDue = false;
+      return server.changeLock("unlock");
+    }
     if (this.#isAskDue) {
       this.#isAskDue = false;
       this.hasAsked = true;

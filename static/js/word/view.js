@@ -52,7 +52,8 @@ function turnText(next) {
 function showLock({ file, otherLock, hasLock, hasEnded, hasAsked, readOnlyReason, isEditable }) {
   const waitingText = hasAsked ? ` ${turnText(otherLock?.waiting)}` : "";
   const bar = tell("locked", otherLock && !hasEnded && holderText(otherLock) + waitingText);
-  const ask = find("button", bar);
+  find('[data-do="unlock"]', bar).hidden = !otherLock?.can_unlock;
+  const ask = find('[data-do="ask"]', bar);
   ask.hidden = otherLock?.holder !== "tab" || !file?.can_edit || Boolean(hasAsked || readOnlyReason);
   setText(ask, otherLock?.is_own ? tr("Edit here") : tr("Ask to edit"));
   const waiting = hasLock && isEditable ? file?.lock?.waiting : null;
@@ -125,6 +126,7 @@ export function connectBars(session, unsaved) {
   /** @type {Record<string, () => unknown>} */
   const actions = {
     ask: () => session.askForLock(),
+    unlock: () => confirm(tr("Remove the lock? If the file is still open in the app, saving it there may fail.")) && session.unlock(),
     "hand-over": () => session.handOver(),
     "edit-anyway": () => session.editAnyway(),
     retry: () => session.saver.retry(),

@@ -1,5 +1,6 @@
 """Editing sessions of Word files: versions, the lock, conflicts and the check of each save."""
 
+from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
@@ -217,6 +218,22 @@ class LockTests(WordCase):
             for action in ("hold", "ask", "release"):
                 self.assertEqual(await self.bob.lock(action), lock)
             await self.world.locks.remove(lock.path, lock.token)
+
+    async def test_the_lock_of_an_app_can_be_removed_by_its_user_and_the_owner(self):
+        carl = await self.world.open("carl")
+        link = await self.visitor(can_edit=True, can_edit_docx=True)
+        lock = replace(self.app_lock(), user="bob")
+        for tab, remaining in ((self.ann, None), (self.bob, None), (carl, lock), (link, lock)):
+            await self.world.locks.update(lambda _: [lock])
+            is_offered = await tab.service.may_unlock(await tab.document(), lock)
+            self.assertEqual(is_offered, remaining is None)
+            self.assertEqual(await tab.lock("unlock"), remaining)
+
+    async def test_the_lock_of_a_tab_or_a_folder_cannot_be_removed(self):
+        of_tab = await self.bob.lock("hold")
+        for lock in (of_tab, self.app_lock(("docs",), is_deep=True)):
+            await self.world.locks.update(lambda _, x=lock: [x])
+            self.assertEqual(await self.ann.lock("unlock"), lock)
 
     async def test_a_released_lock_goes_to_the_tab_that_has_asked(self):
         await self.ann.lock("hold")

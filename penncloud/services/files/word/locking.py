@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from penncloud.services.base.locks import Editing, Lock, Locked, Locks, Path, Tab
 from penncloud.services.base.rights import Read
-from penncloud.services.files.documents.access import Document
+from penncloud.services.files.documents.access import Document, User
 from penncloud.services.files.home.trees import Trees
 
 LOCK_S: Final = 60.0
@@ -99,6 +99,21 @@ class FileLock:
             return kept
 
         await self._locks.update(change)
+
+    def may_remove(self, lock: Lock, document: Document[Read]) -> bool:
+        """Return whether a visitor may end an app's lock on this file, as its user or the file's owner."""
+        visitor = document.visitor
+        if not (document.can_edit and isinstance(visitor, User)):
+            return False
+        # A lock on a folder protects other files too.
+        is_of_app = lock.editing is None and lock.path == self._path
+        return is_of_app and visitor.name in (lock.user, document.address.owner)
+
+    async def unlock(self, document: Document[Read]) -> None:
+        """End the locks that a visitor `may_remove`. An app that has crashed leaves one for an hour."""
+        await self._locks.update(
+            lambda locks: [x for x in locks if not self.may_remove(x, document)]
+        )
 
     async def _take(self, tab: Tab) -> None:
         def change(locks: Sequence[Lock]) -> Sequence[Lock]:

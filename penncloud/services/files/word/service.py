@@ -44,7 +44,7 @@ from penncloud.services.word.findings import Inspection
 from penncloud.services.word.word_files import WordFiles, check_size, is_word_file
 from penncloud.store.table import Conflict, Unavailable
 
-LockAction = Literal["hold", "ask", "release"]
+LockAction = Literal["hold", "ask", "release", "unlock"]
 
 # Each failed attempt means that somebody else has changed, renamed or moved the file meanwhile.
 _MAX_ATTEMPTS: Final = 5
@@ -114,6 +114,12 @@ class WordDocuments:
         _check_file(document.file)
         return await (await FileLock.of(self._trees, document)).holder(token_of(tab_id))
 
+    async def may_unlock(self, document: Document[Read], lock: Lock) -> bool:
+        """Return whether the action "unlock" would end a lock."""
+        if lock.editing:
+            return False
+        return (await FileLock.of(self._trees, document)).may_remove(lock, document)
+
     def watched_rows(self, address: Address) -> tuple[bytes, ...]:
         return watched_rows(self._trees, address.owner)
 
@@ -130,13 +136,17 @@ class WordDocuments:
         return _digest((file and file.etag, stamp.text, locks)), stamp
 
     async def change_lock(self, document: Document[Read], tab_id: str, action: LockAction) -> None:
-        """Take, ask for or release a file's lock, see `FileLock`. `holder` tells the result."""
+        """Change a file's lock, see the methods of `FileLock`. `holder` tells the result."""
         lock = await FileLock.of(self._trees, document)
         if action == "release":
             await lock.release(token_of(tab_id))
             return
         _check_file(document.file)
-        tab = await self._tab(document.require(Edit), tab_id)
+        editable = document.require(Edit)
+        if action == "unlock":
+            await lock.unlock(editable)
+            return
+        tab = await self._tab(editable, tab_id)
         await (lock.hold(tab) if action == "hold" else lock.ask(tab))
 
     async def save(self, document: Document[Read], save: Save, client: str) -> Receipt:

@@ -157,6 +157,7 @@ class WordRoutes(Pages):
             "holder": "this" if lock.token == token else "tab" if editing else "app",
             "name": name,
             "is_own": lock.user == me,
+            "can_unlock": await self._word.may_unlock(document, lock),
             "waiting": waiting
             and {
                 "name": waiting.name,
