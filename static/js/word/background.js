@@ -65,12 +65,13 @@ async function send(documentId, save) {
   return server.save(save);
 }
 
-async function sendAll() {
+/** @param {string[]} chosen */
+async function sendAll(chosen) {
   if (isSending || document.hidden) {
     return;
   }
   isSending = true;
-  for (const key of keys()) {
+  for (const key of chosen) {
     await sendLeftSave(key, { stored, send: (save) => send(documentOf(key), save), now: Date.now });
     show();
   }
@@ -80,5 +81,8 @@ async function sendAll() {
 document.getElementById("main")?.before(banners);
 stored.labels.onChange(show);
 show();
-setInterval(sendAll, CHECK_MS);
-sendAll();
+sendAll(keys());
+addEventListener("online", () => sendAll(keys()));
+document.addEventListener("visibilitychange", () => sendAll(keys()));
+// Other saves are new, so they belong to an editor in another window, which has its own pace.
+setInterval(() => sendAll(keys().filter((key) => stored.labels.read(key)?.problem)), CHECK_MS);
