@@ -145,7 +145,7 @@ class WordTests(WordJourney):
         self.leave_unsaved(ann, large_file())
         self.call(ann, "DELETE", PATH)
         page.goto(self.origin(ann) + "/files/")
-        expect(page.locator("#word-banners")).to_contain_text("Your last changes are not saved")
+        expect(page.locator("#word-banner")).to_contain_text("Your last changes are not saved")
         self.check_page(ann)
         with page.expect_download() as download:
             page.get_by_role("button", name="Download your version").click()

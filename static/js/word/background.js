@@ -1,4 +1,4 @@
-// Sends what closed tabs of the Word editor have left, from any page, and shows a banner for each save that has a problem.
+// Sends what closed tabs of the Word editor have left, from any page, and lists those with a problem in a banner.
 //
 // A page loads this only if the browser has such a save. One of a tab that is still open is sent too, which is harmless.
 
@@ -13,7 +13,7 @@ import { StoredSaves } from "./stored-saves.js";
 const CHECK_MS = 5000;
 
 const stored = new StoredSaves(UNSAVED_WORD_FILES);
-const banners = Object.assign(document.createElement("div"), { id: "word-banners", role: "status" });
+const banner = Object.assign(document.createElement("div"), { id: "word-banner", className: "banner", role: "status", hidden: true });
 // The editor takes care of its own file.
 const openDocument = /** @type {HTMLElement | null} */ (document.querySelector("[data-document]"))?.dataset.document;
 let isSending = false;
@@ -27,7 +27,7 @@ const keys = () => stored.labels.names().filter((key) => documentOf(key) !== ope
 const button = (textContent, onclick) => Object.assign(document.createElement("button"), { type: "button", className: "small", textContent, onclick });
 
 /** @param {string} key @param {import("./stored-saves.js").Label} label */
-function bannerOf(key, { name, address, sequence, problem = "" }) {
+function rowOf(key, { name, address, sequence, problem = "" }) {
   const link = Object.assign(document.createElement("a"), { href: `/f/${address}`, textContent: name, dir: "auto" });
   const downloadButton = button(tr("Download your version"), async () => {
     const save = await stored.read(key);
@@ -41,9 +41,9 @@ function bannerOf(key, { name, address, sequence, problem = "" }) {
       show();
     }
   });
-  const banner = Object.assign(document.createElement("div"), { className: "banner" });
-  banner.append(link, problem, downloadButton, discardButton);
-  return banner;
+  const row = document.createElement("div");
+  row.append(link, problem, downloadButton, discardButton);
+  return row;
 }
 
 function show() {
@@ -54,7 +54,8 @@ function show() {
   const described = JSON.stringify(problems.map(({ key, label }) => [key, label.sequence, label.problem]));
   if (described !== shown) {
     shown = described;
-    banners.replaceChildren(...problems.map(({ key, label }) => bannerOf(key, label)));
+    banner.hidden = !problems.length;
+    banner.replaceChildren(...problems.map(({ key, label }) => rowOf(key, label)));
   }
 }
 
@@ -78,7 +79,7 @@ async function sendAll(chosen) {
   isSending = false;
 }
 
-document.getElementById("main")?.before(banners);
+document.getElementById("main")?.before(banner);
 stored.labels.onChange(show);
 show();
 sendAll(keys());
