@@ -23,15 +23,26 @@ from penncloud.store.raft.messages import HardState, Membership, Snapshot
 _JUMP: Final = 1000
 
 
-class StoredCoordinator:
-    """The state of a coordinator with all entries of its log, committed or not.
+class OfflineRecords:
+    """Implements `ClusterRecords` on the state of a coordinator that does not run."""
 
-    Implements `ClusterRecords`.
-    """
+    def __init__(self, machine: StateMachine) -> None:
+        self._machine = machine
+
+    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
+        records = self._machine.state.records
+        return {name: records[name] for name in records if name.startswith(prefix)}
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        accepted(self._machine.apply(SetRecord(0, name, value, expected_version)))
+
+
+class StoredCoordinator(OfflineRecords):
+    """The state of a coordinator with all entries of its log, committed or not."""
 
     def __init__(self, stored: PersistentState) -> None:
+        super().__init__(StateMachine())
         self._stored = stored
-        self._machine = StateMachine()
         self._machine.restore(stored.snapshot.data)
         for entry in stored.entries:
             if entry.kind == "command":
@@ -45,13 +56,6 @@ class StoredCoordinator:
         """Return the number of tablets whose up-to-date replicas are all on these machines."""
         lost = {node.id for node in self.nodes if node.machine in machines}
         return sum(set(one.members) <= lost for one in self._machine.state.tablets.values())
-
-    async def read_records(self, prefix: str) -> dict[str, ClusterRecord]:
-        records = self._machine.state.records
-        return {name: records[name] for name in records if name.startswith(prefix)}
-
-    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
-        accepted(self._machine.apply(SetRecord(0, name, value, expected_version)))
 
     async def forget(self, machine: str, number: int, storage: str) -> None:
         """Remove a machine from the cluster state, and make servers refuse its certificates.

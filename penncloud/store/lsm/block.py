@@ -66,6 +66,8 @@ _COMPRESSOR: Final = zstandard.ZstdCompressor(level=1)
 _DECOMPRESSOR: Final = zstandard.ZstdDecompressor()
 # Cells between two entries of `Block._group_keys`.
 _GROUP_CELLS: Final = 16
+# Looking at so many cells takes less time than searching the bytes of their block.
+_FEW_CELLS: Final = 24
 # Size of the batches of `encode_runs`.
 _BATCH_BYTES: Final = 16 * 1024
 
@@ -78,6 +80,15 @@ def encode_cell(key: bytes, slot: Slot) -> bytes:
     if isinstance(slot, LargeCell):
         return _CELL_HEADER.pack(len(key), _REFERENCE, slot.version) + key + slot.reference
     return _CELL_HEADER.pack(len(key), _TOMBSTONE, slot.version) + key
+
+
+def encode_values(keys: Sequence[bytes], values: Sequence[bytes], version: int) -> list[RawCell]:
+    """Encode cells that have the same version."""
+    header = _CELL_HEADER.pack
+    return [
+        (key, header(len(key), len(value), version) + key + value)
+        for key, value in zip(keys, values, strict=True)
+    ]
 
 
 def encode_runs(runs: Iterable[list[tuple[bytes, Slot]]]) -> Iterator[list[RawCell]]:
@@ -107,7 +118,7 @@ def reference_of(cell: bytes) -> bytes | None:
 
 def references_in(content: bytes, cells: Sequence[bytes]) -> list[bytes]:
     """Return the large-value references in `cells`. `content` is the block that encodes these cells."""
-    if _REFERENCE_MARK not in content:
+    if len(cells) > _FEW_CELLS and _REFERENCE_MARK not in content:
         return []
     return [reference for cell in cells if (reference := reference_of(cell)) is not None]
 
@@ -174,7 +185,9 @@ def version_of(cell: bytes) -> int:
 def count_tombstones(content: bytes, cells: Sequence[bytes]) -> int:
     """Return the number of tombstones in `cells`. `content` is the block that encodes these cells."""
     # Most blocks have none, which a single search shows.
-    return sum(map(is_tombstone, cells)) if _TOMBSTONE_MARK in content else 0
+    if len(cells) > _FEW_CELLS and _TOMBSTONE_MARK not in content:
+        return 0
+    return sum(map(is_tombstone, cells))
 
 
 def encode_block(cells: Sequence[bytes]) -> bytes:

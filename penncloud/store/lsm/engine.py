@@ -39,6 +39,7 @@ from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.appending import Appender
+from penncloud.store.lsm.block import RawCell
 from penncloud.store.lsm.compaction import Compactor, Merger
 from penncloud.store.lsm.entry import Entry, Void, encode
 from penncloud.store.lsm.errors import TableDamaged
@@ -145,6 +146,16 @@ class Engine:
         Raises ValueError if the number is in use, DiskFull, DiskFailed.
         """
         await self._lifecycle.create(tablet, lo, hi)
+
+    async def ingest_tablet(
+        self, tablet: int, lo: int, hi: int, last: tuple[int, int], runs: Iterable[list[RawCell]]
+    ) -> None:
+        """Create a tablet from sorted cells, which are written to a table without the log.
+
+        Its entries continue after the version and epoch `last`. Raises as `create_tablet`, TableDamaged, and
+        the exceptions of `runs`.
+        """
+        await self._lifecycle.ingest(tablet, lo, hi, last, runs)
 
     async def drop_tablet(self, tablet: int) -> None:
         """Delete a tablet with all its cells.

@@ -8,19 +8,21 @@ files are deleted when no other tablet, snapshot or transfer uses them.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager, closing
 
 from attrs import frozen
 
 from penncloud.store.lsm.appending import Appender
+from penncloud.store.lsm.block import RawCell
 from penncloud.store.lsm.compaction import Compactor
 from penncloud.store.lsm.entry import Entry
 from penncloud.store.lsm.errors import Overloaded, TableDamaged
 from penncloud.store.lsm.flush import Flusher
 from penncloud.store.lsm.manifest import TabletState
+from penncloud.store.lsm.received_table import ReceivedTable
 from penncloud.store.lsm.recovery import TabletTail
-from penncloud.store.lsm.store import Store, read_blob
+from penncloud.store.lsm.store import Store, read_blob, reference
 from penncloud.store.lsm.tablet import TabletStore
 from penncloud.store.lsm.transfer import CheckpointImport
 
@@ -111,6 +113,23 @@ class TabletLifecycle:
         state = TabletState(lo, hi, 0, 0, 0, log_position=store.wal.position)
         await store.edit(lambda manifest: manifest.with_tablet(tablet, state))
         store.add_tablet(tablet, state)
+
+    async def ingest(
+        self, tablet: int, lo: int, hi: int, last: tuple[int, int], runs: Iterable[list[RawCell]]
+    ) -> None:
+        store = self._store
+        if tablet in store.manifest.tablets:
+            raise ValueError(f"tablet {tablet} already exists")
+        with closing(ReceivedTable(store)) as received:
+            for run in runs:
+                await received.add(run)
+            table = await received.finish()
+            # Its value files are then its own, and can be copied without those of other tablets.
+            await store.values.close_active()
+            tables = () if table is None else (reference(table),)
+            state = TabletState(lo, hi, 1, *last, log_position=store.wal.position, tables=tables)
+            await store.edit(lambda manifest: manifest.with_tablet(tablet, state))
+            store.add_tablet(tablet, state)
 
     async def drop(self, tablet: int) -> None:
         async with self._sealed(tablet):

@@ -1,4 +1,4 @@
-"""Writes a table while its cells arrive from another server, see `transfer`."""
+"""Writes a table while its cells arrive from another server (see `transfer`), or from a backup."""
 
 from __future__ import annotations
 

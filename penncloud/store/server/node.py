@@ -103,7 +103,7 @@ class StorageNode:
         self._role = role
         self._disk = disk
         clock = environment.reactor
-        options = _engine_options(role, disk)
+        options = engine_options(role, disk)
         self._engine = Engine(disk, environment, options, registry, merger)
         transfers = CheckpointTransfers(
             clock, self._engine, role.transfer_bytes_per_s, role.transfers
@@ -343,7 +343,7 @@ def _check_cluster(cluster: config.Cluster) -> None:
         )
 
 
-def _engine_options(role: config.Storage, disk: Disk) -> EngineOptions:
+def engine_options(role: config.Storage, disk: Disk) -> EngineOptions:
     defaults = EngineOptions()
     # Space for the log, the memtables, and the compaction of a large tablet.
     working_bytes = 4 * role.memtable_bytes + 2 * (role.split_bytes or FIRST_SPLIT_BYTES)
