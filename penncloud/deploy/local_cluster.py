@@ -88,6 +88,8 @@ from penncloud.store.table import Table, Unavailable
 
 # A server that exits this often before it listens once will not start.
 MAX_FAILED_STARTS: Final = 3
+# Other clouds may have machines of a release without this key.
+NEW_CLOUD_SETTINGS: Final = (Setting("smtp", "trusted_networks", list(LOOPBACK)),)
 _FIRST_START_KEYS: Final = ("admin_name", "admin_password", "trusted_networks")
 # The options that are checked only by starting. Each depends on the others.
 _ADDRESS_OPTIONS: Final = ("host", "advertise", "tls")
@@ -180,8 +182,8 @@ class LocalCluster:
         convert_unused_workers(layout)
         present = read_topology(layout)
         self._is_new = present is None
-        if self._is_new:  # Other clouds may have machines of a release without this key.
-            settings = [Setting("smtp", "trusted_networks", list(LOOPBACK)), *settings]
+        if self._is_new:
+            settings = [*NEW_CLOUD_SETTINGS, *settings]
         if present is not None and not present.is_alone:
             present, settings = _with_given_coordinators(present, settings)
         changes = {each.key: each.value for each in settings if each.section == "store"}

@@ -1,7 +1,8 @@
 """The part of `penncloud restore` that makes a new cloud for the backup, in an empty data directory.
 
-The cloud first runs on the loopback address, so that nobody reaches it while it is empty. It gets its
-settings and its public address when it has the data.
+Usually no server runs until the data is in their files. With PostgreSQL or a bucket, the cloud first runs on
+the loopback address, so that nobody reaches it while it is empty. It gets its settings and its public address
+when it has the data.
 """
 
 from __future__ import annotations
@@ -12,21 +13,36 @@ import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Final
+from pathlib import Path
+from typing import Any, Final
 
 from penncloud.cli._default_cloud import DefaultData
 from penncloud.cli.running.up import mail_domain
 from penncloud.deploy.data_directory import cloud_configuration as shared
+from penncloud.deploy.data_directory.configuration import (
+    parse_setting,
+    read_topology,
+    write_configuration,
+)
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
-from penncloud.deploy.data_directory.topology import PORT_OPTIONS, is_port_free
+from penncloud.deploy.data_directory.topology import (
+    PORT_OPTIONS,
+    Options,
+    Topology,
+    is_port_free,
+    plan_topology,
+)
+from penncloud.deploy.local_cluster import NEW_CLOUD_SETTINGS
 from penncloud.platform import container
 from penncloud.platform.addresses import is_loopback, is_wildcard, normal_host
 from penncloud.platform.children.commands import child_environment, python_command
 from penncloud.platform.config import Cluster
 from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.backups.storage.contents import typed_cells
 from penncloud.services.backups.storage.repository import Manifest, Repository
@@ -35,6 +51,7 @@ from penncloud.services.mail.backups.saved_domains import find_domains
 
 _DEFAULT_DOMAIN: Final = Cluster().domain
 _HOW_TO_SET: Final = "run `penncloud settings --set cluster.domain=DOMAIN` after the restore"
+_TRY_AGAIN: Final = "Correct the problem, and run the restore again."
 
 _OPTIONS: Final = ("domain", "host", "advertise", "base_port", "smtp_port", "single", "set")
 
@@ -66,7 +83,7 @@ def is_new(arguments: argparse.Namespace) -> bool:
     if not (arguments.coordinators or arguments.config):
         # A forgotten option must not start a second cloud, which would send the waiting mail again.
         is_chosen = not isinstance(arguments.data, DefaultData)
-        is_empty = all(path.name == "lost+found" for path in root.glob("*"))
+        is_empty = all(_is_no_content(layout, path) for path in root.glob("*"))
         if is_empty and not is_chosen:
             raise ConfigurationError(
                 f"no cloud in {root}; with --data, name the directory of a running cloud, or an empty"
@@ -83,57 +100,146 @@ def is_new(arguments: argparse.Namespace) -> bool:
     return False
 
 
-def restore_into_new_cloud(
-    arguments: argparse.Namespace, setup: SavedSetup, restore: Callable[[], object]
-) -> None:
-    """Start a cloud, call `restore`, and start it again with the saved settings."""
+def _is_no_content(layout: Layout, path: Path) -> bool:
+    if path in (layout.etc, layout.logs):  # A restore makes them just before its marker.
+        return not any(path.glob("*"))
+    return path.name == "lost+found"
+
+
+def can_restore_offline(arguments: argparse.Namespace) -> bool:
+    """Return whether a new cloud's data belongs in its servers' files, and these can be written anew.
+
+    The cloud of an earlier attempt may have served, and then has revocations that the restore must keep.
+    """
+    layout = Layout.at(arguments.data)
+    has_cloud = not layout.unfinished_tables.exists() and read_topology(layout) is not None
+    settings = [parse_setting(text) for text in arguments.set or ()]
+    return not (has_cloud or any(each.section == "store" for each in settings))
+
+
+@contextmanager
+def new_cloud(arguments: argparse.Namespace, setup: SavedSetup) -> Iterator[NewCloud]:
+    """Yield a cloud to fill, and then start it with the saved settings."""
     layout = Layout.at(arguments.data)
     layout.create()
-    is_repeated = layout.restoring.exists()
     # While this marker exists, rerunning the command restarts the restore.
     mark = DirectoryLock(str(layout.restoring))
     try:
-        if is_repeated:
-            _penncloud("down", f"--data={layout.root}")
-        _restore_and_start(arguments, layout, setup, restore)
+        yield NewCloud(arguments, layout, setup)
+        _start(arguments, layout, setup)
     finally:
         mark.release()
 
 
-def _restore_and_start(
-    arguments: argparse.Namespace, layout: Layout, setup: SavedSetup, restore: Callable[[], object]
-) -> None:
+class NewCloud:
+    """A data directory that gets a configuration and data."""
+
+    def __init__(self, arguments: argparse.Namespace, layout: Layout, setup: SavedSetup) -> None:
+        self._layout = layout
+        self._setup = setup
+        self._settings: list[str] = arguments.set or []
+        self._domain = arguments.domain or setup.cloud.domain
+        is_single = setup.single if arguments.single is None else arguments.single
+        self._is_single = is_single or container.runs(layout.root)
+        ports = _ports(arguments, setup)
+        # By the name of their option. The other ports need a certificate, which is among the settings.
+        self._first_ports: dict[str, Any] = {
+            option: ports.pop(name) for name, option in PORT_OPTIONS.items() if name in ports
+        }
+        self._other_ports = ports
+
+    def fill_offline(self, restore: Callable[[Topology], None]) -> None:
+        """Configure the cloud, and let `restore` write the servers' files. An error deletes them all."""
+        layout = self._layout
+        lock = DirectoryLock(str(layout.root))
+        try:
+            layout.unfinished_tables.mkdir(exist_ok=True)
+            sync_directory(layout.restoring)
+            _delete_unfinished(layout)
+            restore(self._configure())
+        except Exception:
+            _give_up(layout)
+            raise
+        finally:
+            lock.release()
+        _delete_tables(layout)
+
+    def fill_running(self, restore: Callable[[], object]) -> None:
+        """Call `restore` while the cloud runs for this machine alone."""
+        layout = self._layout
+        data = f"--data={layout.root}"
+        if layout.unfinished_tables.exists():
+            _delete_unfinished(layout)
+            _delete_tables(layout)
+        if read_topology(layout) is not None:
+            _penncloud("down", data)
+        options = [f"--domain={self._domain}", "--single" if self._is_single else "--no-single"]
+        options += [f"--{name.replace('_', '-')}={x}" for name, x in self._first_ports.items()]
+        options += [f"--set={text}" for text in self._settings]
+        print(f"Starting a new cloud in {layout.root}", flush=True)
+        try:
+            _penncloud("up", "--detach", data, "--host=127.0.0.1", "--advertise=", *options)
+            restore()
+        finally:
+            _penncloud("down", data)
+        self._apply_saved_settings()
+
+    def _configure(self) -> Topology:
+        """Write the configuration of a first start on the loopback address, and add the saved settings."""
+        options = Options(domain=self._domain, single=self._is_single, **self._first_ports)
+        topology = plan_topology(options, None, is_port_free)
+        given = [parse_setting(text) for text in self._settings]
+        write_configuration(self._layout, topology, [*NEW_CLOUD_SETTINGS, *given])
+        self._apply_saved_settings()
+        # They take precedence, and some of them decide which files are written.
+        write_configuration(self._layout, read_topology(self._layout) or topology, given)
+        return topology
+
+    def _apply_saved_settings(self) -> None:
+        layout, setup = self._layout, self._setup
+        before = shared.read_local(layout).values
+        changes = shared.differences({}, setup.cloud.values) | self._other_ports
+        changes.pop(shared.DOMAIN, None)  # It is set already.
+        if setup != SavedSetup():  # The saved cloud may lack this key, which a new one has.
+            changes.setdefault("smtp.trusted_networks", None)
+        shared.begin_trial(layout, changes, setup.cloud.paths)
+        # With the earlier values as the agreed ones, the next start gives the changes to the coordinators.
+        shared.agree(layout, before)
+
+
+def _delete_unfinished(layout: Layout) -> None:
+    """Delete all that an offline restore has written. Its markers stay."""
+    servers = [*layout.root.glob("storage-[0-9]*"), *layout.root.glob("coordinator-[0-9]*")]
+    for directory in (*servers, layout.etc, *layout.unfinished_tables.iterdir()):
+        shutil.rmtree(directory)
+    layout.create()
+    sync_directory(layout.root)
+
+
+def _delete_tables(layout: Layout) -> None:
+    """Allow the cloud to start."""
+    shutil.rmtree(layout.unfinished_tables)
+    sync_directory(layout.restoring)
+
+
+def _give_up(layout: Layout) -> None:
+    """Empty the directory of an offline restore. What cannot be deleted is left to the next attempt."""
+    with suppress(OSError, ConfigurationError):
+        _delete_unfinished(layout)
+        layout.lock.unlink()
+        shutil.rmtree(layout.restoring)
+        layout.etc.rmdir()
+        layout.logs.rmdir()
+
+
+def _start(arguments: argparse.Namespace, layout: Layout, setup: SavedSetup) -> None:
     data = f"--data={layout.root}"
     host, advertise = _addresses(arguments, setup)
     settings = [f"--set={text}" for text in arguments.set or ()]
-    ports = _ports(arguments, setup)
-    is_single = setup.single if arguments.single is None else arguments.single
-    is_single = is_single or container.runs(layout.root)
-    domain = arguments.domain or setup.cloud.domain
-    options = [f"--domain={domain}", "--single" if is_single else "--no-single"]
-    options += [
-        f"--{option.replace('_', '-')}={ports.pop(name)}"
-        for name, option in PORT_OPTIONS.items()
-        if name in ports
-    ]
-    print(f"Starting a new cloud in {layout.root}", flush=True)
-    try:
-        _penncloud("up", "--detach", data, *options, "--host=127.0.0.1", "--advertise=", *settings)
-        restore()
-    finally:
-        _penncloud("down", data)
-    # The remaining ports need a certificate, which is among the settings.
-    before = shared.read_local(layout).values
-    changes = shared.differences({}, setup.cloud.values) | ports
-    changes.pop(shared.DOMAIN, None)  # The first start has set it.
-    if setup != SavedSetup():  # The saved cloud may lack this key, which the first start has set.
-        changes.setdefault("smtp.trusted_networks", None)
-    shared.begin_trial(layout, changes, setup.cloud.paths)
-    # With the earlier values as the agreed ones, the next start gives the changes to the coordinators.
-    shared.agree(layout, before)
-    output = _penncloud(
-        "up", "--detach", data, f"--host={host}", f"--advertise={advertise}", *settings
-    )
+    print(f"Starting the cloud in {layout.root}", flush=True)
+    up = "up", "--detach", data, f"--host={host}", f"--advertise={advertise}", *settings
+    advice = f"The data is restored. Correct the problem, and run: penncloud {shlex.join(up)}"
+    output = _penncloud(*up, advice=advice)
     shutil.rmtree(layout.restoring)
     if setup.has_external_store and not any(each.startswith("--set=store.") for each in settings):
         print("The original used PostgreSQL or a bucket. This cloud has all data in its directory.")
@@ -174,7 +280,7 @@ def _ports(arguments: argparse.Namespace, setup: SavedSetup) -> dict[str, int]:
     return ports if arguments.smtp_port is None else ports | {"smtp.port": arguments.smtp_port}
 
 
-def _penncloud(*arguments: str) -> str:
+def _penncloud(*arguments: str, advice: str = _TRY_AGAIN) -> str:
     """Run a command and return its output. Raises StepFailed."""
     done = subprocess.run(
         python_command("penncloud.cli", *arguments),
@@ -187,10 +293,7 @@ def _penncloud(*arguments: str) -> str:
         check=False,
     )
     if done.returncode != 0:
-        raise StepFailed(
-            f"`penncloud {arguments[0]}` has failed:\n{done.stdout.strip()}\n"
-            "Correct the problem, and run the restore again."
-        )
+        raise StepFailed(f"`penncloud {arguments[0]}` has failed:\n{done.stdout.strip()}\n{advice}")
     return done.stdout
 
 

@@ -7,7 +7,6 @@ import json
 import sys
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -30,11 +29,13 @@ from penncloud.cli._command import DONE, actor, add_command
 from penncloud.cli._preview import add_dry_run_option, print_preview
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups import _restore_new
+from penncloud.cli.backups._restore_offline import restore_offline
 from penncloud.cli.backups._restore_owner import (
     add_owner_options,
     check_owner_options,
     restore_owner,
 )
+from penncloud.cli.backups._restore_steps import accept_gaps, adopt_plan, naming_damage
 from penncloud.cli.backups._source import open_confirmations, shares_disk
 from penncloud.cli.backups._writers import Pause, running_writers, wait_until_serving
 from penncloud.cli.running import _configuration
@@ -43,8 +44,7 @@ from penncloud.deploy.data_directory import cloud_configuration as shared
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.rpc.errors import CallFailed
-from penncloud.services.backups.plan.state import Made, is_in_future
+from penncloud.services.backups.plan.state import StoredPlan, is_in_future
 from penncloud.services.backups.storage.access import (
     NOTHING_KNOWN,
     AccessCells,
@@ -52,16 +52,13 @@ from penncloud.services.backups.storage.access import (
     restore_with_plan,
 )
 from penncloud.services.backups.storage.contents import (
-    ContentsMissing,
-    describe_gaps,
     verify_backup,
 )
 from penncloud.services.backups.storage.create import get_cluster_id
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.legacy import has_old_servers, may_set_versions
-from penncloud.services.backups.storage.planned import made_of
-from penncloud.services.backups.storage.repository import Manifest, NoSuchBackup, Repository
+from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import (
     Target,
     check_data_version,
@@ -139,34 +136,44 @@ def run_restore(arguments: argparse.Namespace) -> int:
         is_new = _restore_new.is_new(arguments)
         if not is_new:
             get_cluster(arguments)  # Report a wrong option before the long check.
-        access = _verify(repository, manifest, progress, allow_missing=arguments.allow_missing)
-        restore = partial(
-            _restore, arguments, repository, manifest, progress, access, is_new=is_new
-        )
-        if not is_new:
-            return restore()
+            access = _verify(arguments, repository, manifest, progress)
+            return _restore(arguments, repository, manifest, progress, access, is_new=False)
+        is_offline = _restore_new.can_restore_offline(arguments) and not arguments.dry_run
+        # An offline restore has nothing to lose, so it checks the backup while it writes.
+        access = [] if is_offline else _verify(arguments, repository, manifest, progress)
         if arguments.dry_run:
             text = f"A new cloud starts in {arguments.data}, with the data of {manifest.name}."
             new_cloud = Consequence("change", "cloud", manifest.name, text)
             print_preview(Preview.of([new_cloud, NOTHING_KNOWN]), is_dry_run=True)
             return DONE
         arguments.replace = arguments.stop_frontends = True
-        given = [text.partition("=")[0].strip() for text in arguments.set or ()]
-        if not manifest.configuration:
-            progress.print(
-                "The backup has no configuration, so the cloud gets the default settings."
-            )
-        if not (manifest.configuration or arguments.domain):
-            ask = optional_input if sys.stdin.isatty() and sys.stdout.isatty() else None
+        setup = _setup_of_new_cloud(arguments, repository, manifest, progress)
+        job = arguments, repository, manifest, progress
+        with _restore_new.new_cloud(arguments, setup) as cloud:
+            if is_offline:
+                cloud.fill_offline(partial(restore_offline, *job))
+            else:
+                cloud.fill_running(partial(_restore, *job, access, is_new=True))
+        _report_withheld(setup, progress)
+        return DONE
+
+
+def _setup_of_new_cloud(
+    arguments: argparse.Namespace, repository: Repository, manifest: Manifest, progress: Progress
+) -> SavedSetup:
+    """Return the saved configuration. If there is none, add the mail domains to the arguments."""
+    given = [text.partition("=")[0].strip() for text in arguments.set or ()]
+    if not manifest.configuration:
+        progress.print("The backup has no configuration, so the cloud gets the default settings.")
+    if not (manifest.configuration or arguments.domain):
+        ask = optional_input if sys.stdin.isatty() and sys.stdout.isatty() else None
+        with naming_damage(manifest):
             arguments.domain, *others = _restore_new.choose_domains(
                 repository, manifest, progress.print, ask
             )
-            if others and _OTHER_DOMAINS not in given:
-                arguments.set = [*(arguments.set or ()), f"{_OTHER_DOMAINS}={json.dumps(others)}"]
-        setup = SavedSetup.parse(manifest.configuration).for_new_cloud(given)
-        _restore_new.restore_into_new_cloud(arguments, setup, restore)
-        _report_withheld(setup, progress)
-        return DONE
+        if others and _OTHER_DOMAINS not in given:
+            arguments.set = [*(arguments.set or ()), f"{_OTHER_DOMAINS}={json.dumps(others)}"]
+    return SavedSetup.parse(manifest.configuration).for_new_cloud(given)
 
 
 def _report_withheld(setup: SavedSetup, progress: Progress) -> None:
@@ -203,7 +210,7 @@ def _check_no_later_key(target: str, key_id: str, manifest: Manifest) -> None:
 
 
 def _verify(
-    repository: Repository, manifest: Manifest, progress: Progress, *, allow_missing: bool
+    arguments: argparse.Namespace, repository: Repository, manifest: Manifest, progress: Progress
 ) -> list[SavedCell]:
     """Verify the backup before anything is deleted: what it lacks may exist only in the cluster.
 
@@ -211,18 +218,10 @@ def _verify(
     """
     progress.print(f"Checking {manifest.name}")
     access = AccessCells(DECLARATIONS)
-    try:
+    with naming_damage(manifest):
         gaps = verify_backup(repository, manifest, DECLARATIONS, progress.show, [access.add])
-    except BackupDamaged as error:
-        raise BackupDamaged(
-            f"{manifest.name} is damaged: {error}\nNothing was changed. --name selects another backup."
-        ) from error
-    if gaps and not allow_missing:
-        raise ContentsMissing(
-            gaps, "Nothing was changed. To restore everything else, use --allow-missing."
-        )
     if gaps:
-        progress.print(describe_gaps(gaps))
+        accept_gaps(progress, gaps, allow_missing=arguments.allow_missing)
     return access.found
 
 
@@ -379,31 +378,11 @@ async def _adopt_plan(
     manifest: Manifest,
     progress: Progress,
 ) -> None:
-    saved = manifest.plan
-    if saved is not None and (await cloud.backup_plans.read())[0] is None:
-        try:
-            async with open_confirmations(arguments, cloud) as confirmations:
-                saved = await confirmations.confirm_restored(saved, plan_target(arguments.target))
-        except (CallFailed, ConfigurationError) as error:
-            progress.print(f"The plan of backups is not confirmed: {error}")
-    is_adopted = await cloud.backup_plans.adopt(saved)
-    stored, state = await cloud.backup_plans.read()
-    if is_adopted or state.latest is None:
-        is_shared = await shares_disk(arguments, cloud.environment, plan_target(arguments.target))
-        made = made_of(repository, manifest, is_shared)
-        await cloud.backup_plans.record_backup(made)
-        if is_adopted and stored is not None and stored.plan.target == made.target:
-            await cloud.backup_plans.record_kept(stored, _backups_in(repository, is_shared))
-    if is_adopted:
-        progress.print(
-            "Automatic backups are paused, because the original cloud may still make them."
-            " To continue them here: penncloud backup-plan resume"
-        )
+    target = plan_target(arguments.target)
 
+    async def confirm(saved: StoredPlan) -> StoredPlan:
+        async with open_confirmations(arguments, cloud) as confirmations:
+            return await confirmations.confirm_restored(saved, target)
 
-def _backups_in(repository: Repository, is_on_data_disk: bool | None) -> list[Made]:
-    found = []
-    for name in repository.names():
-        with suppress(BackupDamaged, NoSuchBackup):
-            found.append(made_of(repository, repository.manifest(name), is_on_data_disk))
-    return found
+    is_shared = partial(shares_disk, arguments, cloud.environment, target)
+    await adopt_plan(cloud, repository, manifest, progress, confirm=confirm, shares_disk=is_shared)

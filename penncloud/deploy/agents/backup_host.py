@@ -100,6 +100,14 @@ class BackupHost:
             return True
         return False if answers == {False} else None
 
+    def shares_disk_with_all(self, target: str) -> bool | None:
+        """Like `shares_disk`, for a cloud whose servers are all in the data directory and need not run."""
+        assert self.layout is not None
+        address = parse_target(target)
+        if is_bucket(address):
+            return self.shares_disk(target, ClusterView([], [], []))
+        return Devices().share_disk(str(self.layout.root), expanduser(address))
+
     def _data_of(self, server: str) -> str:
         """Return the data directory of a server, or "" if it is not known to be on this machine."""
         if self.layout is not None:

@@ -2,6 +2,7 @@
 
 DIR/LOCK            locked by the agent; contains its pid
 DIR/RESTORING/      exists until `penncloud restore` has made a new cloud here, and is locked while it runs
+DIR/RESTORING/tables/  exists while a restore writes the servers' files; nothing may start then
 DIR/JOINING         secret of `penncloud join`, until it has written the whole configuration
 DIR/WITHDRAWN       locked by a command while the machine is going away (`serving`)
 DIR/INSTALLATION    where `penncloud upgrade` finds its journal while the machine is stopped
@@ -48,6 +49,10 @@ class Layout:
     @property
     def restoring(self) -> Path:
         return self.root / "RESTORING"
+
+    @property
+    def unfinished_tables(self) -> Path:
+        return self.restoring / "tables"
 
     @property
     def joining(self) -> Path:

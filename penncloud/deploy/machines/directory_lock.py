@@ -22,6 +22,11 @@ from penncloud.platform.errors import ConfigurationError, DirectoryLocked
 def lock_directory(layout: Layout) -> DirectoryLock:
     """Create and lock the data directory. Raises ConfigurationError if a cluster is running in it."""
     require_member(layout)
+    if os.path.exists(layout.unfinished_tables):
+        raise ConfigurationError(
+            f"`penncloud restore` has not finished in {layout.root}, so it has no cloud yet. If it was"
+            " interrupted, run the same command again"
+        )
     _require_disk(layout)
     layout.create()
     _end_interrupted_restore(layout)

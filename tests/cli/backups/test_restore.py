@@ -2,7 +2,6 @@
 
 import contextlib
 import io
-import subprocess
 import time
 from pathlib import Path
 from types import SimpleNamespace
@@ -12,18 +11,16 @@ from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 
-from penncloud.cli._main import parser
 from penncloud.cli.running import _configuration
-from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.machines.directory_lock import lock_directory
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cluster.configuration import RECORD, ConfigurationReport
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NodeInfo
 from penncloud.store.coordinator.cluster_records import ClusterRecord
+from tests.cli.backups.offline import OfflineCase
 from tests.cli.command_case import CommandCase
 from tests.harness.memory_directory import MemoryDirectory
-from tests.services.backups.case import BackupTestCase
 
 NOT_STARTED = (
     "`penncloud up` has failed:\nthe port is in use\n"
@@ -31,29 +28,26 @@ NOT_STARTED = (
 )
 
 
-class NewCloudTests(BackupTestCase):
+class NewCloudTests(OfflineCase):
+    start_error = "the port is in use"
+
     def setUp(self):
         super().setUp()
         self.fill()
         self.first = self.save()
-        self.layout = Layout.at(self.mktemp())
-        self.patch(subprocess, "run", self.fail_to_start)
-
-    def fail_to_start(self, command, **_):
-        if "up" not in command:
-            return subprocess.CompletedProcess(command, 0, "")
-        lock_directory(self.layout).release()
-        return subprocess.CompletedProcess(command, 1, "the port is in use")
 
     def error(self, *options):
-        command = ["restore", str(self.directory), f"--data={self.layout.root}", *options]
-        parsed = parser().parse_args(command)
-        with contextlib.redirect_stdout(io.StringIO()):
-            return str(self.assertRaises(PennCloudError, parsed.run, parsed))
+        return str(self.assertRaises(PennCloudError, self.restore, *options))
+
+    def test_database_is_filled_through_a_running_cloud(self):
+        self.assertEqual(self.error("--set=store.url=postgresql:///cloud"), NOT_STARTED)
+        self.assertEqual(self.commands, ["up", "down"])
+        self.assertEqual(list(self.layout.root.glob("storage-*")), [])
 
     def test_failed_restore_begins_again_until_somebody_uses_the_cloud(self):
-        for _ in range(2):
-            self.assertEqual(self.error("--single"), NOT_STARTED)
+        self.assertIn("The data is restored", self.error("--single"))
+        # That cloud may have served, so its revocations count.
+        self.assertEqual(self.error("--single"), NOT_STARTED)
         lock_directory(self.layout).release()
         self.assertIn("only for a new cloud", self.error("--single"))
 
@@ -61,7 +55,7 @@ class NewCloudTests(BackupTestCase):
         self.now = time.time() + 400 * 86400
         future = self.save()
         self.assertIn(f"{future.name} is dated in the future", self.error())
-        self.assertEqual(self.error(f"--name={future.name}"), NOT_STARTED)
+        self.assertIn("The data is restored", self.error(f"--name={future.name}"))
 
 
 class SettingsTests(CommandCase):

@@ -124,7 +124,9 @@ class BackupTestCase(SynchronousTestCase):
         for number in range(40):
             self.put(b"row%d" % (number % 13), b"col%d" % number, VALUES[number % len(VALUES)])
 
-    def save(self, snapshot: MemorySnapshot | None = None, cluster: str = "c1") -> Manifest:
+    def save(
+        self, snapshot: MemorySnapshot | None = None, cluster: str = "c1", **options: Any
+    ) -> Manifest:
         self.now += 60
         snapshot = snapshot or MemorySnapshot(self.table, 3)
         made = self.run_now(
@@ -135,6 +137,7 @@ class BackupTestCase(SynchronousTestCase):
                 cluster,
                 self.messages.append,
                 features=DECLARATIONS,
+                **options,
             )
         )
         assert isinstance(made, Manifest)

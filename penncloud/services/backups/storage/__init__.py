@@ -10,8 +10,9 @@
 - `scratch`: cells that may not fit into memory
 - `create`: write a backup
 - `planned`: follow the plan of automatic backups
-- `restore`: write the cells of a backup into a cluster
+- `restore`: write the cells of a backup into a running cluster
 - `writing`: send those cells in batches
+- `ingestion`: write them as the tables of a cluster that does not run yet
 - `access`: find what was revoked since a backup, so that a restore keeps it revoked
 - `one_owner`: restore the data of one user or group
 - `trial_table`: a table that keeps the writes of a dry run to itself

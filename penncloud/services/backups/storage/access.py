@@ -193,11 +193,17 @@ async def restore_with_plan(
         kept_rows=plan.kept_rows,
         has_journal=True,
     )
-    for each in dict.fromkeys(plan.consequences):
-        await audit.record(actor, f"restore: {each.kind}", each.text)
-    await audit.record(actor, "restore backup", manifest.name)
+    await audit_restore(audit, actor, manifest, plan.consequences)
     await row.mutate([UNFINISHED.delete(), JOURNAL_OF.delete()])
     await row.delete_all(JOURNAL)
+
+
+async def audit_restore(
+    audit: AuditLog, actor: str, manifest: Manifest, consequences: Iterable[Consequence]
+) -> None:
+    for each in dict.fromkeys(consequences):
+        await audit.record(actor, f"restore: {each.kind}", each.text)
+    await audit.record(actor, "restore backup", manifest.name)
 
 
 async def _read_present(target: Target, rules: _Rules) -> tuple[_Cells, list[Consequence]]:

@@ -56,6 +56,7 @@ from penncloud.services.backups.storage.layers import (
     LayerReader,
     LayerWriter,
     PackedValue,
+    Run,
     SavedCell,
     Stack,
     checksum,
@@ -69,6 +70,8 @@ from penncloud.services.backups.storage.legacy import (
 )
 from penncloud.store.lsm import keys
 from penncloud.store.lsm.history import History
+from penncloud.store.lsm.merging import merged_runs
+from penncloud.store.lsm.tablet import ScannedCell
 from penncloud.store.server.backup_messages import SnapshotCell
 
 # Smaller values are stored with their cells.
@@ -189,6 +192,11 @@ class Digest:
     def add_values(self, cells: Cells, values: Iterable[bytes]) -> None:
         self.add_hashes(cells, [sha256(x).digest() if x else _EMPTY_HASH for x in values])
 
+    def add_scanned(self, cells: Sequence[ScannedCell]) -> None:
+        self.add_values(
+            [SavedCell(c.row, c.col, 0, c.size_bytes) for c in cells], [c.value for c in cells]
+        )
+
     def hex(self) -> str:
         return f"{self._sum % 2**256:064x}"
 
@@ -220,7 +228,7 @@ class Totals(Digest):
 
 
 class SavedCells:
-    """Looks up individual cells in the indexed tablets of a backup. Raises BackupDamaged."""
+    """Reads the cells in the indexed tablets of a backup. Raises BackupDamaged."""
 
     def __init__(self, files: Files, tablets: Sequence[SavedTablet]) -> None:
         self._files = files
@@ -233,6 +241,12 @@ class SavedCells:
     def stack(self, tablet: SavedTablet) -> Stack:
         layers = list(find_layers(self._files, tablet.layer or "", tablet.index))
         return Stack(self._reader, layers, tablet.lo, tablet.hi)
+
+    def runs(self) -> Iterator[Run]:
+        """Yield all cells in sorted batches, which are not empty."""
+        in_order = chain.from_iterable(self.stack(each).runs() for each in self._tablets)
+        sources = [in_order, *(self.stack(each).runs() for each in self._chunks)]
+        return merged_runs([filter(None, each) for each in sources])
 
     def get(self, row: bytes, col: bytes) -> SavedCell | None:
         key = keys.pack(row, col)
@@ -432,7 +446,15 @@ class Repository:
     def with_values(self, manifest: Manifest) -> Iterator[tuple[list[SavedCell], list[bytes]]]:
         """Yield all cells in lists, with their values, in no particular order. Raises BackupDamaged."""
         for cells in self._cells_by_pack(manifest):
-            yield cells, [c.value if c.packed is None else self.value(c) for c in cells]
+            yield cells, self.values(cells)
+
+    def values(self, cells: Sequence[SavedCell]) -> list[bytes]:
+        """Return the values of cells. They are read pack by pack. Raises BackupDamaged."""
+        values = [cell.value for cell in cells]
+        places = [(c.packed.pack, c.packed.offset, at) for at, c in enumerate(cells) if c.packed]
+        for _, _, at in sorted(places):
+            values[at] = self.value(cells[at])
+        return values
 
     def value(self, cell: SavedCell) -> bytes:
         """Return the value of a cell. Raises BackupDamaged."""

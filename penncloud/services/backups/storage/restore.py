@@ -1,4 +1,4 @@
-"""Restoring a backup into a cluster of any size.
+"""Restoring a backup into a running cluster of any size. `ingestion` serves one that does not run yet.
 
 The steps are: delete the contents of the cluster, prepare its tablets, write all cells, read everything and
 compare the digest.
@@ -126,7 +126,7 @@ async def restore_backup(
     substitutes = substitutes or {}
     await _write_substitutes(target, substitutes)
     digest = Digest()  # of the backup's cells that are not written
-    owned = _OwnedRows(target.features)
+    owned = OwnedRows(target.features)
     writer = target.writer()
     special_rows = {*kept_rows, *(row for row, _ in substitutes)}
     written_bytes = 0
@@ -149,23 +149,26 @@ async def restore_backup(
     await _verify(manifest, target, substitutes, kept_rows, digest)
     # The moment of the backup can be in the middle of a conversion or a job.
     await versions.start_over(begun)
-    for row, feature in owned.features.items():
-        await feature.repair_restored(row)
+    await owned.repair()
 
 
-class _OwnedRows:
-    """Collects the rows that features repair. `features` has the feature of each."""
+class OwnedRows:
+    """Collects the rows that features repair after a restore."""
 
     def __init__(self, features: Sequence[Feature]) -> None:
-        self.features: dict[bytes, Feature] = {}
+        self._features: dict[bytes, Feature] = {}
         self._all = features
         kinds = [kind for feature in features for kind in feature.rows if kind.is_owned]
         self._prefixes = tuple(kind.pattern.partition("{")[0].encode() for kind in kinds)
 
     def add(self, cells: Sequence[SavedCell]) -> None:
         for row in dict.fromkeys(cell.row for cell in cells):
-            if row.startswith(self._prefixes) and row not in self.features:
-                self.features.update((row, each) for each in self._all if each.has_owned_row(row))
+            if row.startswith(self._prefixes) and row not in self._features:
+                self._features.update((row, each) for each in self._all if each.has_owned_row(row))
+
+    async def repair(self) -> None:
+        for row, feature in self._features.items():
+            await feature.repair_restored(row)
 
 
 def check_data_version(
@@ -360,6 +363,8 @@ async def _verify(
             f" {manifest.cells:,} cells with {manifest.bytes:,} bytes, or their contents differ;"
             " check that frontends and mail servers are stopped"
         )
-    target.report(
-        f"verified: {digest.cells:,} cells, {digest.bytes:,} bytes, digest {digest.hex()[:16]}"
-    )
+    target.report(describe_verified(digest))
+
+
+def describe_verified(digest: Digest) -> str:
+    return f"verified: {digest.cells:,} cells, {digest.bytes:,} bytes, digest {digest.hex()[:16]}"

@@ -1,0 +1,100 @@
+"""Writes a backup into the directories of a new cloud's servers, before they start for the first time."""
+
+from __future__ import annotations
+
+import argparse
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from penncloud.cli._backup_target import plan_target
+from penncloud.cli._command import DONE, actor
+from penncloud.cli._connector import connector_of
+from penncloud.cli._preview import print_preview
+from penncloud.cli._progress import Progress
+from penncloud.cli.backups._restore_steps import accept_gaps, adopt_plan, naming_damage
+from penncloud.deploy.agents.backup_host import BackupHost
+from penncloud.deploy.data_directory.configuration import read_cluster
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.topology import Topology
+from penncloud.platform.config import Coordinator, Storage, read_file, section
+from penncloud.platform.disks.real_disk import RealDisk
+from penncloud.platform.environment import Environment
+from penncloud.rpc.registration import DATA_VERSION, identity
+from penncloud.services.backups.plan.confirmations import Confirmations
+from penncloud.services.backups.plan.state import StoredPlan
+from penncloud.services.backups.storage.access import NOTHING_KNOWN, audit_restore
+from penncloud.services.backups.storage.ingestion import Ingestion
+from penncloud.services.backups.storage.repository import Manifest, Repository
+from penncloud.services.base.consequences import Preview
+from penncloud.services.cloud import Cloud
+from penncloud.store.offline.servers import NewCluster
+from penncloud.store.offline.table import new_table
+
+
+def restore_offline(
+    arguments: argparse.Namespace,
+    repository: Repository,
+    manifest: Manifest,
+    progress: Progress,
+    topology: Topology,
+) -> None:
+    """Restore into a data directory that has only its configuration and `Layout.unfinished_tables`."""
+    layout = Layout.at(arguments.data)
+    cluster = read_cluster(layout)
+    storages = [_storage_section(layout.configuration(x.id)) for x in topology.of("storage")]
+    path = str(layout.first_configuration("coordinator"))
+    initial_tablets = section(Coordinator, read_file(path)["coordinator"], path).initial_tablets
+    identities = [identity("storage", x, x.port, 0, data_version=DATA_VERSION) for x in storages]
+    on_gaps = partial(accept_gaps, progress, allow_missing=arguments.allow_missing)
+
+    async def finish(cloud: Cloud, servers: NewCluster) -> None:
+        print_preview(Preview.of([NOTHING_KNOWN]), is_dry_run=False)
+        await audit_restore(cloud.audit, actor(), manifest, [NOTHING_KNOWN])
+        target = plan_target(arguments.target)
+        confirmations = Confirmations(cloud.backup_plans, servers.records, _can_hide)
+
+        async def shares_disk() -> bool | None:
+            return BackupHost(cluster, layout).shares_disk_with_all(target)
+
+        confirm = partial(confirmations.confirm_restored, target=target)
+        await adopt_plan(
+            cloud, repository, manifest, progress, confirm=confirm, shares_disk=shares_disk
+        )
+
+    async def run(environment: Environment) -> int:
+        servers = NewCluster(
+            environment.reactor,
+            layout.root,
+            [replace(each, machine=cluster.machine) for each in identities],
+            [each.id for each in topology.of("coordinator")],
+            cluster.replication_factor,
+        )
+        disk = RealDisk(str(layout.unfinished_tables), environment.reactor)
+        try:
+            async with new_table(environment, disk, storages[0]) as table:
+                cloud = Cloud(table, environment, cluster)
+                ingestion = Ingestion(
+                    repository, manifest, cloud.features, progress.print, progress.show, on_gaps
+                )
+                with naming_damage(manifest):
+                    await ingestion.run(table, initial_tablets, environment.now())
+                await finish(cloud, servers)
+        finally:
+            await disk.close()
+        await servers.write(layout.unfinished_tables)
+        return DONE
+
+    progress.print(f"Checking and restoring {manifest.name}")
+    connector_of(arguments).run(run)
+    progress.print(f"Restored {manifest.name}")
+
+
+def _storage_section(path: Path) -> Storage:
+    return section(Storage, read_file(str(path))["storage"], str(path))
+
+
+async def _can_hide(_: StoredPlan) -> bool:
+    """Return True: all servers have this release, so no agent needs the plan's secrets in the table."""
+    return True

@@ -1,0 +1,76 @@
+"""The steps that a restore into a running cloud shares with one into the files of a new cloud."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+
+from penncloud.cli._progress import Progress
+from penncloud.platform.errors import ConfigurationError
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.backups.plan.state import Made, StoredPlan
+from penncloud.services.backups.storage.contents import ContentsMissing, Gap, describe_gaps
+from penncloud.services.backups.storage.files import BackupDamaged
+from penncloud.services.backups.storage.layers import CellName
+from penncloud.services.backups.storage.planned import made_of
+from penncloud.services.backups.storage.repository import Manifest, NoSuchBackup, Repository
+from penncloud.services.cloud import Cloud
+
+
+@contextmanager
+def naming_damage(manifest: Manifest) -> Iterator[None]:
+    """Add the backup's name and advice to BackupDamaged."""
+    try:
+        yield
+    except BackupDamaged as error:
+        raise BackupDamaged(
+            f"{manifest.name} is damaged: {error}\nNothing was changed. --name selects another backup."
+        ) from error
+
+
+def accept_gaps(progress: Progress, gaps: dict[CellName, Gap], *, allow_missing: bool) -> None:
+    """Report the contents that a backup lacks. Raises ContentsMissing unless that is allowed."""
+    if not allow_missing:
+        raise ContentsMissing(
+            gaps, "Nothing was changed. To restore everything else, use --allow-missing."
+        )
+    progress.print(describe_gaps(gaps))
+
+
+async def adopt_plan(
+    cloud: Cloud,
+    repository: Repository,
+    manifest: Manifest,
+    progress: Progress,
+    *,
+    confirm: Callable[[StoredPlan], Awaitable[StoredPlan]],
+    shares_disk: Callable[[], Awaitable[bool | None]],
+) -> None:
+    """Give a cloud without a plan of backups the saved one, and record the backups that it has."""
+    saved = manifest.plan
+    if saved is not None and (await cloud.backup_plans.read())[0] is None:
+        try:
+            saved = await confirm(saved)
+        except (CallFailed, ConfigurationError) as error:
+            progress.print(f"The plan of backups is not confirmed: {error}")
+    is_adopted = await cloud.backup_plans.adopt(saved)
+    stored, state = await cloud.backup_plans.read()
+    if is_adopted or state.latest is None:
+        is_shared = await shares_disk()
+        made = made_of(repository, manifest, is_shared)
+        await cloud.backup_plans.record_backup(made)
+        if is_adopted and stored is not None and stored.plan.target == made.target:
+            await cloud.backup_plans.record_kept(stored, _backups_in(repository, is_shared))
+    if is_adopted:
+        progress.print(
+            "Automatic backups are paused, because the original cloud may still make them."
+            " To continue them here: penncloud backup-plan resume"
+        )
+
+
+def _backups_in(repository: Repository, is_on_data_disk: bool | None) -> list[Made]:
+    found = []
+    for name in repository.names():
+        with suppress(BackupDamaged, NoSuchBackup):
+            found.append(made_of(repository, repository.manifest(name), is_on_data_disk))
+    return found
