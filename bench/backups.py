@@ -4,8 +4,10 @@
     python -m bench.backups CORPUS --messages 332000 --keep DIR
 
 `bench.corpus` says where to get CORPUS. Both programs encrypt and compress, and have their default settings.
-A cost includes the servers and the command. Our restore begins with an empty directory, and ends when the new
-cloud serves. Both results are compared with the corpus; the exit code is 1 if one differs.
+A cost includes the servers and the command. Our restore begins with an empty directory. It syncs its files,
+reads them back, checks that no message lacks its content, and ends when the new cloud serves. restic
+only writes files, so it is also measured with --verify, which reads them back. Afterwards, both results are
+compared with the corpus; the exit code is 1 if one differs.
 
 With --keep, later runs use the same cloud and files. Give them the same sizes. With --code, an earlier commit
 that knows the same data version makes the backup and restores it.
@@ -42,6 +44,7 @@ _USER: Final = history.user_name(0)
 _MESSAGES_PER_IMPORT: Final = 50_000
 _FILES_PER_FOLDER: Final = 10_000
 _COMPARED_MESSAGES: Final = 100
+_VERIFIED: Final = "restore, restic with --verify"
 
 Costs = Iterator[tuple[str, Cost]]
 
@@ -131,14 +134,15 @@ def _measure_penncloud(
     finally:
         machine.lose_power()
     yield "restore", cost
+    yield _VERIFIED, cost
 
 
 def _measure_restore(code: Revision, machine: Machine, arguments: list[str]) -> Cost:
-    """Return the cost of the command, of the cloud that it stops again, and of the one that it leaves."""
+    """Return the cost of the command, and of the cloud that it leaves running."""
     left: list[int] = []
     with adopting_orphans(), measured(left.copy) as cost:
         code.penncloud(machine, arguments, LIMIT_S)
-        # The first cloud counts as a command once this process has waited for it.
+        # Earlier commits also run a temporary cloud. It counts once this process has waited for it.
         with suppress(ChildProcessError):
             while os.waitpid(-1, os.WNOHANG)[0]:
                 pass
@@ -201,6 +205,7 @@ def _measure_restic(files: Path, results: Path, corpus: Corpus, numbers: range) 
     restic("init")
     yield "backup", restic("backup", ".")
     yield "restore", restic("restore", "latest", f"--target={results / 'files'}")
+    yield _VERIFIED, restic("restore", "latest", "--verify", f"--target={results / 'verified'}")
     for number in _sample(numbers):
         if (results / "files" / _file_of(number)).read_bytes() != corpus.message(number):
             sys.exit(f"restic's message {number} differs")
