@@ -21,6 +21,7 @@ from penncloud.deploy.data_directory.topology import Topology
 from penncloud.platform.config import Coordinator, Storage, read_file, section
 from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.environment import Environment
+from penncloud.platform.errors import DiskFull
 from penncloud.rpc.registration import DATA_VERSION, identity
 from penncloud.services.backups.plan.confirmations import Confirmations
 from penncloud.services.backups.plan.state import StoredPlan
@@ -87,7 +88,10 @@ def restore_offline(
         return DONE
 
     progress.print(f"Checking and restoring {manifest.name}")
-    connector_of(arguments).run(run)
+    try:
+        connector_of(arguments).run(run)
+    except DiskFull as error:
+        raise DiskFull(f"{layout.root} has not enough space for {manifest.name}") from error
     progress.print(f"Restored {manifest.name}")
 
 
