@@ -61,7 +61,13 @@ def restore_offline(
 
         confirm = partial(confirmations.confirm_restored, target=target)
         await adopt_plan(
-            cloud, repository, manifest, progress, confirm=confirm, shares_disk=shares_disk
+            cloud,
+            repository,
+            manifest,
+            progress,
+            confirm=confirm,
+            shares_disk=shares_disk,
+            only_machine=cluster.machine,
         )
 
     async def run(environment: Environment) -> int:

@@ -45,6 +45,7 @@ async def adopt_plan(
     *,
     confirm: Callable[[StoredPlan], Awaitable[StoredPlan]],
     shares_disk: Callable[[], Awaitable[bool | None]],
+    only_machine: str = "",
 ) -> None:
     """Give a cloud without a plan of backups the saved one, and record the backups that it has."""
     saved = manifest.plan
@@ -53,7 +54,7 @@ async def adopt_plan(
             saved = await confirm(saved)
         except (CallFailed, ConfigurationError) as error:
             progress.print(f"The plan of backups is not confirmed: {error}")
-    is_adopted = await cloud.backup_plans.adopt(saved)
+    is_adopted = await cloud.backup_plans.adopt(saved, only_machine)
     stored, state = await cloud.backup_plans.read()
     if is_adopted or state.latest is None:
         is_shared = await shares_disk()

@@ -6,9 +6,11 @@ import threading
 from pathlib import Path
 
 from attrs import evolve
+from msgspec.json import decode
 from msgspec.structs import replace
 from twisted.internet.task import Clock
 
+from penncloud.cli._backup_target import read_key
 from penncloud.cli._command import actor
 from penncloud.deploy.data_directory.configuration import read_topology
 from penncloud.deploy.data_directory.layout import Layout
@@ -17,7 +19,8 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.registration import DATA_VERSION
-from penncloud.services.backups.plan.state import STATE
+from penncloud.services.backups.plan.confirmations import RECORD as CONFIRMED
+from penncloud.services.backups.plan.state import STATE, StoredPlan
 from penncloud.services.backups.storage.access import plan_access, restore_with_plan
 from penncloud.services.backups.storage.contents import ContentsMissing
 from penncloud.services.backups.storage.files import BackupDamaged
@@ -112,6 +115,18 @@ class ServersTests(OfflineCase):
         files = self.layout.root.glob("storage-*/lsm/*/*")
         self.assertEqual({each.stat().st_nlink for each in files}, {1})
         self.assertEqual(self.commands, ["up"])
+
+    def test_coordinators_get_the_recovery_key_and_the_table_gets_a_paused_plan(self):
+        directory = Path(self.mktemp()).absolute()
+        shutil.unpack_archive(RELEASES / "0.7.tar.xz", directory)
+        key_file = directory / "recovery-key.txt"
+        self.restore("--single", f"--key-file={key_file}", target=directory / "encrypted")
+        stored, _ = inspect(RealDisk(str(self.layout.data("coordinator-1")), None))
+        record = decode_state(stored.snapshot.data).records[CONFIRMED].value
+        self.assertEqual(decode(record, type=StoredPlan).key, read_key(str(key_file)))
+        in_table = decode(self.values_of("storage-1")[BACKUP_ROW, b"plan"], type=StoredPlan)
+        self.assertEqual((in_table.has_key, in_table.plan.paused), (False, True))
+        self.assertEqual(in_table.plan.machine, "machine-1")
 
 
 class ChecksTests(OfflineCase):

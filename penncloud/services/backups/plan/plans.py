@@ -235,17 +235,20 @@ class BackupPlans(BackupSetup):
         """Add to the audit log that a command has printed a recovery key."""
         await self._common.audit.record(actor, "show recovery key", key.id)
 
-    async def adopt(self, saved: StoredPlan | None) -> bool:
+    async def adopt(self, saved: StoredPlan | None, only_machine: str = "") -> bool:
         """After a restore, take the backup's plan if the cloud has none, and return whether it was taken.
 
         It is paused, because the cloud that has made the backup may still be writing to the target.
+        `only_machine` names the machine of a cloud that does not run yet.
         """
         is_new = saved is not None and (await self.read())[0] is None
         if saved is not None and is_new:
             plan = replace(saved.plan, paused=True)
             # The machines of another cloud have other names. With only one, there is no choice.
-            if plan.machine and len(machines := await self.machines()) == 1:
-                plan = replace(plan, machine=machines[0])
+            if plan.machine:
+                machines = [only_machine] if only_machine else await self.machines()
+                if len(machines) == 1:
+                    plan = replace(plan, machine=machines[0])
             paused = replace(saved, plan=plan)
             await self._change(lambda cells: _Cells(cells.stored or paused, cells.state))
         await self._common.jobs.cancel(BACKUP)
