@@ -83,7 +83,12 @@ def restore_offline(
             async with new_table(environment, disk, storages[0]) as table:
                 cloud = Cloud(table, environment, cluster)
                 ingestion = Ingestion(
-                    repository, manifest, cloud.features, progress.print, progress.show, on_gaps
+                    repository,
+                    manifest,
+                    cloud.features,
+                    report=progress.print,
+                    progress=progress.show,
+                    on_gaps=on_gaps,
                 )
                 with naming_damage(manifest):
                     await ingestion.run(table, initial_tablets, environment.now())

@@ -110,7 +110,15 @@ class OfflineTable(ReadMethods, MutationMethods):
             version = self._versions[tablet - 1] + 1
             decision = decide(request, read, version)
             if isinstance(decision.reply, Ok):
-                entry = Entry(tablet, version, EPOCH, b"", 0, decision.effects, b"")
+                entry = Entry(
+                    tablet=tablet,
+                    version=version,
+                    entry_epoch=EPOCH,
+                    client=b"",
+                    seq=0,
+                    effects=decision.effects,
+                    result=b"",
+                )
                 await self._engine.append([entry])
                 self._engine.commit(tablet, version)
                 self._versions[tablet - 1] = version

@@ -129,7 +129,7 @@ def _tablets(manifest: Manifest, initial_count: int) -> Iterator[Tablet]:
     waiting = even_ranges(initial_count)[::-1]
     while waiting:
         lo, hi = waiting.pop()
-        tablet = Tablet(0, lo, hi, 0, "", ())
+        tablet = Tablet(id=0, lo=lo, hi=hi, epoch=0, primary="", members=())
         at = split_point(manifest, tablet)
         if at is None:
             yield tablet
@@ -140,7 +140,7 @@ def _tablets(manifest: Manifest, initial_count: int) -> Iterator[Tablet]:
 def _sorted_runs(
     repository: Repository, manifest: Manifest, scratch: Scratch[SavedCell]
 ) -> Iterator[Run]:
-    """Return all cells of a backup in order. Those of 0.5 and before are sorted in `scratch`."""
+    """Return all cells of a backup in order. Those without an index are sorted in `scratch`."""
     unsorted = [each for each in manifest.tablets if each.index is None]
     for cells in chunks(repository.all_cells(manifest.name, unsorted)):
         scratch.add(zip(keys_of(cells), cells, strict=True))
