@@ -1,12 +1,14 @@
 """A cache in memory that the workers of a frontend share, for results that all of them should know.
 
-There are no locks. An entry that is read while it is written fails its checksum, and counts as missing.
+The cache has no locks. An entry that is read while it is written fails its checksum, and counts as missing.
 """
 
 from __future__ import annotations
 
+import fcntl
 import mmap
 import os
+import weakref
 from collections.abc import Hashable
 from hashlib import blake2s
 from typing import Final, Generic, TypeVar
@@ -25,6 +27,8 @@ _FREE: Final = bytes(_ID_BYTES)
 SLOTS: Final = 32_768
 # A key can be in so many consecutive slots.
 _WAYS: Final = 8
+# Fewer than the eight bytes of a signed file offset.
+_OFFSET_BYTES: Final = 7
 
 _K = TypeVar("_K", bound=Hashable)
 _V = TypeVar("_V")
@@ -44,6 +48,24 @@ class SharedMemory:
     def __init__(self, descriptor: int) -> None:
         self.content = mmap.mmap(descriptor, 0)
         self.key = self.content[:_KEY_BYTES]
+        self._descriptor = os.dup(descriptor)
+        weakref.finalize(self, os.close, self._descriptor)
+
+    def try_lock(self, key: Hashable) -> bool:
+        """Lock a key unless another process has locked it. The kernel unlocks it if this process dies."""
+        try:
+            fcntl.lockf(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, self._lock_offset(key))
+        except (BlockingIOError, PermissionError):
+            return False
+        return True
+
+    def unlock(self, key: Hashable) -> None:
+        fcntl.lockf(self._descriptor, fcntl.LOCK_UN, 1, self._lock_offset(key))
+
+    def _lock_offset(self, key: Hashable) -> int:
+        """Return the byte that stands for a key. It can be beyond the end of the file, see fcntl(2)."""
+        digest = blake2s(msgspec.msgpack.encode(key), key=self.key, digest_size=_OFFSET_BYTES)
+        return int.from_bytes(digest.digest())
 
 
 class SharedCache(Generic[_K, _V]):

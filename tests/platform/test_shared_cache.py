@@ -1,5 +1,7 @@
 import math
 import os
+import subprocess
+import sys
 
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -42,3 +44,31 @@ class SharedCacheTests(SynchronousTestCase):
         self.memory.content[32:] = b"\xff" * (len(self.memory.content) - 32)
         self.first.put("ann", 1.0)
         self.assertEqual(self.second.get("ann"), 1.0)
+
+
+_HOLDER = """
+import sys
+from penncloud.platform.shared_cache import SharedMemory
+memory = SharedMemory(int(sys.argv[1]))
+print(memory.try_lock("ann"), flush=True)
+sys.stdin.read()
+"""
+
+
+class LockTests(SynchronousTestCase):
+    def test_lock_excludes_other_processes_until_it_is_unlocked_or_its_holder_dies(self):
+        descriptor = create_shared_memory()
+        self.addCleanup(os.close, descriptor)
+        memory = SharedMemory(descriptor)
+        self.assertTrue(memory.try_lock("ann"))
+        memory.unlock("ann")
+        with subprocess.Popen(
+            [sys.executable, "-c", _HOLDER, str(descriptor)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            pass_fds=[descriptor],
+        ) as holder:
+            self.assertEqual(holder.stdout.readline(), b"True\n")
+            self.assertEqual([memory.try_lock(key) for key in ("ann", "bob")], [False, True])
+            holder.kill()
+        self.assertTrue(memory.try_lock("ann"))

@@ -12,8 +12,10 @@ from typing import Any, Final, ParamSpec, TypeVar
 from twisted.internet.defer import Deferred, DeferredList, DeferredSemaphore, succeed
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.interfaces import IReactorTime
+from twisted.internet.task import deferLater
 from twisted.python.failure import Failure
 
+from penncloud.platform.environment import Environment
 from penncloud.store.table import Conflict, Unavailable
 
 _P = ParamSpec("_P")
@@ -25,6 +27,7 @@ _U = TypeVar("_U")
 _MAX_ATTEMPTS: Final = 64
 MAX_LOCK_WAIT_S: Final = 30.0
 MAX_LOCK_QUEUE: Final = 1000
+_LOCK_POLL_S: Final = 0.01
 
 
 def retry_on_conflict(
@@ -135,6 +138,29 @@ class KeyedLock:
             if not queued:
                 del self._queues[key]
             ended.callback(None)
+
+
+@contextlib.asynccontextmanager
+async def exclude_other_workers(
+    environment: Environment, *key: Hashable, max_wait_s: float = MAX_LOCK_WAIT_S
+) -> AsyncIterator[None]:
+    """Extend an in-process lock, which the caller holds for `key`, to all workers of the frontend.
+
+    Outside a worker, this does nothing. Raises Unavailable.
+    """
+    memory, clock = environment.shared_memory, environment.reactor
+    if memory is None:
+        yield
+        return
+    deadline = clock.seconds() + max_wait_s
+    while not memory.try_lock(key):
+        if clock.seconds() >= deadline:
+            raise Unavailable("another worker is still busy with an earlier request")
+        await deferLater(clock, _LOCK_POLL_S)
+    try:
+        yield
+    finally:
+        memory.unlock(key)
 
 
 class TaskPool:

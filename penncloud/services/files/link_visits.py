@@ -6,6 +6,7 @@ import hmac
 from typing import Final
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
+from penncloud.services.base.concurrency import KeyedLock, exclude_other_workers
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.service import Files
@@ -23,7 +24,9 @@ class LinkPasswords:
     """
 
     def __init__(self, common: Common) -> None:
+        self._environment = common.environment
         self._throttle = common.throttle
+        self._attempts = KeyedLock(common.environment.reactor)
         self._passwords = common.accounts.passwords
         self._key = common.environment.entropy(32)
         self._correct: Cache[bytes, bool] = Cache("link_passwords", _MAX_REMEMBERED * ENTRY_BYTES)
@@ -35,12 +38,21 @@ class LinkPasswords:
         digest = hmac.digest(
             self._key, f"{visitor} {link.password_hash} {password}".encode(), "sha256"
         )
-        if not self._correct.get(digest):
+        if self._correct.get(digest):
+            return True
+        # Without the locks, parallel guesses would all pass the check before the first one is counted.
+        async with (
+            self._attempts.hold(visitor),
+            exclude_other_workers(self._environment, "link password", visitor),
+        ):
+            if self._correct.get(digest):
+                return True
+            await self._throttle.check(_PASSWORD_LIMIT, visitor)
             if not await self._passwords.verify(link.password_hash, password, client=address):
                 await self._throttle.add(_PASSWORD_LIMIT, visitor)
                 return False
             self._correct.put(digest, True)
-        return True
+            return True
 
 
 async def confirm_link(files: Files, link: Link) -> None:

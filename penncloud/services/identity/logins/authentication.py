@@ -41,7 +41,7 @@ from penncloud.platform.cache import ENTRY_BYTES
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.environment import Environment
 from penncloud.platform.shared_cache import frontend_cache
-from penncloud.services.base.concurrency import KeyedLock
+from penncloud.services.base.concurrency import KeyedLock, exclude_other_workers
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.base.random_codes import is_random_code
 from penncloud.services.base.signed_tokens import SignedTokens
@@ -79,7 +79,7 @@ _CODES: Final = Limit("code", 20, 86400.0)
 # Mails for forgotten passwords.
 _RECOVERIES: Final = Limit("recovery", 5, 86400.0)
 _SIGN_UPS: Final = Limit("sign-up", 200, _WINDOW_S)
-# Attempts for the same account wait for each other in each process.
+# Attempts for the same account wait for each other in each process, and in all workers of a frontend.
 _MAX_WAITING: Final = 64
 _MAX_WAIT_S: Final = 10.0
 # Logins of programs that need a hash. Fewer run at a time than `Passwords` lets one client have waiting.
@@ -156,6 +156,7 @@ class Authenticator:
         self._offered = offered
         self.login_watches = LoginWatches(table)
         self._table = table
+        self._environment = environment
         self._clock = environment.reactor
         self._now = environment.now
         self._entropy = environment.entropy
@@ -324,15 +325,19 @@ class Authenticator:
         except DeferredTimeout as error:
             raise Unavailable("earlier logins to the same account are still in progress") from error
         try:
-            loans = await self._admit(counters, name, credit)
-            try:
-                result = await attempt()
-            except LoginRefused:
-                await self._count_failure(counters, name, credit, loans)
-                raise
-            if not result:
-                await self._count_failure(counters, name, credit, loans)
-            return result
+            limit, key = queue
+            async with exclude_other_workers(
+                self._environment, "attempts", limit.name, key, max_wait_s=_MAX_WAIT_S
+            ):
+                loans = await self._admit(counters, name, credit)
+                try:
+                    result = await attempt()
+                except LoginRefused:
+                    await self._count_failure(counters, name, credit, loans)
+                    raise
+                if not result:
+                    await self._count_failure(counters, name, credit, loans)
+                return result
         finally:
             lock.release()
 
@@ -489,10 +494,14 @@ class Authenticator:
         """Return the account if a non-browser client may log in with this account password, else None."""
         if account.two_factor:
             return None
-        if self._passwords.keeper_of(account) is None:
-            return await self._recall_or_check(account, password, address)
-        # A directory would count each of a program's parallel requests towards its own lockout.
-        async with self._same_password.hold(account.name, self._mac(password)):
+        if (is_right := self._recall(account, password, address)) is not None:
+            return account if is_right else None
+        # Otherwise each of a program's parallel requests would count towards a lockout, also in a directory.
+        key = account.name, self._mac(password)
+        async with (
+            self._same_password.hold(*key),
+            exclude_other_workers(self._environment, "same password", *key),
+        ):
             return await self._recall_or_check(account, password, address)
 
     async def _recall_or_check(

@@ -2,6 +2,7 @@
 
 Anybody can cause them, so they have a row of their own, in which new entries replace the oldest. Programs log
 in with every request: each process records a user's login from one network only once in a while.
+The workers of a frontend count as one process for that.
 
 Failed logins need no account at all. They have yet another row, so that they replace no successful ones.
 """
@@ -17,6 +18,7 @@ from twisted.logger import Logger
 from penncloud.platform.cache import Cache
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.environment import Environment
+from penncloud.platform.shared_cache import SharedCache
 from penncloud.services.base.audit.entries import FAILURES_ROW, LOGINS_ROW, AuditEntry, AuditWriter
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import RowKind
@@ -62,6 +64,10 @@ class LoginLog:
         self._recent: Cache[tuple[RowKind, str, str], list[tuple[float, str]]] = Cache(
             "recent_logins", _RECENT_BYTES
         )
+        # For each row, user, kind of login and source, the time of any worker's last entry.
+        self._of_workers: SharedCache[tuple[str, ...], float] | None = None
+        if environment.shared_memory is not None:
+            self._of_workers = SharedCache(environment.shared_memory, "recent_logins", float)
 
     async def signed_up(self, name: str, address: str, action: str = "sign up") -> None:
         await self._write(LOGINS_ROW, name, action, address)
@@ -110,6 +116,12 @@ class LoginLog:
         recent = [(at, each) for at, each in recent if abs(now - at) < _DAY_S]
         if len(recent) >= MAX_LOGINS_PER_DAY:
             return
+        if self._of_workers is not None:
+            key = row.pattern, name, kind, source
+            written_at = self._of_workers.get(key)
+            if written_at is not None and abs(now - written_at) < pause_s:
+                return
+            self._of_workers.put(key, now)
         recent.append((now, source))
         self._recent.put((row, name, kind), recent, size_bytes=len(recent) * _BYTES_PER_LOGIN)
         await self._write(row, name, action, address)
