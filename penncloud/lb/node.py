@@ -23,7 +23,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.http.direct_http import FrontendWorkers
 from penncloud.platform.http.http_server import ClientSite
 from penncloud.platform.monitoring.metrics import Family
-from penncloud.platform.tls import over_tls
+from penncloud.platform.tls import ServerCertificate, over_tls
 from penncloud.rpc.registration import identity
 from penncloud.services.cluster.certificates import (
     CertificateUpdates,
@@ -74,6 +74,7 @@ class LbNode:
         self._subscription: Subscription | None = None
         self._registration: ServerRegistration | None = None
         self._certificate_updates: CertificateUpdates | None = None
+        self._certificate_files: ServerCertificate | None = None
 
     @property
     def port(self) -> int:
@@ -105,7 +106,11 @@ class LbNode:
 
     def _ready_workers(self) -> FrontendWorkers | None:
         workers = self._workers()
-        return workers if workers is not None and workers.takes_clients else None
+        if workers is None or not workers.takes_clients:
+            return None
+        # After a failed renewal, only this process is sure to have the previous certificate.
+        files = self._certificate_files
+        return workers if files is None or files.has_valid_files() else None
 
     def _web_factory(self, certificate: Any) -> Any:
         """Return the factory for a port of web clients, with TLS if there is a certificate."""
@@ -120,6 +125,8 @@ class LbNode:
         role, reactor = self._role, self._environment.reactor
         environment, cluster = self._environment, self._cluster
         certificate = create_server_certificate(environment, cluster, role, "[lb]")
+        if isinstance(certificate, ServerCertificate):
+            self._certificate_files = certificate
         if role.clear_port and certificate is None:
             raise ConfigurationError(
                 "[lb]: clear_port redirects to HTTPS and requires tls_cert or acme_names"

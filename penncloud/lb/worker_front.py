@@ -25,7 +25,7 @@ from penncloud.platform.config import Cluster, Lb
 from penncloud.platform.connections.connection_passing import ConnectionReceiver
 from penncloud.platform.connections.dual_stack import adopt_connection
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.http.direct_http import FrontendWorkers
 from penncloud.platform.tls import ServerCertificate, over_tls
 from penncloud.platform.twisted_internals import close_without_shutdown
@@ -47,6 +47,10 @@ class _Note(msgspec.Struct, frozen=True):
 
     role: Lb
     has_tls: bool
+
+
+class _OutOfDate(PennCloudError):
+    """The load balancer has restarted with a configuration that the worker lacks."""
 
 
 class PassingFactory(ServerFactory):
@@ -187,15 +191,19 @@ class WorkerFront:
         try:
             if note not in self._factories:
                 self._factories[note] = self._create_factory(msgspec.json.decode(note, type=_Note))
-        except (ConfigurationError, msgspec.MsgspecError) as error:
+        except (_OutOfDate, msgspec.MsgspecError) as error:
             _log.error("takes no more clients of the load balancer: {error}", error=str(error))
             self._receiver.refuse_more()
+            connection.close()
+        except ConfigurationError as error:
+            # The certificate is being renewed. The balancer passes no more clients until its files are valid.
+            _log.error("cannot serve a client: {error}", error=str(error))
             connection.close()
         else:
             adopt_connection(self._reactor, connection, self._factories[note])
 
     def _create_factory(self, note: _Note) -> Any:
-        """Return the factory for the connections of a port. Raises ConfigurationError."""
+        """Return the factory for the connections of a port. Raises ConfigurationError, _OutOfDate."""
         role = note.role
         site = self._front.proxy_site(role, lambda: self._is_ending)
         if not note.has_tls:
@@ -203,5 +211,5 @@ class WorkerFront:
         files = ServerCertificate.configured(role.tls_cert, role.tls_key, "[lb]")
         certificate = files or self._acme_certificate
         if certificate is None:
-            raise ConfigurationError("[cluster]: acme_names: restart the frontend to apply it")
+            raise _OutOfDate("[cluster]: acme_names: restart the frontend to apply it")
         return over_tls(self._reactor, certificate, site)

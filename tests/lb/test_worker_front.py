@@ -6,7 +6,9 @@ from attrs import evolve
 from prometheus_client import CollectorRegistry
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
+from twisted.internet.endpoints import SSL4ClientEndpoint, connectProtocol
 from twisted.internet.protocol import Factory
+from twisted.internet.ssl import CertificateOptions
 from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
@@ -16,6 +18,7 @@ from penncloud.platform.connections.connection_passing import ConnectionSender
 from penncloud.platform.connections.dual_stack import adopt_connection
 from penncloud.platform.environment import LocalServers
 from penncloud.platform.http.direct_http import FrontendWorkers
+from tests.certificates import issue_certificate
 from tests.harness.ipv6 import NO_IPV6
 from tests.lb.proxy_case import OK, ProxyCase, Wire, get
 
@@ -123,6 +126,49 @@ class WorkerFrontTests(ProxyCase):
         self.assertEqual(self.readiness, [])
         reading.callback(None)
         self.assertEqual(self.readiness, [True])
+
+    async def start_with_certificate(self):
+        """Return the path of the balancer's key."""
+        _, authority = issue_certificate(self.mktemp())
+        key = authority.with_name("smtp-1.key")
+        self.start_worker()
+        await self.start(tls_cert=str(key.with_suffix(".pem")), tls_key=str(key))
+        self.frontend(lambda wire: wire.answer(OK))
+        return key
+
+    async def ask_over_tls(self):
+        """Return whether a request on a new connection gets its response."""
+        endpoint = SSL4ClientEndpoint(reactor, "127.0.0.1", self.node.port, CertificateOptions())
+        wire = await connectProtocol(endpoint, Wire())
+        wire.send(get("/", "Connection: close"))
+        await wire.lost
+        return wire.data.endswith(b"hi")
+
+    async def test_balancer_serves_clients_while_its_certificate_files_are_invalid(self):
+        key = await self.start_with_certificate()
+        content = key.read_bytes()
+        for damage in (key.unlink, lambda: key.write_bytes(content[:50])):
+            damage()
+            self.assertTrue(await self.ask_over_tls())
+        self.assertIsNone(self.served_by_worker())
+        key.write_bytes(content)
+        self.assertTrue(await self.ask_over_tls())
+        self.assertEqual(self.served_by_worker(), 1)
+
+    async def test_worker_that_reads_the_files_in_the_middle_of_a_renewal_takes_later_clients(self):
+        key = await self.start_with_certificate()
+        content, take_client = key.read_bytes(), self.workers.take_client
+
+        def take_client_and_begin_renewal(descriptor, note):
+            key.unlink()
+            return take_client(descriptor, note)
+
+        self.workers.take_client = take_client_and_begin_renewal
+        self.assertFalse(await self.ask_over_tls())
+        self.workers.take_client = take_client
+        key.write_bytes(content)
+        self.assertTrue(await self.ask_over_tls())
+        self.assertEqual(self.served_by_worker(), 1)
 
 
 class AdoptionTests(TestCase):

@@ -7,6 +7,7 @@ import os
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
+from operator import attrgetter
 from typing import Any, Final
 
 from cryptography import x509
@@ -24,8 +25,9 @@ from zope.interface import implementer
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls.transport import BatchingTlsFactory, allow_batches
 
-# (mtime, inode, size) of each file.
-_Stamp = tuple[tuple[int, int, int], ...]
+# For each file, the attributes that show a change of its content, or of the right to read it.
+_Stamp = tuple[tuple[int, ...], ...]
+_STAMP_OF: Final = attrgetter("st_mtime_ns", "st_ino", "st_size", "st_mode", "st_uid", "st_gid")
 
 
 class ReloadingContext(ABC):
@@ -41,6 +43,7 @@ class ReloadingContext(ABC):
         self._paths = paths
         self._context: SSL.Context | None = None
         self._stamp: _Stamp | None = None
+        self._loaded_stamp: _Stamp | None = None
 
     @abstractmethod
     def load(self) -> SSL.Context:
@@ -54,6 +57,7 @@ class ReloadingContext(ABC):
                 self._stamp = stamp
                 is_reload = self._context is not None
                 self._context = self.load()
+                self._loaded_stamp = stamp
                 if is_reload:
                     self.log.info("reloaded {path}", path=self._paths[-1])
         except ConfigurationError as error:
@@ -62,6 +66,11 @@ class ReloadingContext(ABC):
             self.log.error("{error}; using the previous files", error=str(error))
         return self._context
 
+    def has_valid_files(self) -> bool:
+        """Return whether another process could load the files now. Raises like `context`."""
+        self.context()
+        return self._loaded_stamp == self._stamp and all(map(os.path.exists, self._paths))
+
     def _read_stamp(self) -> _Stamp:
         try:
             found = [os.stat(path) for path in self._paths]
@@ -69,7 +78,7 @@ class ReloadingContext(ABC):
             if self._stamp is not None and self._context is not None:
                 return self._stamp  # the file is being replaced
             raise ConfigurationError(f"{error.filename}: {error.strerror}") from error
-        return tuple((each.st_mtime_ns, each.st_ino, each.st_size) for each in found)
+        return tuple(map(_STAMP_OF, found))
 
 
 def ssl_reason(
