@@ -249,6 +249,8 @@ def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:
         "TimeoutStopSec=30",
         "WatchdogSec=20",
         "KillMode=mixed",
+        "# By default, systemd stops the service if the kernel kills any child for lack of memory.",
+        "OOMPolicy=continue",
         "LimitNOFILE=65536",
         "LimitCORE=0",
         *_sandbox(role, paths, ports),

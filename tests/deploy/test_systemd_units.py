@@ -47,6 +47,10 @@ class UnitTests(SynchronousTestCase):
         writing = [role for role in roles if "\nReadWritePaths=-/mnt " in service(role, Paths())]
         self.assertEqual(writing, ["agent", "single", "machine"])
 
+    def test_service_outlives_a_child_that_is_killed_for_lack_of_memory(self) -> None:
+        for role in ("http", "single", "machine"):
+            self.assertIn("\nOOMPolicy=continue\n", service(role, Paths()))
+
     def test_low_port(self) -> None:
         """Only a service with a port below 1024 gets a capability."""
         low = service("smtp", Paths(), [25])
