@@ -49,6 +49,7 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.http.direct_http import FrontendWorkers
 from penncloud.platform.monitoring import tracing
 from penncloud.platform.monitoring.metrics import Family
+from penncloud.platform.monitoring.saturation import FAILING_WORKERS_METRIC
 from penncloud.platform.shared_cache import create_shared_memory
 from penncloud.platform.shared_log import create_shared_log
 from penncloud.rpc.registration import Worker
@@ -69,6 +70,8 @@ _KILL_AFTER_S: Final = 9.0
 _MIN_RESTART_S: Final = 0.1
 _MAX_RESTART_S: Final = 10.0
 _STEADY_S: Final = 30.0
+# A worker is failing after so many deaths without a steady run between them.
+_FAILING_DEATHS: Final = 3
 # Keys of [http] that only the main process uses.
 _FIXED_KEYS: Final = frozenset(
     {
@@ -158,7 +161,8 @@ class _Worker:
     child: ChildProcess | None = None
     # Fires with the first report. Fails with StartFailed.
     started: Deferred[None] = field(factory=Deferred)
-    last_report_s: float = 0.0  # or the start of the process
+    # Since the last report, or the start of the process. Only the time in which this process has run counts.
+    silent_s: float = 0.0
     report: Report = field(factory=lambda: Report([]))
     clients: ConnectionSender | None = None
     is_serving: bool = False
@@ -227,6 +231,8 @@ class WorkerPool(FrontendWorkers):
             name = f"penncloud_http_workers_{state}"
             gauge = Gauge(name, f"Workers that are {state}.", registry=registry)
             gauge.set_function(partial(self._count_in_state, state))
+        failing = Gauge(FAILING_WORKERS_METRIC, "Workers that keep dying.", registry=registry)
+        failing.set_function(self._count_failing)
 
     @property
     def port(self) -> int:
@@ -260,6 +266,9 @@ class WorkerPool(FrontendWorkers):
 
     def _count_in_state(self, state: str) -> int:
         return sum(worker.state == state for worker in self.workers)
+
+    def _count_failing(self) -> int:
+        return sum(worker.process.deaths >= _FAILING_DEATHS for worker in self._workers)
 
     def readiness_error(self) -> str:
         is_ready = any(worker.state == "serving" for worker in self.workers)
@@ -402,7 +411,7 @@ class WorkerPool(FrontendWorkers):
         ended: Callable[[ProcessExit], None],
     ) -> ChildProcess:
         def reported(report: Report) -> None:
-            worker.last_report_s = self._reactor.seconds()
+            worker.silent_s = 0.0
             worker.report = report
             worker.is_serving = True
             if not worker.started.called:
@@ -429,7 +438,7 @@ class WorkerPool(FrontendWorkers):
             child.spawn(self._command, descriptors=descriptors)
         worker.child = child
         worker.clients = clients
-        worker.last_report_s = self._reactor.seconds()
+        worker.silent_s = 0.0
         return child
 
     def _state_changed(self, worker: _Worker, process: SupervisedProcess) -> None:
@@ -442,14 +451,15 @@ class WorkerPool(FrontendWorkers):
 
     def _kill_unresponsive(self) -> None:
         for worker in self._workers:
+            # By the clock, all workers would seem to hang after a pause of the container or of this process.
+            worker.silent_s += REPORT_INTERVAL_S
             timeout_s = REPORT_TIMEOUT_S if worker.is_serving else START_TIMEOUT_S * self._count
-            silent_s = self._reactor.seconds() - worker.last_report_s
-            if worker.child is not None and silent_s > timeout_s:
+            if worker.child is not None and worker.silent_s > timeout_s:
                 _log.error(
                     "worker {number} (pid {pid}) has not responded for {seconds:.0f} s: killed",
                     number=worker.number,
                     pid=worker.process.pid,
-                    seconds=silent_s,
+                    seconds=worker.silent_s,
                 )
                 worker.process.kill()
 

@@ -184,6 +184,23 @@ class CrashTests(WorkerPoolCase):
         self.reactor.advance(0.1)
         self.assertEqual(len(self.processes), 3)
 
+    def test_pause_of_all_processes_kills_no_worker(self) -> None:
+        """After `docker pause`, the pool's timer fires before the next reports are read."""
+        self.start()
+        self.reactor.advance(10 * REPORT_TIMEOUT_S)
+        self.assertEqual([process.signals for process in self.processes], [[], []])
+
+    def test_worker_counts_as_failing_until_it_runs_steadily(self) -> None:
+        self.start()
+        counts = []
+        for _ in range(3):
+            self.processes[-1].exit(signal_number=signal.SIGKILL)
+            self.pass_time(REPORT_INTERVAL_S)
+            counts.append(self.registry.get_sample_value("penncloud_http_workers_failing"))
+        self.pass_time(60)
+        counts.append(self.registry.get_sample_value("penncloud_http_workers_failing"))
+        self.assertEqual(counts, [0, 0, 1, 0])
+
 
 class ReplacementTests(WorkerPoolCase):
     def test_one_after_the_other(self) -> None:

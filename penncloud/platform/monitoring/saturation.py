@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Iterable
+from pathlib import Path
 from typing import Final, Literal
 
 from attrs import frozen
@@ -15,6 +16,7 @@ from prometheus_client.registry import Collector
 CPU_METRIC: Final = "penncloud_event_loop_cpu_ratio"
 OPEN_METRIC: Final = "penncloud_connections_open"
 LIMIT_METRIC: Final = "penncloud_connections_limit"
+FAILING_WORKERS_METRIC: Final = "penncloud_http_workers_failing"
 # A little less than the interval of the health checks, so that each one sees the time since the last.
 CPU_WINDOW_S: Final = 240.0
 _SAMPLE_S: Final = 10.0
@@ -32,8 +34,20 @@ ConnectionKind = Literal[
 ]
 
 
+def runnable_seconds(statistics: Path = Path("/proc/thread-self/schedstat")) -> float:
+    """Return the time for which this thread has used a core, or has waited for one.
+
+    Under a CPU quota, or on a machine whose cores are all busy, an overloaded thread mostly waits.
+    """
+    try:
+        waiting_ns = int(statistics.read_text().split()[1])
+    except (OSError, ValueError, IndexError):  # Not every kernel has these statistics.
+        waiting_ns = 0
+    return time.thread_time() + waiting_ns / 1e9
+
+
 class EventLoopCpu(Collector):
-    """The share of a core that the collecting thread has recently used; 0 in the first `CPU_WINDOW_S`.
+    """The share of a core that the collecting thread has recently needed; 0 in the first `CPU_WINDOW_S`.
 
     Other threads are left out, because they can use other cores. It has no timer: the period begins at the
     latest collection that is `CPU_WINDOW_S` old.
@@ -42,7 +56,7 @@ class EventLoopCpu(Collector):
     def __init__(
         self,
         seconds: Callable[[], float] = time.monotonic,
-        cpu_seconds: Callable[[], float] = time.thread_time,
+        cpu_seconds: Callable[[], float] = runnable_seconds,
     ) -> None:
         self._seconds = seconds
         self._cpu_seconds = cpu_seconds

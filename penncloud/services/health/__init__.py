@@ -3,7 +3,7 @@
 reports           reads the metrics of the servers
 cluster_findings  judges the coordinators' view of servers, tablets and machines
 server_findings   judges the reports: clocks, versions, disks and certificates
-load_findings     judges the reports: saturated cores and limits on connections
+load_findings     judges the reports: saturated cores, limits on connections and dying workers
 data_findings     judges jobs, migrations, the public certificate and the provider of logins
 mail_findings     checks the queue, the DNS records and rspamd
 scanner_findings  checks clamd, and judges the scans of the servers

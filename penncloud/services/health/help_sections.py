@@ -40,6 +40,7 @@ SECTIONS: Final = {
     "reports:spreadsheets": "running/upgrade#install-the-new-release",
     "reports:unreachable": "running/machines#open-the-firewall-between-machines",
     "reports:versions": "running/upgrade#install-the-new-release",
+    "reports:workers": "running/repair#a-worker-keeps-dying",
     "certificate": "running/certificates",
     "data": "running/upgrade#finalize-an-upgrade",
     "password": "running/security#before-you-open-a-cloud-to-the-internet",

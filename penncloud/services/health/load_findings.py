@@ -1,4 +1,4 @@
-"""Health checks for saturated cores and for limits on connections, based on servers' reports. No I/O."""
+"""Health checks for saturated cores, limits on connections and dying workers. No I/O."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Final
 from penncloud.platform.i18n import Number, tr, trc
 from penncloud.platform.monitoring.saturation import (
     CPU_METRIC,
+    FAILING_WORKERS_METRIC,
     LIMIT_METRIC,
     OPEN_METRIC,
     ConnectionKind,
@@ -38,8 +39,12 @@ _KINDS: Final[Mapping[ConnectionKind, tuple[str, str]]] = {
 
 
 def check_load(reports: Sequence[ServerReport]) -> list[Finding]:
-    """Warn of processes that saturate a core, or are close to a limit on connections."""
-    return [*_check_cpu(reports), *(each for one in reports for each in _check_connections(one))]
+    """Warn of processes that saturate a core, are close to a limit on connections, or keep dying."""
+    findings = list(_check_cpu(reports))
+    for report in reports:
+        findings += _check_connections(report)
+        findings += _check_workers(report)
+    return findings
 
 
 def _check_cpu(reports: Sequence[ServerReport]) -> Iterator[Finding]:
@@ -47,7 +52,7 @@ def _check_cpu(reports: Sequence[ServerReport]) -> Iterator[Finding]:
     percents = {report.id: 100 * report.highest(CPU_METRIC) for report in reports}
     if saturated := [name for name, percent in percents.items() if percent >= CPU_WARN_PERCENT]:
         text = tr(
-            "a process has used {percent}% of a core for several minutes: {servers}",
+            "a process has needed {percent}% of a core for several minutes: {servers}",
             percent=Number(round(max(percents.values()))),
             servers=", ".join(saturated),
         )
@@ -75,3 +80,10 @@ def _check_connections(report: ServerReport) -> Iterator[Finding]:
                 limit=Number(limit),
             )
             yield Finding("warn", report.id, text, advice, f"connections-{kind}")
+
+
+def _check_workers(report: ServerReport) -> Iterator[Finding]:
+    if count := round(report.highest(FAILING_WORKERS_METRIC)):
+        text = tr("workers that keep dying: {number}", number=Number(count))
+        advice = tr("find the reason in the log; if memory is short, lower `workers` in [http]")
+        yield Finding("warn", report.id, text, advice, "workers")

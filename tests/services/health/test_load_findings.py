@@ -1,8 +1,15 @@
+import time
+from pathlib import Path
+
 from prometheus_client import CollectorRegistry
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.monitoring.metrics import exposition, families_of
-from penncloud.platform.monitoring.saturation import EventLoopCpu, report_connections
+from penncloud.platform.monitoring.saturation import (
+    EventLoopCpu,
+    report_connections,
+    runnable_seconds,
+)
 from penncloud.services.health.load_findings import check_load
 from penncloud.services.health.reports import ServerReport, parse_metrics
 
@@ -35,7 +42,7 @@ class LoadTests(SynchronousTestCase):
         self.assertEqual(after(60, 0.1), [])
         self.assertEqual(after(1, 0.95), [], "a short peak")
         self.assertEqual(
-            after(4, 0.95), ["a process has used 95% of a core for several minutes: http-1"]
+            after(4, 0.95), ["a process has needed 95% of a core for several minutes: http-1"]
         )
         self.assertEqual(after(5, 0.5), [])
 
@@ -55,3 +62,19 @@ class LoadTests(SynchronousTestCase):
             ],
         )
         self.assertEqual(check_load([report("lb-1", workers[0], workers[0])]), [])
+
+    def test_time_in_which_a_thread_waits_for_a_core_counts(self):
+        statistics = Path(self.mktemp())
+        for text, waiting_s in (("7 90000000000 12\n", 90), ("", 0)):
+            statistics.write_text(text)
+            earliest = time.thread_time() + waiting_s
+            found = runnable_seconds(statistics)
+            self.assertTrue(earliest <= found <= time.thread_time() + waiting_s, text)
+
+    def test_workers_that_keep_dying(self):
+        reports = [
+            ServerReport(f"http-{count}", samples={"penncloud_http_workers_failing": count})
+            for count in (0, 2)
+        ]
+        found = [(each.level, each.subject, each.text) for each in check_load(reports)]
+        self.assertEqual(found, [("warn", "http-2", "workers that keep dying: 2")])
