@@ -64,6 +64,7 @@ from penncloud.deploy.dns.duty import DnsDuty
 from penncloud.deploy.floating.duty import FloatingDuty
 from penncloud.deploy.floor import check_other_machines
 from penncloud.platform.addresses import LOOPBACK, local_address
+from penncloud.platform.capacity import usable_memory_bytes
 from penncloud.platform.children.supervisor import Launch, SupervisedProcess
 from penncloud.platform.config import (
     Agent,
@@ -179,7 +180,7 @@ class LocalCluster:
         await check_other_machines(environment, layout)
         remove_obsolete_keys(layout)
         undo_trial(layout)
-        convert_unused_workers(layout)
+        convert_unused_workers(layout, usable_memory_bytes())
         present = read_topology(layout)
         self._is_new = present is None
         if self._is_new:

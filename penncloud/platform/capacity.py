@@ -13,7 +13,8 @@ def usable_memory_bytes(root: Path = Path("/")) -> int:
     """Return the memory of the machine, or the limit of this process's control groups if that is lower."""
     limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
     for group in _control_groups(root, "memory"):
-        for name in ("memory.max", "memory.limit_in_bytes"):  # version 2, version 1
+        # Above `memory.high`, the kernel stalls the processes. The last name is that of version 1.
+        for name in ("memory.max", "memory.high", "memory.limit_in_bytes"):
             with suppress(OSError, ValueError):  # Without a limit, it is missing or says "max".
                 limits.append(int((group / name).read_text()))
     return min(limits)

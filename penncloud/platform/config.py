@@ -43,6 +43,7 @@ _TYPES_IN_WORDS: Final[Mapping[Any, str]] = {
     float: "a number, without quotes",
     bool: "true or false, without quotes",
     str: "a text in quotes",
+    int | Literal["auto"]: 'a whole number, or "auto"',
     list[str]: 'a list such as ["a", "b"]',
 }
 

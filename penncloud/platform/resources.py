@@ -73,10 +73,15 @@ def worker_count(configured: int | str) -> int:
     return min(usable_cores(), usable_memory_bytes() // _WORKER_BYTES, MAX_WORKERS)
 
 
+def workers_that_fit(memory_bytes: int) -> int:
+    """Return how many workers have enough memory beside a process that runs all servers."""
+    count = (memory_bytes - _MAIN_PROCESS_BYTES) // _WORKER_BYTES
+    return min(max(count, 0), MAX_WORKERS)
+
+
 def single_worker_count(cores: int, memory_bytes: int) -> int:
     """Return the number of workers beside a process that runs all servers, and needs a core itself."""
-    by_memory = (memory_bytes - _MAIN_PROCESS_BYTES) // _WORKER_BYTES
-    count = min(cores - 1, by_memory, MAX_AUTOMATIC_WORKERS)
+    count = min(cores - 1, workers_that_fit(memory_bytes), MAX_AUTOMATIC_WORKERS)
     # One worker would gain little more than the connection to the store costs.
     return count if count > 1 else 0
 

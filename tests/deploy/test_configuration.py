@@ -214,15 +214,23 @@ class ConfigurationTests(SynchronousTestCase):
         self.assertEqual(workers_of(with_database, "http-1"), 0)
 
     def test_unused_workers_of_an_earlier_release_are_no_choice(self) -> None:
-        for cores, saved, workers in ((2, 2, 0), (8, 2, 7), (8, 0, 0), (8, 3, 3)):
+        for cores, saved, workers in ((2, 2, 0), (8, 2, 7), (8, 0, 0), (8, 3, 3), (2, 16, 0)):
             layout = self.write_single(cores, Setting("http", "workers", saved))
             path = layout.configuration("http-1")
             path.write_text(path.read_text().replace(WORKERS_COMMENT, ""))
-            convert_unused_workers(layout)
+            convert_unused_workers(layout, 4 << 30)
             self.assertEqual(workers_of(layout, "http-1"), workers)
             path.write_text(re.sub(r"(?m)^workers = .*", "workers = 2", path.read_text()))
-            convert_unused_workers(layout)
+            convert_unused_workers(layout, 4 << 30)
             self.assertEqual(workers_of(layout, "http-1"), 2)
+
+    def test_invalid_numbers_of_workers(self) -> None:
+        for text, reason in (
+            *((each, 'a whole number, or "auto"') for each in ("", "2.5", "AUTO", "off", "true")),
+            ("100", "from 0 to 64, or auto"),
+        ):
+            error = self.assertRaises(ConfigurationError, parse_setting, f"http.workers={text}")
+            self.assertIn(reason, str(error))
 
     def test_settings(self) -> None:
         """`--set` accepts values of all types without quotes."""

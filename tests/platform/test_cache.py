@@ -35,6 +35,7 @@ class MemoryTests(SynchronousTestCase):
     def test_lowest_limit_of_the_control_groups(self) -> None:
         for line, limited in (
             ("0::/a/b", "a/memory.max"),
+            ("0::/a/b", "a/b/memory.high"),
             ("4:memory:/a/b", "memory/memory.limit_in_bytes"),
         ):
             root = Path(self.mktemp())

@@ -105,7 +105,8 @@ def _shared_name(typed: str, option: str) -> str:
         raise ConfigurationError(f"{option} {typed}: there is no such key; {hint}")
     if not shared.is_shared(name):
         raise ConfigurationError(
-            f"{option} {name}: each machine has its own value; change it there with `penncloud up`"
+            f"{option} {name}: each machine has its own value; change it there with --set of"
+            " `penncloud setup` or `penncloud up`"
         )
     return name
 

@@ -92,7 +92,12 @@ def parse_setting(text: str) -> Setting:
     if key in OLD_KEYS.get(section_name, {}):
         old_key = (key, OLD_KEYS[section_name][key])
         kind = msgspec.defstruct("OldSection", [old_key], bases=(Section,), kw_only=True)
-    return Setting(section_name, key, _parse_value(kind, key, value.strip(), f"--set {text}"))
+    parsed = _parse_value(kind, key, value.strip(), f"--set {text}")
+    if key == "workers":
+        worker_count(
+            parsed
+        )  # Once it is saved, too high a number keeps the frontend from starting.
+    return Setting(section_name, key, parsed)
 
 
 def _has_password(url: str, context: str) -> bool:

@@ -14,16 +14,18 @@ from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import read_sections
 from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.legacy import replace_old_keys, successor_keys, without_old_keys
+from penncloud.platform.resources import workers_that_fit
 from penncloud.platform.text.toml_files import warn
 
 # Up to 0.7, a cloud in one process ignored `workers`, and got this value on all but the smallest machines.
 _UNUSED_WORKERS: Final = 2
 
 
-def convert_unused_workers(layout: Layout) -> None:
-    """Set the generated `workers` of a cloud in one process to "auto", once. Raises ConfigurationError.
+def convert_unused_workers(layout: Layout, memory_bytes: int) -> None:
+    """Set the ignored `workers` of a cloud in one process to "auto", once. Raises ConfigurationError.
 
-    The file itself shows whether this is done, because a failed upgrade restores the earlier one.
+    A number that an administrator has chosen stays if the memory is enough for it. The file itself shows
+    whether this is done, because a failed upgrade restores the earlier one.
     """
     path = layout.first_configuration("http")
     if not is_single(layout) or not path.exists():
@@ -31,7 +33,9 @@ def convert_unused_workers(layout: Layout) -> None:
     document = read_sections(path)
     keys = document.get("http", {})
     if "workers" in keys and WORKERS_COMMENT.encode() not in path.read_bytes():
-        if keys["workers"] == _UNUSED_WORKERS:
+        count = keys["workers"]
+        is_too_high = isinstance(count, int) and count > workers_that_fit(memory_bytes)
+        if count == _UNUSED_WORKERS or is_too_high:
             keys["workers"] = "auto"
         replace_file(path, to_toml(document).encode(), 0o600)
 
