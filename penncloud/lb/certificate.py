@@ -15,9 +15,16 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.stored import decode_json
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.registration import CERTIFICATE_PATH
-from penncloud.services.cluster.certificates import PublicCertificate
+from penncloud.services.cluster.certificates import (
+    MAX_STARTUP_WAIT_S,
+    LocalCertificateReader,
+    PublicCertificate,
+)
 
 _TIMEOUT_S: Final = 10.0
+# Time for which a new balancer insists on a frontend that serves. Meanwhile, its clients wait for the
+# certificate instead of getting an error page.
+_FRONTEND_WAIT_S: Final = MAX_STARTUP_WAIT_S / 2
 
 
 class CertificateUnavailable(PennCloudError):
@@ -27,14 +34,16 @@ class CertificateUnavailable(PennCloudError):
 class CertificateClient:
     def __init__(self, environment: Environment, frontends: Frontends, machine: str = "") -> None:
         self._clock = environment.reactor
+        self._created_s = self._clock.seconds()
+        self._local_servers = environment.local_servers
         self._frontends = frontends
         self._connections = FrontendConnections(environment, machine)
 
     async def fetch(self) -> PublicCertificate | None:
-        """Return the certificate of the cloud, if there is one. Raises CertificateUnavailable."""
+        """Return the certificate of the cloud, if any. Raises CertificateUnavailable, Unavailable."""
         frontend = self._frontends.next()
         if frontend is None:
-            raise CertificateUnavailable(self._frontends.unavailable_reason())
+            return await self._read_locally()
         headers = [
             (b"host", address_text(frontend.host, frontend.port).encode()),
             (b"accept", b"application/json"),
@@ -66,3 +75,11 @@ class CertificateClient:
             return certificate
         except msgspec.MsgspecError as error:
             raise CertificateUnavailable(f"{frontend.id}: {error}") from error
+
+    async def _read_locally(self) -> PublicCertificate | None:
+        """Ask a frontend in this process that does not serve yet, because its workers are still starting."""
+        has_waited = self._clock.seconds() - self._created_s >= _FRONTEND_WAIT_S
+        if has_waited and self._local_servers is not None:
+            for reader in self._local_servers.all(LocalCertificateReader):
+                return await reader.read()
+        raise CertificateUnavailable(self._frontends.unavailable_reason())

@@ -26,6 +26,7 @@ from penncloud.platform.http.outside_http import Outside
 from penncloud.platform.monitoring.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
 from penncloud.services.cloud import Cloud
+from penncloud.services.cluster.certificates import LocalCertificateReader
 from penncloud.services.health.machines import MachinePoll
 from penncloud.services.health.watch import WATCH
 from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
@@ -107,6 +108,7 @@ class HttpNode:
         )
         self._registration: ServerRegistration | None = None
         self._preparing: Deferred[None] | None = None
+        self._certificate_reader = LocalCertificateReader(backend.table)
 
     @property
     def port(self) -> int:
@@ -130,6 +132,8 @@ class HttpNode:
         """Serve requests, and wait until the admin account exists. Raises ConfigurationError."""
         remove_abandoned()
         self._backend.start()
+        if local_servers := self._environment.local_servers:
+            local_servers.add(f"certificate of {self._role.id}", self._certificate_reader)
         # Nothing is served from data that is too new. But if the store is down, users need the page that says
         # so, and administrators the console.
         if not await self._unless_stopped(self._check_data_briefly()):
@@ -183,6 +187,8 @@ class HttpNode:
         if self._preparing is not None:
             self._preparing.cancel()
         self._machine_poll.stop()
+        if local_servers := self._environment.local_servers:
+            local_servers.remove(self._certificate_reader)
         await self.cloud.job_runner.stop()
         if self._registration is not None:
             await self._registration.stop()

@@ -5,15 +5,25 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from argon2 import PasswordHasher
+from attrs import evolve
 from prometheus_client import CollectorRegistry
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
+from penncloud.lb.certificate import CertificateClient, CertificateUnavailable
+from penncloud.lb.rotation import Frontends
 from penncloud.platform.config import Cluster, Http
+from penncloud.platform.environment import LocalServers
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.migrations import DataVersion
+from penncloud.services.cluster.certificates import (
+    CERTIFICATE_ROW,
+    CURRENT,
+    MAX_STARTUP_WAIT_S,
+    PublicCertificate,
+)
 from penncloud.services.identity.accounts import Accounts
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.web.job_metrics import JobMetrics
@@ -132,11 +142,14 @@ class _Connection:
 
 
 class HttpNodeTests(TestCase):
-    def node(self, table: MemoryTable, **options: object) -> HttpNode:
+    def node(
+        self, table: MemoryTable, local_servers: LocalServers | None = None, **options: object
+    ) -> HttpNode:
         hasher: PasswordHasher = QUICK
         role = {"id": "http-1", "port": 0, **options}
         self.notes: list[str] = []
-        environment, cluster = environment_for(reactor), Cluster()
+        environment = evolve(environment_for(reactor), local_servers=local_servers)
+        cluster = Cluster()
         config = Http(**role)  # type: ignore[arg-type]
         backend = Backend(
             table,
@@ -159,6 +172,25 @@ class HttpNodeTests(TestCase):
         self.assertEqual(self.notes, ["start"])
         await node.stop()
         self.assertEqual(self.notes, ["start", "stop"])
+
+    async def test_balancer_in_its_process_gets_the_certificate_before_the_frontend_serves(
+        self,
+    ) -> None:
+        """Workers can take longer to start than the balancer keeps its clients waiting."""
+        table, clock, local_servers = MemoryTable(), Clock(), LocalServers()
+        certificate = PublicCertificate("https://ca.example", ["a.example"], 0, 1, "chain", "key")
+        await CERTIFICATE_ROW.open(table).put(CURRENT, certificate)
+        environment = evolve(environment_for(clock), local_servers=local_servers)
+        client = CertificateClient(environment, Frontends(clock))
+        node = self.node(table, local_servers)
+        await node.start()
+        too_early = Deferred.fromCoroutine(client.fetch())
+        clock.advance(MAX_STARTUP_WAIT_S - 5)
+        in_time = Deferred.fromCoroutine(client.fetch())
+        await node.stop()
+        self.failureResultOf(too_early, CertificateUnavailable)
+        self.assertEqual(await in_time, certificate)
+        self.failureResultOf(Deferred.fromCoroutine(client.fetch()), CertificateUnavailable)
 
     async def test_start_removes_the_temporary_files_of_a_killed_frontend(self) -> None:
         left = Path(self.mktemp(), "penncloud-preview-1")

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from hashlib import sha256
 from typing import Final
 
+from attrs import frozen
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import deferLater
@@ -132,6 +133,16 @@ def create_server_certificate(
 async def read_certificate(table: Table) -> PublicCertificate | None:
     """Return the certificate in use. Raises Unavailable."""
     return await CERTIFICATE_ROW.open(table).get(CURRENT)
+
+
+@frozen
+class LocalCertificateReader:
+    """Reads the certificate for a load balancer in the same process, which finds it in `LocalServers`."""
+
+    _table: Table
+
+    async def read(self) -> PublicCertificate | None:
+        return await read_certificate(self._table)
 
 
 async def read_renewal_state(table: Table) -> RenewalState | None:
