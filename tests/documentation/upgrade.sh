@@ -7,12 +7,19 @@ penncloud upgrade . | tee ~/output
 check_upgrade
 penncloud upgrade --dry-run | grep 'keeps all data'
 
+# The rest runs with workers, which the previous release has to ignore.
+has_workers() { penncloud status | grep 'live, 3 workers'; }
+sed -i 's/^workers = .*/workers = 3/' $data/etc/http-1.toml
+systemctl restart penncloud-single
+eventually has_workers
+
 penncloud upgrade --rollback
 check_rollback rolled-back
 says 'already has' /opt/penncloud/releases/*+*/bin/penncloud upgrade --rollback
 
 penncloud upgrade "$wheel" | tee ~/output
 runs /opt/penncloud/releases/
+eventually has_workers
 install -d -o penncloud $data/backups
 penncloud backup-plan set $data/backups --key-file ~/key
 back_up() { penncloud backup-plan run --now; }
