@@ -7,9 +7,9 @@ edits are inferred from a diff of the `contents`:
 2. The user has deleted a missing item if text that touches it is gone too. Typing beside an item does not
    excuse its loss, and neither does a deletion elsewhere in its paragraph.
 3. The user has deleted a visible item, such as a picture, if nothing else has changed: only edits are saved.
-4. No edit deletes a style, a list definition, or a part that belongs to no item.
+4. No edit changes a style, or deletes one, a list definition, or a part that belongs to no item.
 
-Lost text looks exactly like deleted text, so this check cannot find it, nor lost formatting.
+Lost text looks exactly like deleted text, so this check cannot find it, nor its lost formatting.
 `bench.word_survival` looks for both with known edits. A false alarm costs a message and a version, and a
 missed loss can cost the content, so doubtful cases are reported.
 """
@@ -53,7 +53,7 @@ def compare(old: Contents, new: Contents) -> list[Vanished]:
         *_lost_comments(old, new, missing, lost_items),
         *((x.kind, x.label) for x in lost_items.elements() if x.kind != "comment"),
         *(("part", each) for each in _lost_parts(old, new)),
-        *(("style", each) for each in sorted(old.definitions - new.definitions)),
+        *(("style", name) for name, _ in sorted(old.definitions - new.definitions)),
     ]
     labels: dict[LossKind, list[str]] = {}
     for kind, label in lost:

@@ -50,7 +50,7 @@ class Contents:
     paragraphs: the tokens of each paragraph, including those between it and the previous one.
     stories: the parts that have text.
     linked_parts: the parts to which relationships lead. Word ignores the others.
-    definitions: the ids of the styles and lists.
+    definitions: the ids of the styles and lists, with the formatting of each style.
     comments: the author and the text of each comment, by its id.
     item_parts: the parts that belong to items, such as the file of a picture.
     """
@@ -186,10 +186,20 @@ def text_of(parent: Element) -> str:
     return "".join(map(characters_of, descendants(parent))).strip()
 
 
-def _definitions(package: Package) -> set[str]:
-    styles = {attribute(each, "styleId") for each in package.tree_of("styles").iterfind("style")}
-    lists = {attribute(each, "numId") for each in package.tree_of("numbering").iterfind("num")}
-    return styles | {f"#{each}" for each in lists}
+def _definitions(package: Package) -> set[tuple[str, str]]:
+    styles = package.tree_of("styles").iterfind("style")
+    lists = package.tree_of("numbering").iterfind("num")
+    return {
+        *((attribute(each, "styleId"), _formatting_of(each)) for each in styles),
+        *((f"#{attribute(each, 'numId')}", "") for each in lists),
+    }
+
+
+def _formatting_of(style: Element) -> str:
+    """Return a key for the properties of a style. The editor may change their order."""
+    groups = (each for each in style if each.tag.endswith("Pr"))
+    properties = (each for group in groups for each in group.iterfind(".//*"))
+    return str(sorted((each.tag, sorted(each.items())) for each in properties))
 
 
 def _text_boxes(parent: Element) -> Iterator[Element]:

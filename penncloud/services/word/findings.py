@@ -43,14 +43,18 @@ _RESTRICTIONS: Final[dict[Restriction, str]] = {
     "strict": tr(
         "This document has the Strict Open XML format. Save it as a standard Word document to edit it here."
     ),
+    "unshown_text": tr(
+        "Some of this document's text cannot be shown here. Read it in the viewer, or edit it in Word."
+    ),
     "tracking": tr(
         "Track Changes is on in this document, but your changes here will not be tracked."
     ),
+    "emoji": tr("You could delete this document's emoji here without seeing them."),
     "recommended": tr("The author recommends opening this document read-only."),
     "final": tr("The author has marked this document as final."),
 }
-# Word, too, only asks in these cases, or has a switch for everybody.
-OVERRIDABLE: Final = ("tracking", "recommended", "final")
+# Word, too, only asks in these cases, or has a switch for everybody. Emoji are too common to forbid editing.
+OVERRIDABLE: Final = ("tracking", "emoji", "recommended", "final")
 
 
 class Notice(NamedTuple):
@@ -142,6 +146,11 @@ def _notice(kind: NoticeKind, count: int) -> str:
             "{count} paragraphs have hidden text, which is kept but not shown.",
             count,
         ),
+        "emoji": trn(
+            "{count} emoji is kept, but not shown here.",
+            "{count} emoji are kept, but not shown here.",
+            count,
+        ),
     }
     return sentences[kind]
 
@@ -180,8 +189,8 @@ def _loss(kind: LossKind, count: int) -> str:
             "{count} part of the file is missing.", "{count} parts of the file are missing.", count
         ),
         "style": trn(
-            "{count} style or list format is missing.",
-            "{count} styles or list formats are missing.",
+            "{count} style or list format is missing or changed.",
+            "{count} styles or list formats are missing or changed.",
             count,
         ),
         "unchecked": tr("The document could not be compared with its previous version."),

@@ -9,13 +9,14 @@ from penncloud.services.word.comments import read_comments
 from penncloud.services.word.contents import Contents, descendants
 from penncloud.services.word.package import Package, attribute, is_on, is_true
 from penncloud.services.word.protocol import NoticeKind, Response, Restriction
+from penncloud.services.word.unshown_text import has_unshown_text
 
 
 def inspect(package: Package) -> Response:
     contents = Contents(package)
-    return Response(
-        counts=_count(contents), restriction=_restriction(package), comments=read_comments(contents)
-    )
+    counts = _count(contents)
+    restriction = _restriction(contents, has_emoji="emoji" in counts)
+    return Response(counts=counts, restriction=restriction, comments=read_comments(contents))
 
 
 def _count(contents: Contents) -> dict[NoticeKind, int]:
@@ -31,6 +32,8 @@ def _count(contents: Contents) -> dict[NoticeKind, int]:
         "bound_field": sum(each.tag == "dataBinding" for each in elements),
         "contents": sum(map(_is_table_of_contents, elements)),
         "hidden_text": sum(each.tag == "p" and _has_hidden_text(each) for each in elements),
+        # Word writes some emoji like this. The editor shows those that are characters.
+        "emoji": sum(each.tag == "symEx" for each in elements),
     }
     return {kind: count for kind, count in counts.items() if count}
 
@@ -44,8 +47,9 @@ def _has_hidden_text(paragraph: Element) -> bool:
     return any(run.find("t") is not None and is_on(run.find("rPr/vanish")) for run in runs)
 
 
-def _restriction(package: Package) -> Restriction | None:
+def _restriction(contents: Contents, has_emoji: bool) -> Restriction | None:
     """Return the strongest reason not to edit. Those that the user cannot override come first."""
+    package = contents.package
     settings = package.tree_of("settings")
     protection = settings.find("documentProtection")
     write_protection = settings.find("writeProtection")
@@ -58,8 +62,12 @@ def _restriction(package: Package) -> Restriction | None:
         return "protection"
     if package.is_strict:
         return "strict"
+    if any(has_unshown_text(package.tree(each)) for each in contents.stories):
+        return "unshown_text"
     if is_on(settings.find("trackRevisions")):
         return "tracking"
+    if has_emoji:
+        return "emoji"
     if is_true(attribute(write_protection, "recommended")):
         return "recommended"
     return "final" if _is_marked_as_final(package) else None

@@ -48,9 +48,12 @@ NoticeKind = Literal[
     "object",
     "bound_field",
     "hidden_text",
+    "emoji",
     "contents",
 ]
-Restriction = Literal["signature", "protection", "strict", "tracking", "recommended", "final"]
+Restriction = Literal[
+    "signature", "protection", "strict", "unshown_text", "tracking", "emoji", "recommended", "final"
+]
 
 _Label = Annotated[str, Meta(max_length=MAX_LABEL_CHARS)]
 _Count = Annotated[int, Meta(ge=1, le=MAX_XML_BYTES)]

@@ -167,6 +167,16 @@ class PackageTests(SynchronousTestCase):
         old = document(_FIRST, styles='<w:style w:styleId="A"/>', numbering='<w:num w:numId="1"/>')
         self.assertEqual(lost(old, document(_TYPED, styles="", numbering="")), {"style": 2})
 
+    def test_a_changed_style_is_reported_but_not_another_order_of_its_properties(self):
+        def styled(text, properties):
+            style = f'<w:style w:styleId="A"><w:pPr>{properties}</w:pPr></w:style>'
+            return document(text, styles=style)
+
+        old = styled(_FIRST, '<w:ind w:left="720"/><w:keepNext/>')
+        self.assertEqual(lost(old, styled(_TYPED, '<w:keepNext/><w:ind w:left="720"/>')), {})
+        spaced = '<w:ind w:left="720"/><w:keepNext/><w:contextualSpacing/>'
+        self.assertEqual(lost(old, styled(_TYPED, spaced)), {"style": 1})
+
     def test_a_save_with_malformed_xml_is_refused(self):
         for contents in ({"theme": "<w:open>"}, {"footnotes": run("\x01")}):
             with self.assertRaisesRegex(CannotOpen, "damaged"):

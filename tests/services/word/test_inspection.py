@@ -18,6 +18,7 @@ from tests.services.word.documents import (
     paragraph,
     parts_of,
     relationships,
+    run,
 )
 
 _TEXT = paragraph("Text")
@@ -69,6 +70,11 @@ class ReadOnlyTests(SynchronousTestCase):
         ):
             self.assert_restricted(document(_TEXT, settings=setting), words, can_override=True)
 
+    def test_emoji_that_are_not_shown_are_counted_and_can_be_overridden(self):
+        content = document(paragraph("Hello", '<w:r><x:symEx x:char="1F60A"/></w:r>'))
+        self.assert_restricted(content, "emoji", can_override=True)
+        self.assertEqual([(x.kind, x.number) for x in inspect(content).notices], [("emoji", 1)])
+
     def test_a_final_document_can_be_overridden(self):
         links = relationships(**{"officeDocument": _MAIN, "custom-properties": "custom.xml"})
         final = '<all><property name="_MarkAsFinal"><bool>true</bool></property></all>'
@@ -94,6 +100,27 @@ class ReadOnlyTests(SynchronousTestCase):
             f"{SCHEMAS}/officeDocument/2006", "http://purl.oclc.org/ooxml/officeDocument"
         )
         self.assert_restricted(pack(parts), "Strict", can_override=False)
+
+    def test_text_that_the_editor_would_not_show_cannot_be_overridden(self):
+        ruby = f"<w:r><w:ruby><w:rubyBase>{run('Base')}</w:rubyBase></w:ruby></w:r>"
+        for content in (
+            document(f"<w:tbl><w:tr>header1<w:tc>{_TEXT}</w:tc></w:tr></w:tbl>"),
+            document(f"<w:tbl><w:p/><w:tr><w:tc>{_TEXT}</w:tc></w:tr></w:tbl>"),
+            document(paragraph(ruby), settings="<w:trackRevisions/>"),
+            document(_TEXT, run("Loose")),
+            document(_TEXT, footnotes=f"<w:footnote>{paragraph(ruby)}</w:footnote>"),
+            document("<w:tbl><w:tr><w:tc>" * 17 + _TEXT + "</w:tc></w:tr></w:tbl>" * 17),
+        ):
+            self.assert_restricted(content, "cannot be shown", can_override=False)
+
+    def test_text_in_controls_links_and_indented_xml_does_not_restrict(self):
+        def control(content):
+            return f"<w:sdt><w:sdtPr/><w:sdtContent>{content}</w:sdtContent></w:sdt>"
+
+        link = f"<w:hyperlink>{control(run('Link'))}</w:hyperlink>"
+        row = f"<w:tr>\n {control(f'<w:tc>{paragraph(link)}</w:tc>')}\n</w:tr>"
+        content = document(control(f"<w:tbl>{control(row)}</w:tbl>"))
+        self.assertEqual(inspect(content).read_only_reason, "")
 
     def test_settings_that_are_turned_off_do_not_restrict(self):
         for setting in (
