@@ -27,6 +27,7 @@ from bench.spreadsheet_files import convert
 from bench.word_survival import libreoffice_text
 from bench.word_survival.editing import Editor, Places
 from bench.word_survival.seeded_losses import damaged_copies
+from bench.word_survival.shown_text import missing_paragraphs
 from bench.word_survival.xml_diff import Document, Edit, judge
 from penncloud.services.word import child
 from penncloud.services.word.findings import OVERRIDABLE
@@ -37,11 +38,17 @@ _Stored = TypeVar("_Stored", bound=msgspec.Struct)
 
 
 class Session(msgspec.Struct):
-    """What was done in the browser. `exclusion` is the reason why the document was not edited."""
+    """What was done in the browser.
+
+    exclusion: the reason why the document was not edited.
+    hidden: the paragraphs of the last save that are on none of the editor's `pages`.
+    """
 
     exclusion: str = ""
     failure: str = ""
     edits: list[Edit] = []
+    pages: int = 0
+    hidden: list[str] = []
 
 
 class Step(msgspec.Struct):
@@ -67,6 +74,11 @@ class Result(msgspec.Struct):
     def problems(self) -> list[str]:
         found = [f"{step.name}: {each}" for step in self.steps for each in step.problems]
         return [*found, *filter(None, (self.session.failure, self.libreoffice))]
+
+    def is_fully_edited(self) -> bool:
+        """Return whether both typing and a structural edit have happened."""
+        names = {each.name for each in self.steps if each.has_happened}
+        return "type" in names and len(names) > 1
 
 
 def main() -> None:
@@ -128,6 +140,9 @@ def edit(editor: Editor, file: Path, output: Path, seeded: random.Random) -> Ses
                 (output / f"{file.stem}-{len(session.edits)}.docx").write_bytes(content)
                 session.edits.append(action)
                 places = Places(Document(content), seeded)
+        pages = editor.pages()
+        session.pages = len(pages)
+        session.hidden = missing_paragraphs(Document(content), "".join(pages))
     except BrowserError as error:
         session.failure = f"the browser has failed: {error.message.splitlines()[0]}"
         editor.reset()
@@ -188,10 +203,17 @@ def report(results: Sequence[Result]) -> None:
             None, (result.session.exclusion, *result.problems(), *ignored, *alarmed)
         ):
             print(f"{result.name}: {line}")
-    edited = [x for x in results if x.session.failure or any(step.has_happened for step in x.steps)]
-    survivors = [each for each in edited if not each.problems()]
-    print(f"\n{len(results)} documents, {len(edited)} edited, {len(survivors)} survived")
-    print(f"compared by LibreOffice: {sum(each.libreoffice is not None for each in edited)}")
+        if hidden := result.session.hidden:
+            print(f"{result.name}: {len(hidden)} paragraphs are not shown, such as {hidden[0]!r}")
+    edited = [each for each in results if each.is_fully_edited()]
+    compared = [each for each in edited if each.libreoffice is not None]
+    print(f"\n{len(results)} documents")
+    print(f"{sum(bool(each.session.exclusion) for each in results)} are refused or read-only")
+    print(f"{sum(bool(each.session.hidden) for each in results)} have text that is not shown")
+    print(f"{sum(bool(each.problems()) for each in results)} are rejected by a judge")
+    print(f"{len(edited)} got typing and structural edits")
+    print(f"{len(compared)} of these open in LibreOffice")
+    print(f"{sum(not each.problems() for each in compared)} of these have survived")
     steps = [step for each in results for step in each.steps]
     print(f"\n{'edit':20} {'tried':>8} {'happened':>8} {'damaged':>8} {'noticed':>8} false alarms")
     for name in (*dict.fromkeys(each.name for each in steps), "all"):

@@ -45,6 +45,12 @@ _SCRIPT: Final = """async (encoded) => {
   }
   return "";
 }"""
+_PRINT: Final = """() => {
+  dispatchEvent(new Event("beforeprint"));
+  const texts = [...document.querySelector(".word-printout").children].map((page) => page.textContent);
+  dispatchEvent(new Event("afterprint"));
+  return texts;
+}"""
 _WRITE_CLIPBOARD: Final = """(texts) => navigator.clipboard.write([new ClipboardItem(
   Object.fromEntries(Object.entries(texts).map(([type, text]) => [type, new Blob([text], { type })])))])"""
 
@@ -77,10 +83,18 @@ class Editor:
 
     def open(self, content: bytes) -> str:
         """Show a document. Return the reason if the editor refuses it."""
-        return str(self._page.evaluate(_SCRIPT, base64.b64encode(content).decode()))
+        reason = str(self._page.evaluate(_SCRIPT, base64.b64encode(content).decode()))
+        if not reason:  # The arrow keys need the later pages, and going to the end lays them out.
+            self._page.evaluate("editor.focus()")
+            self._keys.press("Control+End")
+        return reason
 
     def save(self) -> bytes:
         return base64.b64decode(self._page.evaluate("async () => (await editor.save()).toBase64()"))
+
+    def pages(self) -> list[str]:
+        """Return the text of each page. Printing paints them all, and not only those on the screen."""
+        return list(self._page.evaluate(_PRINT))
 
     @property
     def changes(self) -> int:
@@ -237,8 +251,8 @@ class Places:
             text = self._texts[paragraph]
             end = len(text) if where == "end" else self.random.randrange(1, len(text))
             phrase = text[:end][-_PHRASE_CHARS:]
-            is_unique = self._all_text.count(phrase) == 1
-            if is_unique and re.search(r"\w", phrase) and not self._is_in_graphic(paragraph):
+            is_unique = self._all_text.count(phrase.strip()) == 1
+            if is_unique and re.search(r"\w", phrase) and self._is_ordinary(paragraph):
                 self._chosen = paragraph
                 yield phrase
 
@@ -265,8 +279,15 @@ class Places:
         row = next(each for each in self._ancestors(self._chosen) if name_of(each) == "tr")
         return "".join(each.text or "" for each in row.iter(f"{W}t"))
 
-    def _is_in_graphic(self, paragraph: Element) -> bool:
-        return any(name_of(each) == "txbxContent" for each in self._ancestors(paragraph))
+    def _is_ordinary(self, paragraph: Element) -> bool:
+        """Return False for a text box, a table of contents, and a placeholder, which typing replaces."""
+        around = list(self._ancestors(paragraph))
+        controls = [each for each in (*around, *paragraph.iter()) if name_of(each) == "sdt"]
+        return not (
+            any(name_of(each) == "txbxContent" for each in around)
+            or any(each.find(f"{W}sdtPr/{W}showingPlcHdr") is not None for each in controls)
+            or any("PAGEREF" in (each.text or "") for each in paragraph.iter(f"{W}instrText"))
+        )
 
     def _ancestors(self, element: Element) -> Iterator[Element]:
         while element in self._parents:

@@ -18,7 +18,10 @@ from bench.word_survival.xml_diff import Document, W, letters, parse
 
 # Everything that `editing` types or pastes.
 _TYPED: Final = re.compile("Qzä|Qzm|Qzi|QzpboldQzlQze")
-_SKIPPED: Final = ("binary-data", "number", "note-citation", "meta", "settings", "date", "time")
+_SKIPPED: Final = (
+    *("binary-data", "meta", "settings", "change-info"),
+    *("number", "note-citation", "date", "time", "file-name"),
+)
 
 
 def read_letters(path: Path) -> str | None:

@@ -24,6 +24,8 @@ _BLOCKS: Final = ("body", "tbl", "tr", "tc", "sdt", "sdtContent", "customXml")
 _SPANS: Final = ("r", "hyperlink", "ins", "del", "moveFrom", "moveTo", "smartTag", "fldSimple")
 # Editing sessions, ids of paragraphs, and what Word calculates again.
 _NOISE: Final = re.compile(r"\}(rsid\w*|paraId|textId|space|Ignorable)$")
+_FORMATS: Final = re.compile(r"(Pr|style|Borders|Bdr|Mar)$")
+_COMMENTS: Final = "word/comments.xml"
 _CACHES: Final = ("proofErr", "lastRenderedPageBreak")
 
 
@@ -67,6 +69,7 @@ class Document:
             if each.get("Type", "").endswith("/officeDocument")
         )
         self.root = parse(self.parts[self.main])
+        _end_with_paragraph(self.root)
 
     @cached_property
     def atoms(self) -> list[Atom]:
@@ -110,6 +113,13 @@ def parse(content: bytes) -> Element:
     return fromstring(content)
 
 
+def _end_with_paragraph(root: Element) -> None:
+    """Add an empty paragraph after a table at the end, as Word and the editor do."""
+    for body in root.iterfind(f"{W}body"):
+        if [x for x in map(name_of, body) if x in ("p", "tbl", "sdt")][-1:] == ["tbl"]:
+            body.insert(len(body) - (name_of(body[-1]) == "sectPr"), Element(f"{W}p"))
+
+
 def name_of(element: Element) -> str:
     return element.tag.removeprefix(W)
 
@@ -135,11 +145,15 @@ def _canonical(element: Element | None) -> str:
     if element.tag.endswith("}Fallback"):  # The editor makes this copy for older programs anew.
         return "<Fallback/>"
     text = (element.text or "").strip() if len(element) else element.text or ""
-    return f"{_start_tag(element)}{text}{''.join(map(_canonical, element))}</>"
+    return f"{_start_tag(element)}{text}{_properties(element)}</>"
 
 
 def _properties(element: Element | None) -> str:
-    return "" if element is None else "".join(map(_canonical, element))
+    """Return the children of an element. The order of formats has no meaning, and the editor sorts them."""
+    if element is None:
+        return ""
+    children = map(_canonical, element)
+    return "".join(sorted(children) if _FORMATS.search(element.tag) else children)
 
 
 def _atoms(parent: Element, context: str) -> Iterator[Atom]:
@@ -190,11 +204,23 @@ def judge(old: Document, new: Document, edit: Edit) -> Verdict:
         problems += (f"{each} is lost or changed" for each in sorted(names))
     if edit.is_restored:
         problems += (f"{each} was not pasted" for each in _contents(before) - _contents(after))
-    if edit.selected and len(letters(text_of(before))) > len(letters(edit.selected)):
+    is_wider = len(letters(text_of(before))) > len(letters(edit.selected))
+    if edit.selected and is_wider and not _are_cells_emptied(before, after, edit):
         problems.append("something has changed outside the selection")
     if edit.selected and not edit.inserted and text_of(list(added)):
         problems.append("the text beside the selection has changed")
     return Verdict(_has_happened(old, new, edit), problems)
+
+
+def _are_cells_emptied(before: Sequence[Atom], after: Sequence[Atom], edit: Edit) -> bool:
+    """Return whether exactly the selected text has left some cells of one table, such as a column."""
+    removed, added = Counter(before) - Counter(after), Counter(after) - Counter(before)
+    names = {each.name for each in before}
+    if added or "tc" not in names or names & {"tbl", "/tbl"}:
+        return False
+    is_only_text = all(each.name in ("text", "p") for each in removed)
+    text = text_of(list(removed.elements()))
+    return is_only_text and Counter(letters(text)) == Counter(letters(edit.selected))
 
 
 def _contents(atoms: Sequence[Atom]) -> Counter[str]:
@@ -223,6 +249,8 @@ def _text_problems(old: Document, new: Document, edit: Edit) -> Iterator[str]:
     removed = Counter(old_text[start:old_end]) - Counter(new_text[start:new_end])
     if added - Counter(edit.inserted):
         yield f"other text has appeared: {new_text[start:new_end][:60]!r}"
+    if added and Counter(letters(edit.inserted)) - added:
+        yield f"only a part of the text has arrived: {new_text[start:new_end][:60]!r}"
     if removed - Counter("" if edit.is_restored else edit.selected):
         yield f"other text has vanished: {old_text[start:old_end][:60]!r}"
 
@@ -264,18 +292,23 @@ def _part_problems(
 ) -> Iterator[str]:
     """Yield what other parts have lost. What belongs to the removed atoms may go."""
     deleted = " ".join({each.value + each.context for each in removed if each.name != "p"})
+    # The editor drops a list of no comments.
+    is_empty = len(parse(old.parts.get(_COMMENTS, b"<none/>"))) == 0
     for part, content in old.parts.items():
-        if part == old.main or new.parts.get(part) == content:
+        if part == old.main or new.parts.get(part) == content or (part == _COMMENTS and is_empty):
             continue
         if part not in new.parts or not part.endswith((".xml", ".rels")):
             yield f"{part} is lost or changed"
             continue
         old_root, new_root = parse(content), parse(new.parts[part])
         describe = _content_of if edit.is_restored and part.endswith("notes.xml") else _canonical
-        kept = set(map(describe, new_root))
+        kept = Counter(map(describe, new_root))
         for entry in old_root:
             entry_id = entry.get(f"{W}id") or entry.get("Id")
             is_deleted = entry_id is not None and f"'{entry_id}'" in deleted
             is_deleted &= describe is _canonical
-            if describe(entry) not in kept and not is_deleted:
+            target = entry.get("Target") or entry.get("PartName", "")
+            is_deleted |= is_empty and posixpath.basename(target) == "comments.xml"
+            kept[description := describe(entry)] -= 1
+            if kept[description] < 0 and not is_deleted:
                 yield f"{part} has lost or changed {name_of(entry).rpartition('}')[2]}"
