@@ -8,8 +8,9 @@ edits are inferred from a diff of the `contents`:
    excuse its loss, and neither does a deletion elsewhere in its paragraph.
 3. The user has deleted a visible item, such as a picture, if nothing else has changed: only edits are saved.
 4. No edit changes a style, or deletes one, a list definition, or a part that belongs to no item.
+5. No edit changes the text of a content control that is linked to data.
 
-Lost text looks exactly like deleted text, so this check cannot find it, nor its lost formatting.
+Other lost text looks exactly like deleted text, so this check cannot find it, nor its lost formatting.
 `bench.word_survival` looks for both with known edits. A false alarm costs a message and a version, and a
 missed loss can cost the content, so doubtful cases are reported.
 """
@@ -52,6 +53,7 @@ def compare(old: Contents, new: Contents) -> list[Vanished]:
     lost: list[_Lost] = [
         *_lost_comments(old, new, missing, lost_items),
         *((x.kind, x.label) for x in lost_items.elements() if x.kind != "comment"),
+        *(("control", each) for each in _replaced_bound_texts(old, new)),
         *(("part", each) for each in _lost_parts(old, new)),
         *(("style", name) for name, _ in sorted(old.definitions - new.definitions)),
     ]
@@ -159,6 +161,13 @@ def _lost_comments(
         is_changed = new.comments.get(comment_id) != (author, text)
         if mark in lost_items or (is_changed and mark not in missing):
             yield "comment", text
+
+
+def _replaced_bound_texts(old: Contents, new: Contents) -> Iterator[str]:
+    """Yield the texts that the editor has replaced with the data to which they are linked."""
+    for control_id, text in old.bound_texts.items():
+        if text and new.bound_texts.get(control_id, text) != text:
+            yield text
 
 
 def _lost_parts(old: Contents, new: Contents) -> Iterator[str]:

@@ -176,7 +176,9 @@ def _loss(kind: LossKind, count: int) -> str:
         "equation": trn("{count} equation is missing.", "{count} equations are missing.", count),
         "field": trn("{count} field is missing.", "{count} fields are missing.", count),
         "control": trn(
-            "{count} content control is missing.", "{count} content controls are missing.", count
+            "{count} content control is missing or changed.",
+            "{count} content controls are missing or changed.",
+            count,
         ),
         "link": trn("{count} link is missing.", "{count} links are missing.", count),
         "tracked_change": trn(

@@ -177,6 +177,16 @@ class PackageTests(SynchronousTestCase):
         spaced = '<w:ind w:left="720"/><w:keepNext/><w:contextualSpacing/>'
         self.assertEqual(lost(old, styled(_TYPED, spaced)), {"style": 1})
 
+    def test_replaced_text_of_a_control_that_is_linked_to_data_is_reported(self):
+        def control(text, binding="<w:dataBinding/>"):
+            properties = f'<w:sdtPr><w:id w:val="7"/>{binding}</w:sdtPr>'
+            return f"<w:sdt>{properties}<w:sdtContent>{paragraph(text)}</w:sdtContent></w:sdt>"
+
+        old = document(_FIRST, control("Acme"))
+        self.assertEqual(lost(old, document(_TYPED, control(""))), {"control": 1})
+        self.assertEqual(lost(old, document(_TYPED, control("Acme"))), {})
+        self.assertEqual(lost(document(control("Acme", "")), document(control("Apex", ""))), {})
+
     def test_a_save_with_malformed_xml_is_refused(self):
         for contents in ({"theme": "<w:open>"}, {"footnotes": run("\x01")}):
             with self.assertRaisesRegex(CannotOpen, "damaged"):
