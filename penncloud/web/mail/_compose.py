@@ -316,15 +316,15 @@ class ComposePages(MessagePages):
     async def send(self, request: WebRequest, is_later: bool = False) -> bytes:
         """Send or schedule the message."""
         form, draft = await self._read(request)
-        user, place, mail = request.login.name, place_of(request), self._cloud.mail
+        user, mail = request.login.name, self._cloud.mail
         now, zone = self._context.environment.now(), time_zone(request)
         stored: list[StoredAttachment] = []
         drafts = self._drafts(request)
+        is_repeated = mail.scheduling.complete_earlier if is_later else mail.outbox.was_sent
         try:
             version = await drafts.find(draft)
             recipients = await read_recipients(self._context, [draft.to], [draft.cc], [draft.bcc])
             # If the browser has not received the first response, the draft is already deleted.
-            is_repeated = mail.scheduling.complete_earlier if is_later else mail.outbox.was_sent
             if await is_repeated(user, draft.send_token):
                 uids = version.uids if drafts.has_seen(draft, version) else []
             elif merged := await drafts.merge_unseen(draft, version):
@@ -343,20 +343,28 @@ class ComposePages(MessagePages):
                     else:
                         await mail.sending.send(*sent, delay_s=UNDO_S)
         except _PROBLEMS as error:
+            # Another attempt may have overtaken this one, and deleted the draft with its files.
+            if await is_repeated(user, draft.send_token):
+                return await self._go_on_after_sending(request, draft, is_later)
             return await self._error_response(request, draft, stored, error)
         try:
-            await self._editable(request).editor.delete(DRAFTS, {*uids, *draft.opened_uids})
-            await drafts.record_end(draft)
+            await drafts.delete_sent(draft, uids)
             await self._cloud.mail.suggestions.add(
                 user, (*recipients.to, *recipients.cc, *recipients.bcc)
             )
         except PennCloudError as error:
             self._log.warn("could not clean up after sending: {error}", error=str(error))
+        return await self._go_on_after_sending(request, draft, is_later)
+
+    async def _go_on_after_sending(
+        self, request: WebRequest, draft: Draft, is_later: bool
+    ) -> bytes:
         if is_later:
-            return go_to(request, f"/mail/{await mail.scheduling.folder_id(user)}")
+            folder_id = await self._cloud.mail.scheduling.folder_id(request.login.name)
+            return go_to(request, f"/mail/{folder_id}")
         # Back to the message that was answered, or to the inbox. The page offers to undo sending.
         has_folder = draft.folder != DRAFTS and _FOLDER_ID.fullmatch(draft.folder)
-        path = place.folder_path(draft.folder if has_folder else INBOX)
+        path = place_of(request).folder_path(draft.folder if has_folder else INBOX)
         return go_to(request, f"{path}?sent={draft.send_token}")
 
     async def undo(self, request: WebRequest) -> bytes:
@@ -444,6 +452,8 @@ class ComposePages(MessagePages):
         expected = version if draft.base else None
         uid = await self._cloud.mail.drafts.save(mailbox, pieces, revision, expected)
         await mailbox.editor.delete(DRAFTS, set(draft.opened_uids) - {uid})
+        if draft.is_autosaved:
+            await self._drafts(request).undo_if_ended(draft, uid)
         return uid
 
     async def compare(self, request: WebRequest) -> bytes:
@@ -452,8 +462,8 @@ class ComposePages(MessagePages):
         drafts = self._drafts(request)
         try:
             merged = await drafts.merge_unseen(draft, await drafts.find(draft))
-        except DraftGone:
-            return json_response(request, {"is_gone": True})
+        except DraftGone as error:
+            return json_response(request, {"is_gone": True, "reason": sentence(error)})
         except _PROBLEMS:
             merged = None  # The next save reports it.
         if merged:
@@ -487,7 +497,7 @@ class ComposePages(MessagePages):
         uids = {*version.uids, *draft.opened_uids}
         moved = await self._editable(request).editor.move(DRAFTS, uids, TRASH)
         if moved:
-            await drafts.record_end(draft)
+            await drafts.record_discarding(draft)
             # This page has an undo button.
             new_uids = "-".join(map(str, moved.values()))
             return go_to(request, f"{place_of(request).url}/drafts?to={TRASH}&moved={new_uids}")

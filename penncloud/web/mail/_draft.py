@@ -94,6 +94,11 @@ class Draft:
         return [int(self.uid)] if self.folder == DRAFTS and self.uid else []
 
     @property
+    def is_autosaved(self) -> bool:
+        """Whether a script saves this form, so that its saves can overlap with its other requests."""
+        return bool(self.base) and self.changed_ms is not None
+
+    @property
     def send_token(self) -> str:
         """The idempotency token that keeps `Outbox.send` from sending this message twice.
 

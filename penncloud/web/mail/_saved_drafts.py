@@ -6,7 +6,7 @@ have been lost. Messages never change, so whoever deletes only these UIDs destro
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager, suppress
 from typing import Final
 
@@ -31,6 +31,8 @@ from penncloud.web.mail._messages import MessageNotFound, Messages
 
 # For this long after a form has begun to send a draft, no other one can. Its server may have died.
 SENDING_S: Final = 60
+# The end mark of a sent draft is this word and the window that has sent it. Others are empty.
+_SENT: Final = "sent"
 
 
 class BeingSent(InvalidMessage):
@@ -39,8 +41,11 @@ class BeingSent(InvalidMessage):
 
 
 class DraftGone(InvalidMessage):
-    def __init__(self) -> None:
-        super().__init__(tr("this draft was sent, deleted or replaced elsewhere"))
+    def __init__(self, is_sent: bool) -> None:
+        if is_sent:
+            super().__init__(tr("the message has already been sent"))
+        else:
+            super().__init__(tr("this draft was sent, deleted or replaced elsewhere"))
 
 
 @frozen
@@ -100,8 +105,7 @@ class SavedDrafts:
                 return None
             base = NO_BASE  # Two drafts have one Message-ID, and neither follows from the other.
         elif uid is None and draft.base == UNSAVED:
-            if await self._mailbox.additions.delivered.find(_end_mark(draft)):
-                raise DraftGone
+            await self._check_not_ended(draft)
             return None
         elif uid is None:
             uid = await self._find_successor(draft)
@@ -117,8 +121,9 @@ class SavedDrafts:
         """
         if not draft.is_leaving or draft.window in ("", draft.token):
             return None
-        claim = await self._mailbox.additions.delivered.get(_sending_mark(draft))
-        if claim and claim.startswith(draft.window):
+        marks = self._mailbox.additions.delivered
+        claim, end = await marks.get(_sending_mark(draft)), await marks.get(_end_mark(draft))
+        if (claim and claim.startswith(draft.window)) or end == f"{_SENT} {draft.window}":
             return None  # Sending has overtaken this save.
         if not await self._context.environment.run_in_thread(has_unsaved_words, draft):
             return None
@@ -157,15 +162,44 @@ class SavedDrafts:
                 await self._mailbox.row.change(earlier.replace(None))
             raise
 
-    async def record_end(self, draft: Draft) -> None:
-        """Record that a draft was sent or discarded, so that a late save cannot recreate it.
+    async def record_discarding(self, draft: Draft) -> None:
+        """Record that a draft was discarded, so that a late save cannot recreate it.
 
         The form that has begun it may still repeat its first save, which would bring it back.
         """
         if draft.opened_uids:
-            marks = self._mailbox.additions.delivered
-            with suppress(Conflict):
-                await self._mailbox.row.change(marks.put(_end_mark(draft), ""))
+            await self._record_end(draft, "")
+
+    async def delete_sent(self, draft: Draft, uids: Collection[int]) -> None:
+        """Delete the draft of a sent message: the versions `uids`, and what its form has saved since.
+
+        A save whose response the form has given up may still be running. This writes the end mark and then
+        looks for the draft, and `undo_if_ended` does the reverse, so one of them deletes it.
+        """
+        seen = {*uids, *draft.opened_uids}
+        if draft.opened_uids or draft.is_autosaved:
+            await self._record_end(draft, f"{_SENT} {draft.window}")
+        if draft.is_autosaved:
+            version = await self.find(draft)
+            if self.has_seen(draft, version):
+                seen.update(version.uids)
+        await self._mailbox.editor.delete(DRAFTS, seen)
+
+    async def undo_if_ended(self, draft: Draft, uid: int) -> None:
+        """Delete what a form has just saved if it has sent its message meanwhile. Then raise DraftGone."""
+        end = await self._mailbox.additions.delivered.get(_end_mark(draft))
+        if end == f"{_SENT} {draft.window}":
+            await self._mailbox.editor.delete(DRAFTS, [uid])
+            raise DraftGone(is_sent=True)
+
+    async def _record_end(self, draft: Draft, how: str) -> None:
+        marks = self._mailbox.additions.delivered
+        with suppress(Conflict):
+            await self._mailbox.row.change(marks.put(_end_mark(draft), how))
+
+    async def _check_not_ended(self, draft: Draft) -> None:
+        if end := await self._mailbox.additions.delivered.find(_end_mark(draft)):
+            raise DraftGone(is_sent=end.value_or("").startswith(_SENT))
 
     async def _is_opened_one_stored(self, draft: Draft, base: Base) -> bool:
         uids = [each for each in draft.opened_uids if base.has_seen("uid", each)]
@@ -176,7 +210,8 @@ class SavedDrafts:
             version = await self._mailbox.editor.find_version(DRAFTS, draft.opened_id)
             if version.uid:
                 return version.uid
-        raise DraftGone
+        await self._check_not_ended(draft)
+        raise DraftGone(is_sent=False)
 
     async def _merge(self, base: Base, draft: Draft, uid: int) -> Merged | None:
         in_thread = self._context.environment.run_in_thread

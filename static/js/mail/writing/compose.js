@@ -53,7 +53,9 @@ function showStatus(text) {
   tellFrame("status", text);
 }
 
-function showGone() {
+/** @param {string} reason */
+function showGone(reason) {
+  find("#gone-reason").textContent = reason;
   find("#gone").hidden = false;
   find("#merged").hidden = true;
 }
@@ -395,7 +397,7 @@ export class ComposeForm {
       return await response.json();
     } catch (/** @type {any} */ error) {
       if (error.status === GONE) {
-        showGone();
+        showGone(error.message);
       }
       throw error;
     }
@@ -414,7 +416,7 @@ export class ComposeForm {
       return;
     }
     if (answer.is_gone) {
-      showGone();
+      showGone(answer.reason);
       showStatus("");
     } else if (answer.merged && applyMerged(this, sent, answer.merged)) {
       this.#announce(answer.merged);
