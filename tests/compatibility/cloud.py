@@ -160,8 +160,9 @@ class Cloud(contextlib.ExitStack):
         commands = [[*line.split(), f"--data={self.data}", "--timeout=60"] for line in lines]
         return self._python(["-c", _COMMANDS, json.dumps(commands)]).split("\0")[:-1]
 
-    def _python(self, arguments, stdin=""):
-        with start_python(
+    def start_python(self, arguments):
+        """Start Python with the cloud's release, and with pipes for its standard streams."""
+        return start_python(
             arguments,
             is_forked=self._is_forked,
             stdin=subprocess.PIPE,
@@ -170,7 +171,10 @@ class Cloud(contextlib.ExitStack):
             text=True,
             env=self._environment,
             cwd=self.data.parent,
-        ) as process:
+        )
+
+    def _python(self, arguments, stdin=""):
+        with self.start_python(arguments) as process:
             try:
                 output, errors = process.communicate(stdin, timeout=2 * PATIENCE_S)
             finally:

@@ -1,0 +1,101 @@
+"""This release answers as the previous one did, except where `replay/differences.txt` gives a reason."""
+
+import re
+import shutil
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from tests.compatibility.cloud import DOMAIN, Cloud
+from tests.compatibility.replay import formulas
+from tests.compatibility.replay.clients import Player
+from tests.compatibility.replay.comparison import Simplifier, differences
+from tests.compatibility.replay.reasons import unexplained
+from tests.compatibility.replay.script import read_cases
+from tests.packaging.releases import PREVIOUS
+from tests.processes.cluster import ROOT
+from tests.tiers import second_tier
+
+_OPTIONS = (
+    *("--single", "--tls=off", "--coordinators=1", "--storage=1", "--http=1"),
+    *(f"--domain={DOMAIN}", "--set=http.workers=0", "--set=smtp.retry_seconds=[86400]"),
+)
+
+
+def _previous_routes():
+    command = ["git", "show", f"{PREVIOUS.commit}:tests/compatibility/offered.txt"]
+    return re.findall(
+        r"(?m)^route (\S+) (\S+)$", subprocess.check_output(command, cwd=ROOT, text=True)
+    )
+
+
+def _replay(cases, directory, code):
+    """Return the simplified responses of a new cloud."""
+    with Cloud(directory, code) as cloud:
+        cloud.start(*_OPTIONS)
+        with Player(cloud) as player:
+            responses = [player.play(each) for each in cases]
+    simplifier = Simplifier(player.variables | {"directory": str(directory)}, time.time())
+    return list(map(simplifier.response, responses))
+
+
+@second_tier
+class BehaviorTests(SynchronousTestCase):
+    def assert_explained(self, subject, names, old, new):
+        found = [
+            f"{name} -> {path}: {before!r} is now {after!r}"
+            for name, *responses in zip(names, old, new, strict=True)
+            for path, before, after in differences(*responses)
+        ]
+        if problems := unexplained(subject, found):
+            self.fail("\n".join(["", *(each[:600] for each in problems)]))
+
+    def test_requests_and_commands_have_the_results_of_the_previous_release(self):
+        codes = PREVIOUS.source(), ROOT
+        directories = [Path(self.mktemp()).absolute() for _ in codes]
+        cases = read_cases(_previous_routes())
+        with ThreadPoolExecutor() as pool:
+            old, new = pool.map(_replay, [cases, cases], directories, codes)
+        self.assert_explained("requests", [each.name for each in cases], old, new)
+
+    def test_formulas_keep_the_values_of_the_previous_release(self):
+        if not shutil.which("node"):
+            raise SkipTest("needs node")
+        texts = formulas.generate()
+        old = formulas.calculate(PREVIOUS.source(), texts)
+        valued = {
+            x: result for x, result in zip(texts, old, strict=True) if formulas.is_value(result)
+        }
+        new = formulas.calculate(ROOT, valued)
+        # As texts, so that each array is compared as a whole.
+        self.assert_explained("formulas", valued, map(str, valued.values()), map(str, new))
+
+
+class ComparisonTests(SynchronousTestCase):
+    def paths(self, old, new):
+        simplifier = Simplifier({}, 1_800_000_000)
+        responses = (simplifier.response({"status": 200, "body": each}) for each in (old, new))
+        return [path for path, _, _ in differences(*responses)]
+
+    def test_additions_and_other_ids_and_times_are_no_differences(self):
+        for old, new in (
+            ('[{"a": 1}]', '[{"a": 1, "b": 2}]'),
+            ("<a><b>1</b></a>", "<a><c/><b>1</b></a>"),
+            ("one\ntwo", "one\nnew\ntwo"),
+            ("9f86d081884c7d65 at 1800000001", "2c26b46b68ffc68f at 1800000020"),
+        ):
+            self.assertEqual(self.paths(old, new), [])
+
+    def test_losses_and_changes_are_differences(self):
+        for old, new, path in (
+            ('[{"a": 1, "b": 2}]', '[{"a": 1}]', ".body[].b"),
+            ("[1, 2]", "[2, 1]", ".body"),
+            ("[1]", "[1, 2]", ".body"),
+            ("<a><b>1</b></a>", "<a><b>2</b></a>", ".body.b"),
+            ("one\ntwo", "two\none", ".body"),
+            ('{"ends": 1802592000}', '{"ends": 1807776000}', ".body.ends"),
+        ):
+            self.assertEqual(self.paths(old, new), [path])
