@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 from types import NoneType
@@ -28,6 +29,8 @@ _COMMON: Final = (400, 401, 403, 404, 413, 429, 503, 507)
 _WITH_BODY: Final = (408, 415)
 # The server refuses NUL in a path, and a slash ends a variable even if it is percent-encoded.
 _VARIABLE: Final = {"pattern": r"^[^/\x00]+$"}
+# Generated clients name their classes after the schemas, so a schema keeps its name when its type is renamed.
+_PUBLISHED_NAMES: Final = {"GuestItem": "Reached"}
 
 
 def describe(endpoints: Sequence[Endpoint], password_scopes: Sequence[str]) -> dict[str, Any]:
@@ -50,13 +53,20 @@ def describe(endpoints: Sequence[Endpoint], password_scopes: Sequence[str]) -> d
         "info": {"title": "PennCloud", "version": version(), "description": _INTRODUCTION},
         "paths": _with_portable_patterns(paths),
         "components": {
-            "schemas": _with_portable_patterns(components),
+            "schemas": _with_portable_patterns(_with_published_names(components)),
             "securitySchemes": {
                 "token": {"type": "http", "scheme": "bearer"},
                 "password": {"type": "http", "scheme": "basic"},
             },
         },
     }
+
+
+def _with_published_names(components: dict[str, Any]) -> Any:
+    encoded = msgspec.json.encode(components).decode()
+    for name, published in _PUBLISHED_NAMES.items():
+        encoded = re.sub(rf'(?<=["/]){name}(?=")', published, encoded)
+    return msgspec.json.decode(encoded)
 
 
 def _lenient_structs(types: Sequence[Any]) -> list[str]:
