@@ -267,6 +267,8 @@ test("a rate is found far from its guess", () => check({
 
 test("a complex number is a text, also without an imaginary part", () => check({
   'IMSUM("1+2i","3+i")': "4+3i",
+  "IMSECH(1000)": "0",
+  'IMCSC("1+1000i")': "0",
   'IMPRODUCT("i","i")': "-1",
   "COMPLEX(1.2E-45,-1,B5)": "1.2E-45-i",
   'IMSUB("i","j")': "#NUM!",

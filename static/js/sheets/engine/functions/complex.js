@@ -54,8 +54,8 @@ const sine = ([x, y]) => [Math.sin(x) * Math.cosh(y), Math.cos(x) * Math.sinh(y)
 const cosine = ([x, y]) => [Math.cos(x) * Math.cosh(y), -Math.sin(x) * Math.sinh(y)];
 /** @type {(number: Complex) => Complex} */
 const swapped = ([x, y]) => [y, x];
-/** @type {(number: Complex) => Complex} */
-const reciprocal = (number) => over([1, 0], number);
+/** A number that has overflowed has the reciprocal 0. @type {(number: Complex) => Complex} */
+const reciprocal = (number) => (Math.hypot(...number) === Infinity ? [0, 0] : over([1, 0], number));
 
 /** @param {Complex} number @returns {Complex} */
 function tangent([x, y]) {
