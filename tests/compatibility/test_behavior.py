@@ -1,5 +1,6 @@
 """This release answers as the previous one did, except where `replay/differences.txt` gives a reason."""
 
+import json
 import re
 import shutil
 import subprocess
@@ -71,7 +72,9 @@ class BehaviorTests(SynchronousTestCase):
         }
         new = formulas.calculate(ROOT, valued)
         # As texts, so that each array is compared as a whole.
-        self.assert_explained("formulas", valued, map(str, valued.values()), map(str, new))
+        self.assert_explained(
+            "formulas", valued, map(json.dumps, valued.values()), map(json.dumps, new)
+        )
 
 
 class ComparisonTests(SynchronousTestCase):

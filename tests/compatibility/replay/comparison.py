@@ -14,7 +14,10 @@ _HEADERS = (
     *("location", "content-type", "content-disposition", "content-range", "allow", "dav"),
     *("www-authenticate", "cache-control", "accept-ranges", "x-oc-mtime", "tus-version"),
 )
-_OPAQUE_KEYS = {"version", "pid", "port", "cursor", "next_cursor"}
+# Of these, only the type is compared. Sizes include ids, compressed times and the cloud's own texts.
+_OPAQUE_KEYS = re.compile(
+    r"(\w+_)?(version|pid|port|cursor)|seen_s|(quota-)?used([_-]bytes)?|used_bytes_by_feature"
+)
 _DAY_S = 86_400
 # Times that are so close to the replay come from the clock. The cases use earlier and later ones.
 _NEAR_S = 3 * 366 * _DAY_S
@@ -27,6 +30,7 @@ _CHANCE = {
     r"(?<![0-9a-zA-Z])[0-9a-fA-F]{12,}|(?<=scheduled)[0-9a-f]{10}": "<id>",
     # Shorter ones, but no round numbers or days.
     r"\b(?!\d*0000|20\d\d[01]\d[0-3]\d\b)[0-9a-f]{8,11}\b": "<id>",
+    r"(?<=/versions/<file>/)\d+": "<version>",
     # The store numbers all changes, so these depend on the work in the background.
     r"(MODSEQ \(?|^\+OK;|^\+VAL;|^-MISMATCH;(?!0)|^zzrow;[^;]*;|(?<=>|m)-(?=\d+\"))\d+": r"\1<version>",
     r"(?<![\w-])(?=[\w-]*[A-Z][\w-]*[A-Z])(?=[\w-]*[a-z])[\w-]{22,}": "<id>",
@@ -70,8 +74,7 @@ class Simplifier:
     def _json(self, value):
         if isinstance(value, dict):
             return {
-                self._text(key): type(each).__name__ if key in _OPAQUE_KEYS else self._json(each)
-                for key, each in value.items()
+                self._text(key): self._field(key, self._json(each)) for key, each in value.items()
             }
         if isinstance(value, list):
             return list(map(self._json, value))
@@ -79,6 +82,9 @@ class Simplifier:
             return _shown_data(value) if re.search(r"<\w+ class=", value) else self._text(value)
         simple = self._text(str(value))
         return value if simple == str(value) else simple
+
+    def _field(self, key, value):
+        return type(value).__name__ if _OPAQUE_KEYS.fullmatch(key) else value
 
     def _xml(self, element):
         """Return the children by their names. In WebDAV, their path or status is part of the name."""
@@ -90,7 +96,7 @@ class Simplifier:
         for child in element:
             label = child.findtext("{DAV:}href") or child.findtext("{DAV:}status") or ""
             name = f"{child.tag.rpartition('}')[2]} {self._text(label)}".strip()
-            children.setdefault(name, []).append(self._xml(child))
+            children.setdefault(name, []).append(self._field(name, self._xml(child)))
         return {name: found[0] if len(found) == 1 else found for name, found in children.items()}
 
     def _lines(self, text):
