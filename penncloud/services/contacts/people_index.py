@@ -6,8 +6,11 @@ texts of all cards in memory. Each search checks the directory's version, and re
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import reduce
 from itertools import compress, repeat
+from operator import and_
 from typing import Final
 
 from attrs import define, field, frozen
@@ -22,6 +25,10 @@ from penncloud.services.identity.profiles import PERSONS, Person, changed_since
 
 _MAX_KEPT_BYTES: Final = 64 * 1024 * 1024
 _PERSON_BYTES: Final = 600
+_TRIGRAM_BYTES: Final = 130
+_BLOCK_USERS: Final = 32
+# Only the beginning of a long search text selects the blocks.
+_SEARCHED_CHARS: Final = 64
 # Marks the beginning and the end of a value.
 _EDGE: Final = "\0"
 
@@ -37,32 +44,82 @@ class Substring:
 
 
 @define
+class _Property:
+    """The collated values of one property. The users are in numbered blocks.
+
+    `_masks` has a bit for each block in which a trigram has occurred. A search compares only the values in
+    the blocks that have all of its trigrams.
+    """
+
+    _blocks: defaultdict[int, dict[str, str]] = field(factory=lambda: defaultdict(dict))
+    _masks: dict[str, int] = field(factory=dict)
+
+    @property
+    def mask_bytes(self) -> int:
+        return len(self._masks) * (_TRIGRAM_BYTES + len(self._blocks) // 8)
+
+    def put(self, block: int, user: str, value: str) -> None:
+        self._blocks[block][user] = value
+        bit = 1 << block
+        for trigram in _trigrams(value):
+            self._masks[trigram] = self._masks.get(trigram, 0) | bit
+
+    def remove(self, block: int, user: str) -> None:
+        self._blocks[block].pop(user, None)
+
+    def users_with(self, text: str) -> set[str]:
+        numbers: Iterable[int] = self._blocks
+        if trigrams := _trigrams(text[:_SEARCHED_CHARS]):
+            numbers = _bits(reduce(and_, (self._masks.get(each, 0) for each in trigrams)))
+        found: set[str] = set()
+        for number in numbers:
+            block = self._blocks[number]
+            found.update(compress(block, map(str.__contains__, block.values(), repeat(text))))
+        return found
+
+
+def _trigrams(text: str) -> list[str]:
+    return [text[start : start + 3] for start in range(len(text) - 2)]
+
+
+def _bits(mask: int) -> Iterator[int]:
+    """Yield the positions of the bits that are set."""
+    while mask:
+        position = mask.bit_length() - 1
+        yield position
+        mask ^= 1 << position
+
+
+@define
 class CardTexts:
     """The collated values of the directory's cards at a `version`, by property and user."""
 
     version: int
-    _values: dict[str, dict[str, str]] = field(factory=dict, init=False)
+    _properties: defaultdict[str, _Property] = field(
+        factory=lambda: defaultdict(_Property), init=False
+    )
+    _block_of: dict[str, int] = field(factory=dict, init=False)
 
     @property
     def size_bytes(self) -> int:
-        return _PERSON_BYTES * max(map(len, self._values.values()), default=0)
+        mask_bytes = sum(each.mask_bytes for each in self._properties.values())
+        return _PERSON_BYTES * len(self._block_of) + mask_bytes
 
     def put(self, user: str, values: Mapping[str, str]) -> None:
         """Replace the values of a user's card. Without any, the user has no card."""
-        for by_user in self._values.values():
-            by_user.pop(user, None)
+        block = self._block_of.setdefault(user, len(self._block_of) // _BLOCK_USERS)
+        for each in self._properties.values():
+            each.remove(block, user)
         for name, value in values.items():
             spellings = dict.fromkeys((ascii_casemap(value), unicode_casemap(value)))
-            self._values.setdefault(name, {})[user] = _EDGE.join(("", *spellings, ""))
+            self._properties[name].put(block, user, _EDGE.join(("", *spellings, "")))
 
     def users_with(self, wanted: Substring) -> set[str]:
         """Return the users whose card has a substring in any collation."""
         start = _EDGE if wanted.is_at_start else ""
         end = _EDGE if wanted.is_at_end else ""
-        text = start + ascii_casemap(wanted.text) + end
-        by_user = self._values.get(wanted.property_name, {})
-        # This compares a thousand values in less time than it takes to build one card.
-        return set(compress(by_user, map(str.__contains__, by_user.values(), repeat(text))))
+        values = self._properties.get(wanted.property_name)
+        return values.users_with(start + ascii_casemap(wanted.text) + end) if values else set()
 
 
 class PeopleIndex:
