@@ -267,6 +267,17 @@ class Grants:
             return Access()
         return Access(member_right(group, user), grants)
 
+    async def has_grants(self, feature: str, owner: str, item: str) -> bool:
+        row, given = self._open(feature, owner)
+        return await row.has_any(given.under(item))
+
+    async def owning_group(self, feature: str, owner: str) -> Group | None:
+        """Return an owner that is a group with the feature. Its members have `member_right` to its items."""
+        if await find_account(self._table, owner) is not None:
+            return None
+        group = await find_group(self._table, owner)
+        return None if self._is_switched_off(feature, group) else group
+
     async def accesses(
         self, feature: str, items: Mapping[str, Sequence[str]], user: str
     ) -> dict[tuple[str, str], Access]:

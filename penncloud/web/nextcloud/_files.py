@@ -307,14 +307,17 @@ class SyncedFiles(DavFiles):
     async def _read_recipients(self, resources: Sequence[File]) -> None:
         """Load the recipients of the user's shares, or of the team's if listing a team folder."""
         tree = self.files.tree(self.user)
-        place = None
+        place = team = None
         if resources and (first := resources[0].entry).is_in_team_folder:
-            place = await self.home.places.find_shared(share_of(first))
+            team = self.teams.get(share_of(first))
+            place = team.place if team else await self.home.places.find_shared(share_of(first))
         if place and place.access.inherent:  # The user is a member.
             tree = place.tree
         elif self.request.method == b"PROPFIND" and resources and resources[0].share:
             return  # Nothing in this listing belongs to the user.
-        self.recipients = await self.files.share_summaries.get(tree, _all_recipients)
+        self.recipients = await self.files.share_summaries.get(
+            tree, _all_recipients, has_many_readers=team is not None
+        )
 
     async def _read_restore_id(self) -> None:
         self.restore_id = await get_restore_id(self.cloud.table)

@@ -11,12 +11,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from typing import Final, NamedTuple, cast
 
+from attrs import evolve
+
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place
-from penncloud.services.files.tree.entries import NoSuchEntry
+from penncloud.services.files.tree.entries import NoSuchEntry, share_of
 from penncloud.store.table import PAGE_CELLS
 from penncloud.web.core.errors import ClientGone
 from penncloud.web.dav.core.call import Call
@@ -57,6 +59,7 @@ class SharedListings:
         listing = Listing(call, parse_propfind(call.request))
         is_personal = not PERSONAL_PROPERTIES.isdisjoint(listing.names)
         files.expect_listing(listing.names, has_members=is_personal)
+        files.needs_only_entry = not is_personal
         top = cast(File, await call.resource())
         # Without a version, the folder has not been counted yet.
         if is_personal or not (top.share and top.is_collection and top.entry.tree_version):
@@ -81,7 +84,10 @@ class SharedListings:
     ) -> _Members:
         """Check the user's rights, and return a page of the folder. Raises NoSuchEntry."""
         folder = top.entry
-        place = await files.home.places.place(folder.id)
+        if team := files.teams.get(share_of(folder)):
+            place = evolve(team.place, folder_id=team.entry.id)
+        else:
+            place = await files.home.places.place(folder.id)
         rights = place.can_edit, place.denied, place.access.inherent
         key = place.tree.user, folder.id, cursor, rights, files.request.data
         state = folder.tree_version, folder.modified, folder.size

@@ -58,7 +58,7 @@ class SharedListingTests(SynchronousTestCase):
     def in_team_tree(self, *names):
         return self.do(self.cloud.files.home("lab").lookup(["lab", *names]))
 
-    def test_second_member_reads_no_entries_and_the_root_checks_each_share_once(self):
+    def test_second_member_reads_no_entries(self):
         for user in ("ann", "bob"):
             self.propfind(user, "")
         self.propfind("ann")
@@ -67,11 +67,76 @@ class SharedListingTests(SynchronousTestCase):
         self.table.calls.clear()
         self.assertIn("a%20%26%20b.txt", self.propfind("bob").body)
         self.assertNotIn(entries, repr(self.table.calls))
+
+    def sync(self, user):
+        """Send the requests of a sync client. Return whether the root has the folder, and two statuses."""
+        root, listing = self.propfind(user, ""), self.propfind(user)
+        return "/lab/<" in root.body, listing.status, self.download(user).status
+
+    def download(self, user):
+        return self.send(user, "GET", "lab/a%20%26%20b.txt")
+
+    def fill_caches(self):
+        for user in ("ann", "bob", "carl"):
+            self.assertEqual(self.sync(user), (True, 207, 200))
+
+    def test_further_member_reads_neither_the_group_nor_its_grants(self):
+        self.fill_caches()
         self.table.calls.clear()
-        self.propfind("bob", "")
-        self.assertEqual(
-            repr(self.table.calls).count(f"grant/{self.team.id.partition(':')[0]}/bob"), 1
-        )
+        self.sync("bob")
+        calls = repr(self.table.calls)
+        self.assertNotIn("b'groups', b'lab'", calls)
+        self.assertNotIn(f"grant/{self.in_team_tree().id}", calls)
+
+    def test_cached_lookup_gives_nothing_to_a_former_member(self):
+        self.fill_caches()
+        # The mount stays.
+        self.table.refuse(["mutate"], lambda request: request.row == b"files/bob")
+        self.do(self.cloud.groups.remove("lab", "bob"))
+        self.assertEqual(self.download("bob").status, 404)
+        for _ in range(2):
+            self.assertEqual(self.sync("ann"), (True, 207, 200))
+            self.assertEqual(self.sync("bob"), (False, 404, 404))
+
+    def test_cached_lookup_ends_when_the_folder_is_switched_off(self):
+        self.fill_caches()
+        self.do(self.cloud.groups.update("lab", has_folder=False))
+        self.assertEqual(self.sync("bob"), (False, 404, 404))
+
+    def test_own_folder_replaces_the_cached_team_folder_of_the_same_name(self):
+        self.fill_caches()
+        bob = self.cloud.files.home("bob")
+        self.do(bob.rename(Item(ROOT, "lab"), "old"))
+        own = self.do(bob.create_folder(ROOT, "lab"))
+        self.do(bob.create_file(own.id, "a & b.txt", b"own"))
+        self.assertEqual(self.download("bob").body, "own")
+
+    def test_download_has_the_latest_content(self):
+        self.fill_caches()
+        self.do(self.home.create_file(self.team.id, "a & b.txt", b"2", overwrite=True))
+        self.assertEqual(self.download("bob").body, "2")
+        self.do(self.home.delete([Item(self.team.id, "a & b.txt")]))
+        self.assertEqual(self.download("bob").status, 404)
+
+    def test_share_of_the_team_folder_lets_a_reader_edit_at_once(self):
+        self.do(self.cloud.groups.update("lab", readers=["bob"]))
+        self.fill_caches()
+        self.assertNotIn("DNVW", self.propfind("bob").body)
+        self.do(self.cloud.files.shares("lab").share(self.in_team_tree(), "bob", can_edit=True))
+        self.assertIn("DNVW", self.check({"bob": "lab"})[0])
+
+    def test_root_lists_each_change_of_a_team_folder_at_once(self):
+        self.fill_caches()
+        before = self.check({"bob": ""})
+        for change in (
+            lambda: self.home.create_file(self.inner.id, "deep", b"3"),
+            lambda: self.cloud.groups.update("lab", quota=1000),
+            lambda: self.cloud.groups.update("lab", readers=["bob"]),
+        ):
+            self.do(change())
+            after = self.check({"bob": ""})
+            self.assertNotEqual(after, before)
+            before = after
 
     def test_each_user_gets_own_rights_and_names(self):
         self.do(self.cloud.groups.update("lab", readers=["bob"]))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
-from typing import Final, Self
+from typing import Final, NamedTuple, Self
 
 from attrs import field, frozen
 
@@ -17,15 +17,27 @@ from penncloud.services.common import Common
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.shares.caches import SharedEntries, ShareSummaries
 from penncloud.services.files.shares.shares import Shares
+from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.path_hints import PathHints
 from penncloud.services.files.tree.paths import PathReader
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Storage, Tree
 from penncloud.services.identity.accounts import ACCOUNT, Account
-from penncloud.services.identity.rows import USER_ROWS
+from penncloud.services.identity.quotas import Usage
+from penncloud.services.identity.rows import USER_ROWS, Group
 
 MAX_ETAG_BYTES: Final = 16 * 1024 * 1024
 _ETAG_BYTES: Final = 300
+MAX_TEAM_ENTRY_BYTES: Final = 16 * 1024 * 1024
+_MEMBER_BYTES: Final = 70
+
+
+class TeamEntry(NamedTuple):
+    """What a lookup in a team folder finds for all members, see `team_lookups`."""
+
+    group: Group
+    entry: Entry
+    room: Usage | None
 
 
 @frozen
@@ -35,6 +47,7 @@ class TreeCaches:
     names: NameSearch
     shared_etags: RowCache[Hashable, Mapping[str, str]]
     summaries: ShareSummaries
+    team_entries: RowCache[tuple[str, ...], TeamEntry | None]
     shared_entries: SharedEntries = field(factory=SharedEntries)
     hints: PathHints = field(factory=PathHints)
 
@@ -74,10 +87,15 @@ class Trees:
             grants=common.grants,
             quotas=common.quotas,
         )
-        return cls(
-            storage,
-            TreeCaches(NameSearch(environment.run_in_thread), etags, ShareSummaries(storage)),
+        memory = TreeCaches(
+            names=NameSearch(environment.run_in_thread),
+            shared_etags=etags,
+            summaries=ShareSummaries(storage),
+            team_entries=RowCache(
+                "team_entries", table, MAX_TEAM_ENTRY_BYTES, environment.now, _size_of
+            ),
         )
+        return cls(storage, memory)
 
     def for_request(self, account: Account | None = None) -> Trees:
         """Return the same trees for one request, which can read ahead, see `paths`.
@@ -129,3 +147,11 @@ class Trees:
             can_edit=can_edit,
             remove_ended=lambda user: self.shares(owner).remove_ended_locks(user),
         )
+
+
+def _size_of(found: TeamEntry | None) -> int:
+    if found is None:
+        return 0
+    # The group is counted with each entry, because an entry can be the last to keep an old version of it.
+    properties = sum(map(len, found.entry.properties.values()))
+    return 4 * _ETAG_BYTES + properties + _MEMBER_BYTES * len(found.group.members)

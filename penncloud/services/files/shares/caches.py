@@ -77,9 +77,15 @@ class ShareSummaries:
     def is_kept(self, owner: str) -> bool:
         return bool(self._with_many.get(owner))
 
-    async def get(self, tree: Tree[Read], summarize: Callable[[Tree[Read]], Awaitable[_S]]) -> _S:
+    async def get(
+        self,
+        tree: Tree[Read],
+        summarize: Callable[[Tree[Read]], Awaitable[_S]],
+        *,
+        has_many_readers: bool = False,
+    ) -> _S:
         """Return `summarize(tree)`, which has an item for each shared entry. Do not change it."""
-        if self.is_kept(tree.user):
+        if has_many_readers or self.is_kept(tree.user):
             direct: Tree[Read] = Tree(self._storage, tree.user)
             summary: _S = await self._kept.get((tree.user, summarize), partial(summarize, direct))
         elif len(summary := await summarize(tree)) > FEW_SHARED:

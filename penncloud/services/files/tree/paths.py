@@ -236,7 +236,7 @@ class PathReader:
             own = self._read(user, folder_id, names, needs)
             folder_id, names = "", names[1:]
             if guess is not None and guess.owner:
-                other = self._read_shared(user, guess.owner, guess.id, names, needs, folder_id="")
+                other = self.read_shared(user, guess.owner, guess.id, names, needs, folder_id="")
                 shared, _ = await both(own, other)
             elif needs == UPLOAD:
                 shared = await self._with_owner(user, own)
@@ -245,7 +245,7 @@ class PathReader:
         mount = self._table.slot(row, MOUNTS[shared]) if shared else None
         owner = mount.value if mount else None
         if owner and (guess is None or (guess.owner, guess.id) != (owner, shared)):
-            await self._read_shared(user, owner, shared, names, needs, folder_id=folder_id)
+            await self.read_shared(user, owner, shared, names, needs, folder_id=folder_id)
 
     def forget(self) -> None:
         """Discard the prefetched data, because it may be outdated after a wait."""
@@ -282,7 +282,7 @@ class PathReader:
         await self._read_owner(user, UPLOAD)
         return shared
 
-    async def _read_shared(
+    async def read_shared(
         self,
         user: str,
         owner: str,
@@ -311,7 +311,7 @@ class PathReader:
             rows = set(self._quotas.counted_rows(owner)) - {FILE_ROWS.row(owner)}
             reads += (table.load(Row(table, row), [USED], {}) for row in sorted(rows))
         account, *_ = await gather(reads)
-        has_quota = await self._quotas.quota(owner) > 0
+        has_quota = await self._quotas.quota(owner) > 0 if needs.is_change else hint.has_quota
         self.hints.set_owner(owner, OwnerHint(account is None, has_quota))
 
     async def _read_chunk(self, blob_id: str) -> None:

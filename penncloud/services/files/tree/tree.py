@@ -457,6 +457,13 @@ class Tree(Generic[Checked]):
             shared, _, own_id = folder_id.rpartition(SEPARATOR)
             await self.storage.paths.read(self.user, own_id, names, needs, shared)
 
+    async def read_ahead_shared(self, entry_id: str, user: str) -> None:
+        """Prefetch an entry of this tree with its size, and a user's right to it."""
+        if self.storage.paths is not None:
+            await self.storage.paths.read_shared(
+                user, self.user, entry_id, (), PrefetchOptions(), folder_id=""
+            )
+
     def seems_shared(self, names: Sequence[str]) -> bool:
         """Guess without a read whether a path leads into the files of another owner."""
         paths = self.storage.paths

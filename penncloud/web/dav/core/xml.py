@@ -17,7 +17,7 @@ from defusedxml.ElementTree import DefusedXMLParser, fromstring
 
 from penncloud.platform.cache import memoized
 from penncloud.platform.scheduling.long_work import Pace, paced
-from penncloud.web.core.errors import WebError
+from penncloud.web.core.errors import ClientGone, WebError
 from penncloud.web.core.request import WebRequest
 
 HEADER: Final = '<?xml version="1.0" encoding="utf-8"?>\n'
@@ -248,9 +248,20 @@ class MultistatusStream:
         await self._request.send(data)
 
     async def finish(self) -> None:
-        self._held.append(_MULTISTATUS_END)
-        await self.flush()
-        self._request.finish()
+        request = self._request
+        if request.startedWriting or self._held_chars > _HELD_CHARS:
+            self._held.append(_MULTISTATUS_END)
+            await self.flush()
+        else:
+            # A short response needs neither chunks nor flow control.
+            await request.rights.confirm()
+            if request.is_gone:
+                raise ClientGone("the client closed the connection")
+            body = multistatus(self._held)
+            begin_multistatus(request)
+            request.setHeader(b"content-length", b"%d" % len(body))
+            request.write(body)
+        request.finish()
 
 
 @frozen

@@ -15,6 +15,7 @@ from penncloud.services.base.rights import Read
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.favourites import FAVOURITES, Favourites
 from penncloud.services.files.home.places import Shared
+from penncloud.services.files.home.team_lookups import Found, find_in_team, find_team_folders
 from penncloud.services.files.tree.entries import (
     FAVOURITE,
     Changed,
@@ -99,6 +100,10 @@ class DavFiles(ResourceTree[File]):
         self._owners: dict[Path, tuple[str, Usage | None]] = {}
         # A listing of the root reads this once, for its ETag and for its first page.
         self._shared: Shared | None = None
+        # Set if the request needs nothing but the entry, so that it can be looked up for a whole team.
+        self.needs_only_entry = self._needs.content
+        # The results of such lookups, by the id of the team folder.
+        self.teams: dict[str, Found] = {}
 
     @cached_property
     def favourites(self) -> Favourites:
@@ -115,14 +120,27 @@ class DavFiles(ResourceTree[File]):
     def forget(self) -> None:
         self.home.own.forget()
         self._shared = None
+        self.teams = {}
 
     async def lookup(self, path: Path) -> File:
+        places = self.home.places
+        if self.needs_only_entry and (found := await find_in_team(places, path, self._needs)):
+            self.teams = {found.place.shared: found}
+            return File.at(path, found.place.seen_on_path(found.entry, path))
         await self.home.own.read_ahead(path, self._needs)
         if self._needs.members and not path:
             mounts = await self.home.own.mounts()
             if len(mounts) <= PAGE_CELLS:
-                self._shared = await self.home.places.read_shared(mounts)
+                self._shared = await self._read_shared(mounts)
         return File.at(path, await self.home.lookup(path, self._shared))
+
+    async def _read_shared(self, mounts: Mapping[str, str]) -> Shared:
+        places = self.home.places
+        self.teams = await find_team_folders(places, mounts)
+        shared = {key: (each.place, each.entry) for key, each in self.teams.items()}
+        if others := {key: owner for key, owner in mounts.items() if key not in shared}:
+            shared |= await places.read_shared(others)
+        return shared
 
     async def target(self, path: Path) -> Target[File] | None:
         await self.home.own.read_ahead(path, self._needs)
@@ -167,10 +185,12 @@ class DavFiles(ResourceTree[File]):
         if len(shared) <= 1 and not (shared and self._shared):
             return  # What it needs may have been read ahead.
         files, owners = self.cloud.files, sorted({file.entry.owner for file in shared})
-        usages: dict[str, Usage] = {}
+        usages: dict[str, Usage | None] = {}
         if QUOTA_AVAILABLE in names or QUOTA_USED in names:
-            rooms = await gather(Space(files.tree(owner)).room() for owner in owners)
-            usages = dict(zip(owners, rooms, strict=True))
+            usages = {each.place.tree.user: each.room for each in self.teams.values()}
+            others = [owner for owner in owners if owner not in usages]
+            rooms = await gather(Space(files.tree(owner)).room() for owner in others)
+            usages.update(zip(others, rooms, strict=True))
         unlocked = set()
         if LOCKDISCOVERY in names:
             locks = await gather(files.held_locks(owner) for owner in owners)
@@ -184,6 +204,8 @@ class DavFiles(ResourceTree[File]):
         sharer = ""
         tree: Tree[Read] = self.home.own
         if file.share:
+            if (team := self.teams.get(share_of(file.entry))) and team.room:
+                return team.place.tree.user, team.room if needs_usage else None
             tree = (await self.home.places.shared(share_of(file.entry))).tree
             sharer = tree.user
             needs_usage = needs_usage and (file.is_collection or not file.entry.owner)
