@@ -166,8 +166,14 @@ def _listed_fields(head: bytes, header_bytes: int, size: int) -> str:
 
 
 def _unquoted_lines(text: str) -> Iterator[str]:
-    lines = (" ".join(each.split()) for each in text.split("\n") if not each.startswith(">"))
-    return filter(None, lines)
+    """Yield the first lines that are neither quoted nor empty, until they exceed a snippet."""
+    chars = 0
+    for raw in text.split("\n"):
+        if not raw.startswith(">") and (line := " ".join(raw.split())):
+            yield line
+            chars += len(line)
+            if chars > _SNIPPET_CHARS:
+                return
 
 
 def _snippet_and_preview(found: contents.Contents) -> tuple[str, str]:
