@@ -30,19 +30,28 @@ class LocalServers:
 
     def __init__(self) -> None:
         self._servers: dict[str, object] = {}
+        # Each request asks for some kinds, and `isinstance` is slow for abstract classes.
+        self._by_kind: dict[type, dict[str, Any]] = {}
 
     def add(self, address: str, server: object) -> None:
         self._servers[address] = server
+        self._by_kind = {}
 
     def remove(self, server: object) -> None:
         self._servers = {key: each for key, each in self._servers.items() if each is not server}
+        self._by_kind = {}
 
     def find(self, address: str, kind: type[_T]) -> _T | None:
-        server = self._servers.get(address)
-        return server if isinstance(server, kind) else None
+        return self._of_kind(kind).get(address)
 
     def all(self, kind: type[_T]) -> list[_T]:
-        return [server for server in self._servers.values() if isinstance(server, kind)]
+        return list(self._of_kind(kind).values())
+
+    def _of_kind(self, kind: type[_T]) -> dict[str, _T]:
+        if kind not in self._by_kind:
+            servers = self._servers.items()
+            self._by_kind[kind] = {key: each for key, each in servers if isinstance(each, kind)}
+        return self._by_kind[kind]
 
 
 class RunInThread(Protocol):

@@ -92,6 +92,8 @@ class TabletLocator:
         if self._map is None:
             return ""
         if isinstance(target, bytes):
+            if self._map.only_primary:
+                return self._map.only_primary
             tablet = self._map.find(target)
         else:
             tablet = next((each for each in self._map.tablets if each.id == target), None)

@@ -50,6 +50,9 @@ class TabletMap:
         self.version = version
         self.tablets = tuple(sorted(tablets, key=lambda tablet: tablet.lo))
         self._starts = [tablet.lo for tablet in self.tablets]
+        primaries = {tablet.primary for tablet in self.tablets}
+        # The primary of all tablets, if they have the same one.
+        self.only_primary = primaries.pop() if len(primaries) == 1 else ""
         end = 0
         for tablet in self.tablets:
             if tablet.lo != end or tablet.hi <= tablet.lo:
