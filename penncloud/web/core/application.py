@@ -58,7 +58,7 @@ from penncloud.web.core.offline import is_from_outbox, respond_once
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.security import SAFE_METHODS
 from penncloud.web.core.time_zones import reader_zone, time_zone
-from penncloud.web.core.werkzeug_internals import omit_url_builders
+from penncloud.web.core.werkzeug_internals import omit_url_builders, remember_last_match
 
 # Maximum body of an ordinary route for users: forms, and JSON from scripts.
 FORM_BYTES: Final = 1024 * 1024
@@ -106,6 +106,7 @@ class Application(Klein):
         self._slots = BodySlots()
         self._whole_slots = BodySlots(MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT)
         omit_url_builders(self)
+        remember_last_match(self)
         # Werkzeug would use the Host header in redirects to corrected URLs.
         self.url_map.strict_slashes = False
         self.url_map.merge_slashes = False

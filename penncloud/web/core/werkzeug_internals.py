@@ -1,7 +1,8 @@
-"""A startup speed-up that uses Werkzeug's private API. Without that API, frontends just start more slowly."""
+"""Speed-ups that use Werkzeug's private API. Without that API, frontends are just slower."""
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Any, NoReturn
 
 from klein import Klein
@@ -20,6 +21,16 @@ def omit_url_builders(app: Klein) -> None:
         add(rulefactory)
 
     app.url_map.add = add_without_builders  # type: ignore[method-assign]
+
+
+def remember_last_match(app: Klein) -> None:
+    """Keep Werkzeug from searching twice for the route of a request with a body.
+
+    The first search is for the limit of the body, and the second one is Klein's.
+    """
+    matcher: Any = getattr(app.url_map, "_matcher", None)
+    if matcher is not None:
+        matcher.match = lru_cache(1)(matcher.match)
 
 
 def _refuse_to_build(*_: object, **__: object) -> NoReturn:

@@ -59,3 +59,8 @@ class RealRegistrationTests(TestCase):
             found = [await browser.get(path) for path in paths]
             answers.append([(each.status, each.body) for each in found])
         self.assertEqual(*answers)
+
+    async def test_route_of_a_request_with_a_body_is_searched_once(self):
+        searches = self.real.site.application.url_map._matcher.match
+        await self.real.browser().sign_up("ada")
+        self.assertGreater(searches.cache_info().hits, 0)
