@@ -38,7 +38,7 @@ MAX_MEMBERS_AT_ONCE: Final = 100
 MAX_WAITING_BATCHES: Final = 1000
 _BATCHES_PER_MUTATION: Final = 50
 
-# With one run at a time, a process delivers messages in their order.
+# With one run at a time, a process delivers messages in their order. Several processes may not.
 GROUP_DELIVERY: Final = JobKind(
     "mail-groups", "Delivers a message to the members of a large group.", runs=1
 )
