@@ -182,3 +182,33 @@ class LargeGroupTests(ForwardingCase):
             await self.table.put(self.postponed.row.name, BATCHES["other", number].name, b"")
         await self.receive("staff")
         self.assertEqual(set(await self.counts(*MEMBERS)), {1})
+
+    async def receive_event(self, subject, method):
+        """Receive a message with a calendar part, and return the key of its job."""
+        before = {key async for key, _ in self.cloud.jobs.all(GROUP_DELIVERY)}
+        fields = f"Content-Type: text/calendar; method={method}\r\n".encode()
+        await self.receive("staff", message=letter(subject=subject, fields=fields))
+        [key] = {key async for key, _ in self.cloud.jobs.all(GROUP_DELIVERY)} - before
+        return key
+
+    async def test_cancellation_does_not_overtake_its_invitation(self):
+        run = self.cloud.jobs.handlers[GROUP_DELIVERY]
+        invitation = await self.receive_event("Party", "REQUEST")
+        cancellation = await self.receive_event("No party", "CANCEL")
+        self.assertGreater(await run(cancellation), self.cloud.environment.now())
+        self.assertEqual(await self.counts(FIRST, LAST), [0, 0])
+        self.assertIsNone(await run(invitation))
+        self.assertIsNone(await run(cancellation))
+        self.assertEqual(await self.counts(FIRST, LAST), [2, 2])
+
+    async def test_failing_invitation_delays_no_later_one(self):
+        await self.receive_event("Party", "REQUEST")
+        mailbox = self.world.mail.mailbox(FIRST).row.name
+        hook = self.table.refuse(WRITES, lambda request: request.row == mailbox)
+        with self.assertRaises(Unavailable):
+            await self.world.run_jobs(0)
+        hook.stop()
+        self.assertEqual(await self.waiting(), [FIRST])
+        later = await self.receive_event("Dinner", "REQUEST")
+        self.assertIsNone(await self.cloud.jobs.handlers[GROUP_DELIVERY](later))
+        self.assertEqual(await self.counts(FIRST, LAST), [1, 2])
