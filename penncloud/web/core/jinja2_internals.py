@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
 from jinja2 import Template, Undefined
 from jinja2.runtime import Context
 from markupsafe import Markup, escape
+
+_ESCAPED: Final = re.compile("[&<>'\"]")
 
 
 class DirectContext(Context):
@@ -35,6 +38,8 @@ class DirectTemplate(Template):
 
 def _escape(value: object) -> str:
     if type(value) is Markup:
+        return value
+    if type(value) is str and not _ESCAPED.search(value):
         return value
     # The result of `if` without `else`. A missing variable is a `StrictUndefined`, which still fails.
     if type(value) is Undefined:
