@@ -6,13 +6,14 @@ import hmac
 from typing import Final
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
+from penncloud.platform.connections.connection_table import client_key
 from penncloud.services.base.concurrency import KeyedLock, exclude_other_workers
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.links import Link, NoSuchLink
 
-# Wrong passwords for one link from one address.
+# Wrong passwords for one link from one address or IPv6 network.
 _PASSWORD_LIMIT: Final = Limit("link-password", events=10, window_s=600)
 _MAX_REMEMBERED: Final = 1000
 
@@ -33,7 +34,7 @@ class LinkPasswords:
 
     async def verify(self, link: Link, password: str, address: str) -> bool:
         """Return whether a visitor has sent the password of a link. Raises TooManyAttempts."""
-        visitor = f"{link.token} {address}"
+        visitor = f"{link.token} {client_key(address)}"
         await self._throttle.check(_PASSWORD_LIMIT, visitor)
         digest = hmac.digest(
             self._key, f"{visitor} {link.password_hash} {password}".encode(), "sha256"

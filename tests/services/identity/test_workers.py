@@ -78,7 +78,11 @@ class WorkerTests(TestCase):
             "anna", file, last_day=None, password="Wind", can_upload=False
         )
         checkers = [LinkPasswords(each) for each in self.workers]
-        guesses = (each.verify(shared.access, "Rain", ADDRESS) for each in checkers * 10)
+        # One IPv6 network is one visitor.
+        guesses = (
+            each.verify(shared.access, "Rain", f"2001:db8::{number}")
+            for number, each in enumerate(checkers * 10)
+        )
         self.assertEqual(await self.at_once(guesses), [False] * 10)
 
     async def test_login_is_recorded_once(self):
