@@ -102,6 +102,7 @@ class WordTests(WordJourney):
             write(page, word)
             page.keyboard.press("Control+s")
             wait_for_state(page, "offline")
+            expect(page.get_by_text("Everything is saved as you type")).to_have_count(0)
             wait_for(page, lambda x=page: has_label(x), "the stored save")
             page.close()
             if is_replaced:

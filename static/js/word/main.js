@@ -126,7 +126,10 @@ addEventListener("keydown", (event) => {
   if ((event.ctrlKey || event.metaKey) && !event.altKey && !event.shiftKey && shortcutKey(event) === "s") {
     event.preventDefault();
     saveNow();
-    showNotice(root.dataset.savesItself);
+    // Otherwise the state answers the key, and the notice could stay beside a failure.
+    if (session.status === "saved") {
+      showNotice(root.dataset.savesItself);
+    }
   }
 });
 addEventListener("online", () => {
