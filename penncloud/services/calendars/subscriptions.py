@@ -165,8 +165,7 @@ class Subscriptions:
         )
 
     async def _count_fetch(self, user: str) -> None:
-        await self._common.throttle.check(_FETCHES, user)
-        await self._common.throttle.add(_FETCHES, user)
+        await self._common.throttle.take(_FETCHES, user)
 
     async def _refresh(self, view: CalendarView[Manage]) -> None:
         stored = view.properties

@@ -48,8 +48,7 @@ class AccessRequests:
 
         A user who has only removed a share from the own files gets it back instead.
         """
-        await self._common.throttle.check(REQUEST_LIMIT, user)
-        await self._common.throttle.add(REQUEST_LIMIT, user)
+        await self._common.throttle.take(REQUEST_LIMIT, user)
         if await if_exists(self._files.home(user).find_address(address)):
             return
         for owner in (address.owner, *await heirs_of(self._common.table, address.owner)):

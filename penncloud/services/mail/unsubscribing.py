@@ -76,8 +76,7 @@ class Unsubscribing:
         offer = offer_of(message, headers)
         if offer is None or not offer.is_one_click:
             raise CannotUnsubscribe(tr("this sender does not offer one-click unsubscribe"))
-        await self._common.throttle.check(_REQUESTS, user)
-        await self._common.throttle.add(_REQUESTS, user)
+        await self._common.throttle.take(_REQUESTS, user)
         arrived = message.entry.first_date or message.entry.date
         asking = Deferred.fromCoroutine(self._ask(offer.link, raw, body_start, arrived))
         try:

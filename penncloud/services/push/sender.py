@@ -105,8 +105,7 @@ class Sender(PushSender):
         Raises NoSuchDevice, PushFailed, TooManyAttempts.
         """
         device = await self._devices.get(user, device_id)
-        await self._common.throttle.check(_TESTS, user)
-        await self._common.throttle.add(_TESTS, user)
+        await self._common.throttle.take(_TESTS, user)
         text = tr("Push notifications work on this device.")
         title = self._common.settings.appearance.name
         test = Notification(

@@ -7,6 +7,7 @@ from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.tree.entries import if_exists
 from penncloud.services.files.tree.rows import FILE_ROWS
 from tests.harness.costs import count_reads
+from tests.harness.memory_table import WRITES
 from tests.web.files.case import AddressCase
 
 
@@ -130,6 +131,18 @@ class RequestTests(AddressCase):
             await self.post("sam", "/file/ask", id="ann/" + self.key[:3:-1])
         self.assertEqual((await self.post("sam", "/file/ask", id=self.key)).status, 429)
         self.assertEqual(await self.requests("ann"), [])
+
+    async def test_simultaneous_requests_cannot_exceed_the_limit(self):
+        for _ in range(REQUEST_LIMIT.events - 1):
+            await self.cloud.throttle.add(REQUEST_LIMIT, "sam")
+
+        async def take_last_request(request):
+            if request.row.startswith(b"throttle/access-request"):
+                hook.stop()
+                await self.cloud.throttle.take(REQUEST_LIMIT, "sam")
+
+        hook = self.frontend.table.before(WRITES, take_last_request)
+        self.assertEqual((await self.post("sam", "/file/ask", id=self.key)).status, 429)
 
     async def test_editors_of_a_team_folder_are_asked_while_they_can_share(self):
         key = (await self.row_link("ann", "/files/lab", "data")).partition("id=")[2]

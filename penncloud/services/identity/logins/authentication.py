@@ -537,8 +537,7 @@ class Authenticator:
         Raises TooManyAttempts and the errors of `Accounts.create`, which also describes `creator_token`.
         """
         client = client_key(address)
-        await self._throttle.check(_SIGN_UPS, client)
-        await self._throttle.add(_SIGN_UPS, client)
+        await self._throttle.take(_SIGN_UPS, client)
         account = await self._accounts.create(
             name, password, creator_token=creator_token, client=client
         )

@@ -431,8 +431,7 @@ class Moves:
 
     async def _count_attempt(self) -> None:
         if self._is_own:
-            await self._common.throttle.check(ATTEMPTS, self._actor)
-            await self._common.throttle.add(ATTEMPTS, self._actor)
+            await self._common.throttle.take(ATTEMPTS, self._actor)
 
     async def _keep_within_limit(self, new: Move) -> None:
         """Delete the new migration and raise BadMove if too many are running. Prune old ended ones.
