@@ -32,7 +32,7 @@ let leaving = null;
 let hadLock = false;
 let hasOpened = false;
 /** @type {Session["inspection"]} */
-let shownContent = null;
+let blurredContent = null;
 const showComments = connectComments(root, (passage) => editor?.showPassage(passage));
 
 const session = new Session({
@@ -63,20 +63,24 @@ function focusWhenEditable() {
   // On a phone, the keyboard would cover a text that one only wants to read.
   const isWanted = hasOpened ? session.hasLock && !hadLock : matchMedia("(pointer: fine)").matches;
   const focused = document.activeElement;
-  if (isWanted && (focused === document.body || focused?.closest("[data-tells]"))) {
+  if (isWanted && !hasOtherContent() && (focused === document.body || focused?.closest("[data-tells]"))) {
     editor?.focus();
   }
   hasOpened = true;
   hadLock = session.hasLock;
 }
 
-/** Somebody who types without looking would go on at the beginning of the other person's text. */
+/** Whether another content has replaced the user's. Somebody who types without looking would go on at its beginning. */
+function hasOtherContent() {
+  return Boolean(session.news.conflict) || session.news.isReplaced;
+}
+
 function blurWhenReplaced() {
-  const { inspection, news } = session;
-  if (inspection !== shownContent && (news.conflict || news.isReplaced)) {
+  const content = hasOtherContent() ? session.inspection : null;
+  if (content && content !== blurredContent) {
     root.querySelector("[data-pages] :focus")?.blur();
   }
-  shownContent = inspection;
+  blurredContent = content;
 }
 
 function leaveWhenSaved() {
