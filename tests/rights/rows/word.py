@@ -52,6 +52,7 @@ def _reads(query, may):
 def _edits(query, may):
     return [
         changes(f'POST {_URL}/lock?{_TAB}{query} {{"action": "(hold|ask)"}}', may),
+        does(f'POST {_URL}/lock?{_TAB}{query} {{"action": "unlock"}}', may),
         changes(f"POST {_URL}/content?{_SAVE}{query} $word_new", may),
     ]
 
