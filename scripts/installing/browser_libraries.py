@@ -135,6 +135,7 @@ WORD_MODULE = """
 export {
   createDocumentSearch, createDocxEditor, imageFilePastePlan, runToolbarCommand, toolbarCommandState,
 } from "@docx-editor.dev/core/editor";
+export {initializeHarfBuzz} from "@docx-editor.dev/core/layout";
 export {packagedFonts} from "@docx-editor.dev/fonts";
 export {createT, deepMerge, en, localizeDisabledReason} from "@docx-editor.dev/i18n";
 """

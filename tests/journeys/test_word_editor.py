@@ -23,6 +23,14 @@ LINKED_PICTURE = f"""<w:r><w:drawing><wp:inline xmlns:wp="{PREFIXES["wp"]}">
 <a:graphic xmlns:a="{DRAWING}/main"><a:graphicData uri="{DRAWING}/picture">
 <pic:pic xmlns:pic="{DRAWING}/picture"><pic:blipFill><a:blip r:link="picture"/></pic:blipFill></pic:pic>
 </a:graphicData></a:graphic></wp:inline></w:drawing></w:r>"""
+PRINT_AT_ONCE = """new MutationObserver((_, observer) => {
+  if (document.querySelector("[data-word-toolbar] [data-command=print]:enabled")) {
+    observer.disconnect();
+    dispatchEvent(new Event("beforeprint"));
+    window.lastPage = document.querySelector(".word-printout").lastChild.textContent;
+    dispatchEvent(new Event("afterprint"));
+  }
+}).observe(document, { subtree: true, childList: true, attributes: true });"""
 
 
 def text_box(page):
@@ -82,6 +90,7 @@ class WordEditorTests(DocumentJourney):
         page = self.open_file(ann, word_file(paragraph()))
         page.keyboard.press("Control+k")
         page.keyboard.type("example.org\n")
+        page.keyboard.type("!!")
         page.keyboard.press("Enter")
         picture = BytesIO()
         Image.new("RGB", (40, 20)).save(picture, "PNG")
@@ -101,6 +110,7 @@ class WordEditorTests(DocumentJourney):
 
         find = self.stored(ann)
         self.assertEqual(texts_of(find("w:hyperlink")), ["example.org"])
+        self.assertEqual("".join(texts_of(find("w:r/w:rPr/w:u[@w:val='none']/../.."))), "!!")
         self.assertEqual(find("wp:extent")[0].attrib, {"cx": "1440000", "cy": "720000"})
         self.assertEqual((len(find("w:tr")), len(find("w:gridCol"))), (4, 2))
         self.assertIn("PAGE", texts_of(self.stored(ann, "footer1")("w:p"))[0])
@@ -157,3 +167,25 @@ class WordEditorTests(DocumentJourney):
         self.addCleanup(printed.close)
         self.assertEqual([each.get_textpage().get_text_range().strip() for each in printed], texts)
         self.assertEqual([round(each) for each in printed[0].get_size()], [612, 792])
+
+    @second_tier
+    def test_a_long_file_is_printed_whole_while_its_later_pages_are_not_laid_out(self):
+        ann = self.new_user("wordlong")
+        ann.page.add_init_script(PRINT_AT_ONCE)
+        blocks = [paragraph(f"Line{number}") for number in range(400)]
+        # The library lays out a file of less than 512 KiB at once.
+        page = self.open_file(ann, word_file(*blocks, " " * 600_000))
+
+        self.assertIn("Line399", page.evaluate("lastPage"))
+
+    @second_tier
+    def test_the_text_fills_the_width_of_a_phone(self):
+        ann = self.new_user("wordphone")
+        page = self.open_file(ann, word_file(paragraph("word " * 60)))
+        page.set_viewport_size({"width": 390, "height": 700})
+
+        fills = """() => {
+          const { left, right } = document.querySelector(".docx-page-content").getBoundingClientRect();
+          return left > 0 && left < 30 && right > 360 && right < 390;
+        }"""
+        page.wait_for_function(fills)

@@ -13,8 +13,8 @@
 /** @param {Engine} engine */
 export const isEditable = (engine) => engine.getEditingMode() !== "viewing";
 
-/** Lay out the pages that the library would add in the background. This scrolls to the top. @param {Engine} engine */
-export function finishLayout(engine) {
+/** Lay out what has changed. A long file that has just opened still lacks its later pages. This scrolls to the top. @param {Engine} engine */
+export function updateLayout(engine) {
   engine.scrollToPage(1);
   engine.relayout({ sync: true });
 }

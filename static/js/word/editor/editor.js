@@ -1,8 +1,8 @@
 // The editor for Word files. Only this folder uses the library @docx-editor.dev/core, and it knows nothing of servers.
 
-import { createDocxEditor, packagedFonts } from "../../../vendor/word/dist/libraries.mjs";
+import { createDocxEditor, initializeHarfBuzz, packagedFonts } from "../../../vendor/word/dist/libraries.mjs";
 import { region, tr } from "../../core/i18n.js";
-import { finishLayout, partOf } from "./context.js";
+import { partOf, updateLayout } from "./context.js";
 import { FindBar } from "./find.js";
 import { connectKeys } from "./keys.js";
 import { connectLinks } from "./links.js";
@@ -11,6 +11,7 @@ import { connectPrinting } from "./printing.js";
 import { connectRefusals } from "./refusals.js";
 import { translate } from "./texts.js";
 import { Toolbar } from "./toolbar.js";
+import { connectZoom, FIT } from "./zoom.js";
 
 /**
  * @typedef {import("./context.js").Engine} Engine
@@ -27,10 +28,12 @@ import { Toolbar } from "./toolbar.js";
 
 // The fonts for which static/vendor/word/assets/ has substitutes.
 const FONTS = ["Arial", "Calibri", "Cambria", "Courier New", "Segoe UI", "Times New Roman"];
-// Pages shrink to the width of a small window, and do not grow in a large one.
-const FIT = { type: "fit", fit: "pageWidth", minZoom: 0.25, maxZoom: 1 };
 const POLL_MS = 20;
 const MAX_PASSAGE = 200; // characters
+
+// The library would load this after opening, and cannot try again if the network is gone by then. Without it, lines break differently.
+const shaping = initializeHarfBuzz().catch(() => {});
+const loadFonts = () => packagedFonts({ allow: FONTS, loading: "lazy" });
 
 /** @param {string | undefined} reason */
 function openingProblem(reason) {
@@ -76,6 +79,7 @@ function makeScrollable({ scroller, signal }) {
  * @returns {Promise<WordEditor>}
  */
 export async function createEditor(element, { bytes, isReadOnly, onChange }) {
+  await shaping;
   const container = document.createElement("div");
   container.className = "docx-paginated-surface";
   element.classList.add("word-editor", "docx-editor", "docx-editor__scroll-container");
@@ -83,7 +87,7 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
   const engine = createDocxEditor({
     container,
     mode: isReadOnly ? "view" : "edit",
-    fonts: packagedFonts({ allow: FONTS, loading: "lazy" }),
+    fonts: loadFonts(),
     zoomMode: FIT,
     locale: region,
     translate,
@@ -107,11 +111,12 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
     link: connectLinks(context),
     picture: connectPictures(context),
     find: () => findBar.toggle(),
-    zoom: (/** @type {string} */ value) => (value === "fit" ? engine.setZoomMode(FIT) : engine.setZoom(Number(value))),
+    zoom: connectZoom(context),
     print,
   };
   const toolbar = new Toolbar(context, actions, FONTS);
   makeScrollable(context);
+  addEventListener("online", () => engine.fontMeasurement().measurer === "fixed" && engine.setFonts(loadFonts()), { signal: life.signal });
   connectRefusals(context);
   connectKeys(context, { find: () => findBar.open(), print, focusToolbar: () => toolbar.focus() });
 
@@ -119,10 +124,14 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
     save: async () => new Uint8Array(await engine.save()),
     async load(newBytes) {
       const { scrollLeft, scrollTop } = element;
+      const page = engine.getCurrentPage("viewport");
       await open(engine, newBytes);
       if (scrollTop) {
-        finishLayout(engine);
-        element.scrollTo(scrollLeft, scrollTop);
+        updateLayout(engine);
+      }
+      element.scrollTo(scrollLeft, scrollTop);
+      if (page > engine.getTotalPages()) {
+        engine.scrollToPage(page); // The library scrolls once it has laid out that page.
       }
       describeKeys(element);
       toolbar.update();

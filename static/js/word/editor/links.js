@@ -7,6 +7,11 @@ import { safeUrl, typedUrl } from "./link-targets.js";
 
 /** @typedef {{ id: string, text: string, href: string | null, authored: string, anchor?: string }} Link */
 
+const PLAIN_LOOK = [
+  { localName: "u", attributes: { val: "none" } },
+  { localName: "color", attributes: { val: "auto" } },
+];
+
 /** A popover adds its listeners for good, so all editors of a page share one. @type {Popover | undefined} */
 let popover;
 
@@ -17,6 +22,31 @@ function pointAt(anchor, link) {
     anchor.href = url;
   } else {
     anchor.removeAttribute("href");
+  }
+}
+
+/** At the end of a paragraph, the library gives typed text the look of a link before it. @param {import("./context.js").Context} context */
+function endLookOfLinks({ engine, scroller, signal }) {
+  // Asking the library would slow down each further letter.
+  let isTyping = false;
+
+  function isAfterLastLink() {
+    const link = engine.surface.hyperlinks.linkAtCaret();
+    const { selection, pendingFormat } = engine.surface.state();
+    const isAtEnd = link && [selection.anchor, selection.head].every(({ offset }) => offset === link.end);
+    return isAtEnd && !pendingFormat && engine.getParagraphText(link.paragraphId)?.text.length === link.end;
+  }
+
+  scroller.addEventListener("beforeinput", ({ inputType }) => {
+    const isText = inputType === "insertText";
+    if (isText && !isTyping && isAfterLastLink()) {
+      engine.surface.setRunProperties(PLAIN_LOOK);
+    }
+    isTyping = isText;
+  }, { signal, capture: true });
+  scroller.addEventListener("keydown", ({ key }) => (isTyping &&= key.length === 1), { signal, capture: true });
+  for (const type of ["pointerdown", "focusin"]) {
+    scroller.addEventListener(type, () => (isTyping = false), { signal, capture: true });
   }
 }
 
@@ -81,6 +111,7 @@ export function connectLinks(context) {
     engine.focus();
   }
 
+  endLookOfLinks(context);
   engine.setHyperlinkChrome({ onRequest: edit, onPopover: showBubble });
   fields.unlink.addEventListener("click", unlink, { signal });
   partOf(bubble, "[name=unlink]").addEventListener("click", unlink, { signal });

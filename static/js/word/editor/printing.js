@@ -1,8 +1,17 @@
 // Prints copies of the pages, each on paper of its own size.
 
-import { finishLayout } from "./context.js";
+import { updateLayout } from "./context.js";
 
 const SCROLLER_CLASS = "docx-editor__scroll-container";
+
+/** Lay out the pages that the library would add in the background. It has no method for that, but selecting everything needs them. @param {import("./context.js").Engine} engine */
+function finishLayout(engine) {
+  updateLayout(engine);
+  const { selection } = engine.surface.state();
+  engine.surface.selectAll();
+  engine.surface.setSelection(selection);
+  updateLayout(engine);
+}
 
 /** Return copies of all pages. The library paints only those near the screen, unless nothing scrolls. @param {import("./context.js").Context} context */
 function copyPages({ engine, scroller }) {
