@@ -74,6 +74,7 @@ class WordTests(WordJourney):
         page.get_by_role("dialog").get_by_label("Name").fill("Plan")
         page.keyboard.press("Enter")
         wait_for_state(page, "saved")
+        self.assertNotIn("read-only", pages(page).text_content())
         share = {"path": "/Plan.docx", "recipient": bob.name, "can_edit": True}
         self.call(ann, "POST", "/api/v1/shares", share)
         self.open_word(bob)
@@ -90,6 +91,10 @@ class WordTests(WordJourney):
         expect(pages(page)).to_contain_text("Hello again")
         wait_for_state(page, "saved")
         self.assertEqual(self.stored_text(ann), "Hello again")
+        page.get_by_role("textbox", name="Document content").focus()
+        page.keyboard.type(",")
+        save(page)
+        self.assertEqual(self.stored_text(ann), "Hello, again")
 
     @second_tier
     def test_changes_outlast_a_closed_tab_and_become_a_copy_after_a_replacement(self):

@@ -18,7 +18,7 @@ import { connectZoom, FIT } from "./zoom.js";
  *
  * @typedef {object} WordEditor
  * @property {() => Promise<Uint8Array>} save returns the whole file
- * @property {(bytes: Uint8Array) => Promise<void>} load shows another state of the file, at the same scroll position
+ * @property {(bytes: Uint8Array) => Promise<void>} load shows another state of the file, with the same scroll position and caret
  * @property {(isReadOnly: boolean) => void} setReadOnly
  * @property {(text: string) => boolean} showPassage selects the first occurrence of a text, and returns whether there is one
  * @property {() => void} focus
@@ -125,9 +125,13 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
     async load(newBytes) {
       const { scrollLeft, scrollTop } = element;
       const page = engine.getCurrentPage("viewport");
+      const caret = engine.getSelectionRange()?.head;
       await open(engine, newBytes);
       if (scrollTop) {
         updateLayout(engine);
+      }
+      if (caret) {
+        engine.exec({ type: "setSelection", range: { anchor: caret, head: caret } });
       }
       element.scrollTo(scrollLeft, scrollTop);
       if (page > engine.getTotalPages()) {
@@ -138,6 +142,10 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
     },
     setReadOnly(value) {
       engine.setMode(value ? "view" : "edit");
+      if (!value) {
+        // For some seconds, it would still tell screen readers that the file is read-only.
+        element.querySelector(".docx-editor-announcer")?.remove();
+      }
       toolbar.update();
       findBar.update();
     },
