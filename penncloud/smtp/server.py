@@ -569,9 +569,7 @@ class SmtpSession(BatchedTimeoutMixin, LineBuffer, ESMTP, LineReceiver):
         self._reply(code, status + message.decode())
 
     def _reply(self, code: int, text: str) -> None:
-        *first_lines, last = text.encode("ascii", "replace").splitlines() or [b""]
-        lines = [b"%03d-%s" % (code, each) for each in first_lines]
-        self.sendLine(b"\r\n".join([*lines, b"%03d %s" % (code, last)]))
+        super().sendCode(code, text.encode("ascii", "replace"))
         self._errors += code >= 500
         if code >= 500 and self._errors > MAX_ERRORS:
             self.close("4.7.0 Too many errors")
