@@ -13,7 +13,7 @@ chown root setup.py
 goes_back ~/upgrader/bin/penncloud
 
 git init -q
-git add -f docs penncloud static twisted ./*.* LICENSE ':!*.pyc'
+git add -f docs penncloud scripts static twisted ./*.* LICENSE ':!*.pyc'
 git -c user.name=a -c user.email=a@example.org commit -qm release
 git tag new
 
