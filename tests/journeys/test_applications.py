@@ -122,7 +122,8 @@ class ApplicationJourney(Journey):
     def follow_manual(self, heading):
         """Run the first block of a section, and return the others with the values filled in."""
         manual = "".join((ROOT / "docs/running" / each).read_text() for each in _PAGES)
-        section = manual.split(f"\n## {heading}\n")[1].split("\n## ")[0].replace("\\\n", "")
+        [section] = [x for x in re.split(r"\n###? ", manual) if x.startswith(f"{heading}\n")]
+        section = section.replace("\\\n", "")
         section = section.replace("https://cloud.example.org", self.cluster.url.rstrip("/"))
         section = section.replace("https://app.example.org", self.url).replace(
             "RANDOM-TEXT", "r" * 32
