@@ -4,7 +4,6 @@ import { subscribe } from "../core/events.js";
 import { shortcutKey } from "../core/i18n.js";
 import { newId } from "../core/ids.js";
 import { clickedLink } from "../core/leaving.js";
-import { showNotice } from "../core/notice.js";
 import { connectFileActions } from "../documents/file-actions.js";
 import { askForName, documentUrl, isGuest, root, storageKey } from "../documents/place.js";
 import { connectComments } from "./comments.js";
@@ -77,8 +76,13 @@ function hasOtherContent() {
 
 function blurWhenReplaced() {
   const content = hasOtherContent() ? session.inspection : null;
-  if (content && content !== blurredContent) {
-    root.querySelector("[data-pages] :focus")?.blur();
+  const focused = document.activeElement;
+  const isInText = focused === document.body || focused?.closest("[data-pages]");
+  if (content && content !== blurredContent && isInText) {
+    // The editor would take the focus back if no element had it.
+    const bar = root.querySelector(`[data-tells="${session.news.conflict ? "conflict" : "replaced"}"]`);
+    bar.tabIndex = -1;
+    bar.focus();
   }
   blurredContent = content;
 }
@@ -129,11 +133,8 @@ addEventListener("pageshow", () => {
 addEventListener("keydown", (event) => {
   if ((event.ctrlKey || event.metaKey) && !event.altKey && !event.shiftKey && shortcutKey(event) === "s") {
     event.preventDefault();
+    // Only the state answers the key. A notice could be wrong, because the editor reports typing a moment later.
     saveNow();
-    // Otherwise the state answers the key, and the notice could stay beside a failure.
-    if (session.status === "saved") {
-      showNotice(root.dataset.savesItself);
-    }
   }
 });
 addEventListener("online", () => {
