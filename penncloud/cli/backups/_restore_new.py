@@ -107,8 +107,9 @@ def _is_no_content(layout: Layout, path: Path) -> bool:
 
 
 def can_restore_offline(arguments: argparse.Namespace) -> bool:
-    """Return whether a new cloud's data belongs in its servers' files, and these can be written anew.
+    """Return whether the restore can write the servers' files directly, with no server running.
 
+    PostgreSQL and buckets have no such files.
     The cloud of an earlier attempt may have served, and then has revocations that the restore must keep.
     """
     layout = Layout.at(arguments.data)

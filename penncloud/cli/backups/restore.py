@@ -161,7 +161,7 @@ def run_restore(arguments: argparse.Namespace) -> int:
 def _setup_of_new_cloud(
     arguments: argparse.Namespace, repository: Repository, manifest: Manifest, progress: Progress
 ) -> SavedSetup:
-    """Return the saved configuration. If there is none, add the mail domains to the arguments."""
+    """Return the backup's configuration. If it has none, add its mail domains to `arguments`."""
     given = [text.partition("=")[0].strip() for text in arguments.set or ()]
     if not manifest.configuration:
         progress.print("The backup has no configuration, so the cloud gets the default settings.")

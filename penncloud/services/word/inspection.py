@@ -32,7 +32,7 @@ def _count(contents: Contents) -> dict[NoticeKind, int]:
         "bound_field": sum(each.tag == "dataBinding" for each in elements),
         "contents": sum(map(_is_table_of_contents, elements)),
         "hidden_text": sum(each.tag == "p" and _has_hidden_text(each) for each in elements),
-        # Word writes some emoji like this. The editor shows those that are characters.
+        # Word stores some emoji as `symEx` elements. The editor shows only Unicode emoji.
         "emoji": sum(each.tag == "symEx" for each in elements),
     }
     return {kind: count for kind, count in counts.items() if count}

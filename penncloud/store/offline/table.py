@@ -60,7 +60,7 @@ class OfflineTable(ReadMethods, MutationMethods):
         return self._engine.scan_tablet(tablet)
 
     async def flush(self) -> None:
-        """Write all mutations to tables, so that nobody needs the log."""
+        """Write all mutations to table files, so that the log can be discarded."""
         for tablet, version in enumerate(self._versions, 1):
             if self._engine.checkpoint_of(tablet).version < version:
                 await self._engine.checkpoint(tablet)

@@ -1,4 +1,4 @@
-"""Restoring a backup into a running cluster of any size. `ingestion` serves one that does not run yet.
+"""Restoring a backup into a running cluster of any size. For a new data directory, see `ingestion`.
 
 The steps are: delete the contents of the cluster, prepare its tablets, write all cells, read everything and
 compare the digest.

@@ -73,7 +73,7 @@ async def find_team_folders(places: Places, mounts: Mapping[str, str]) -> dict[s
     owners = {each: owner for each, owner in mounts.items() if is_team_folder_id(each)}
 
     async def read(owner: str, folder_id: str) -> TeamEntry | None:
-        # A view of its own, because that of the request would forget what it has read ahead.
+        # Use a separate view, because the request's view would lose its prefetched cells.
         view = trees.for_request()
         prefetch = view.tree(owner).read_ahead_shared(folder_id, places.own.user)
         return await _read(view, owner, folder_id, (), prefetch)

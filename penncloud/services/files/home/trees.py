@@ -33,7 +33,7 @@ _MEMBER_BYTES: Final = 70
 
 
 class TeamEntry(NamedTuple):
-    """What a lookup in a team folder finds for all members, see `team_lookups`."""
+    """An entry of a team folder, cached for all members by `team_lookups`."""
 
     group: Group
     entry: Entry
