@@ -1,6 +1,6 @@
 """Measures the CPU time of seven everyday requests, beside that of an earlier commit.
 
-    python -m bench.everyday                               # beside 0.6.0, about three minutes
+    python -m bench.everyday                               # beside the previous release; three minutes
     python -m bench.everyday --against HEAD --only poll,inbox
     python -m bench.everyday --against none --only folder --requests 2000 --rounds 1
 
@@ -35,10 +35,9 @@ from bench.day.setups import Servers, start
 from bench.directories import temporary_directory
 from bench.idle import server_usage
 from bench.revisions import WORKING_TREE, Revision, checked_out
-from tests.packaging.releases import RELEASES
+from tests.packaging.releases import PREVIOUS
 from tests.processes.user import User
 
-_RELEASE: Final = RELEASES["0.6"].commit
 _NAME: Final = "lena"
 _MESSAGES: Final = 60
 _FILES: Final = 160
@@ -185,7 +184,8 @@ def _parse_arguments() -> argparse.Namespace:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
-    add("--against", default=_RELEASE, metavar="REV", help="a commit, or none (default: 0.6.0)")
+    against = f"a commit, or none (default: {PREVIOUS.version})"
+    add("--against", default=PREVIOUS.commit, metavar="REV", help=against)
     add("--only", default=",".join(_LOADS), metavar="NAMES", help="default: %(default)s")
     add("--requests", type=int, default=200, help="in each round (default: %(default)s)")
     add("--rounds", type=int, default=2, help="default: %(default)s")

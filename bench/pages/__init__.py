@@ -1,6 +1,6 @@
 """Measures pages in Chromium on a phone's network, beside an earlier commit and Debian's Roundcube.
 
-    python -m bench.pages                            # beside 0.6.0 and Roundcube, as root
+    python -m bench.pages                            # beside the previous release and Roundcube, as root
     python -m bench.pages --against none --no-roundcube --only mail --rounds 1
 
 Roundcube needs `apt install roundcube-core roundcube-sqlite3 php-fpm nginx-light dovecot-imapd`.

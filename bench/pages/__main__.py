@@ -31,10 +31,9 @@ from bench.spam import PASSWORD
 from penncloud.platform.resources import static_dir
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.web.core.statics import Statics
-from tests.packaging.releases import RELEASES
+from tests.packaging.releases import PREVIOUS
 from tests.processes.user import User
 
-_RELEASE: Final = RELEASES["0.6"].commit
 _ITEMS: Final = 60
 _SLOWDOWN: Final = 4
 _OURS: Final = {
@@ -143,7 +142,8 @@ def _parse_arguments() -> argparse.Namespace:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
-    add("--against", default=_RELEASE, metavar="REV", help="a commit, or none (default: 0.6.0)")
+    against = f"a commit, or none (default: {PREVIOUS.version})"
+    add("--against", default=PREVIOUS.commit, metavar="REV", help=against)
     add("--no-roundcube", action="store_true", help="measure only PennCloud")
     add("--only", nargs="+", choices=_OURS, default=list(_OURS), help="default: all parts")
     add("--rounds", type=int, default=3, help="default: %(default)s")
