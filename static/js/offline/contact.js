@@ -173,6 +173,9 @@ export function stayInContact(onOutcome) {
     const before = waitingIds().length;
     const outcome = await contact();
     running -= 1;
+    if (isLeft && outcome === "offline") {
+      return; // Leaving has ended the sync, which says nothing about the connection.
+    }
     onOutcome(outcome);
     const isStuck = outcome === "offline" && waitingIds().length >= before;
     retryMs = isStuck ? Math.min(2 * retryMs, before ? MAX_SEND_RETRY_MS : MAX_RETRY_MS) : MIN_RETRY_MS;

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { administrator, eventually, origin, signUp, textOf } from "../browser.js";
 
 const FIELD = ".message-writing textarea";
@@ -104,6 +105,19 @@ test("another tab sends what a closed one has left", async (t) => {
   await post(other, "left behind");
   other.close();
   await tab.shows(TEXTS, ["left behind"]);
+});
+
+test("a page that is left while it sends the outbox does not report a lost connection", async (t) => {
+  const [tab] = await meet(t, "jonas");
+  const held = tab.hold(/\/messages$/);
+  const reconnect = tab.route(/\/messages$/, () => (reconnect(), Promise.reject(new TypeError("Failed to fetch"))));
+  await post(tab, "on its way");
+  await eventually(() => assert.equal(held.count, 1));
+  const outcomes = [];
+  (await tab.import("js/offline/contact.js")).stayInContact((each) => outcomes.push(each));
+  tab.window.dispatchEvent(new tab.window.Event("pagehide"));
+  await nextTurn();
+  assert.deepEqual(outcomes, []);
 });
 
 test("Enter chooses what was meant", async (t) => {
