@@ -118,6 +118,11 @@ class ThreeHostsTests(SynchronousTestCase):
 
         wait_until(lambda: not self.find_problem(), describe, PATIENCE_S, look_s=1.0)
 
+    def frontends_with_mail(self) -> int:
+        """Count the frontends that report a mail server. A server is live before its first report."""
+        self.wait_until_healthy()
+        return sum(node["role"] == "http" and bool(node["mail"]) for node in self.status["nodes"])
+
     def user(self, host: Host, name: str, port: int) -> User:
         return User(f"http://{host.address}:{port}", name)
 
@@ -146,10 +151,8 @@ class ThreeHostsTests(SynchronousTestCase):
         """Mail, files and chat work through all hosts, while one is disconnected, and when it is back."""
         first, second, third = self.hosts
         self.retry("login page", self.user(first, "", 8080).get, "/login")
-        self.wait_until_healthy()
         # On each host either the mail server or the frontend listens for mail.
-        frontends = [node for node in self.status["nodes"] if node["role"] == "http"]
-        self.assertEqual([bool(node["mail"]) for node in frontends], [True, True])
+        wait_until(lambda: self.frontends_with_mail() == 2, "no standby", PATIENCE_S, look_s=1.0)
         alice = self.user(first, "alice", 8080)
         bob = self.user(second, "bob", 8080)
         for user in (alice, bob):
