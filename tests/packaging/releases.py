@@ -14,6 +14,7 @@ from unittest import SkipTest
 
 from tests.packaging.builds import ROOT, built_wheel, made_once
 
+_LOCK: Final = "penncloud/constraints.txt"
 # The release's own setup.py would download its browser libraries.
 _SETUP: Final = """\
 from pathlib import Path
@@ -71,6 +72,8 @@ class Release(NamedTuple):
         subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
         shutil.copytree(ROOT / "static/vendor", directory / "static/vendor")
         (directory / "setup.py").write_text(_SETUP)
+        if (directory / _LOCK).exists():  # Its own lock can name versions that are not installed.
+            shutil.copy(ROOT / _LOCK, directory / _LOCK)
         # Otherwise the code would report the version that is installed for the tests.
         metadata = directory / "penncloud.egg-info/PKG-INFO"
         metadata.parent.mkdir()
