@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from itertools import takewhile
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -83,16 +83,18 @@ class Bundles:
 
     def join(self, page: bytes) -> bytes:
         """Replace the modules of a page, and the style sheets in its head, by bundles."""
-        head, end_of_head, body = page.partition(b"</head>")
-        if not end_of_head:
+        end_of_head = page.find(b"</head>")
+        if end_of_head < 0:
             return page
+        body = memoryview(page)[end_of_head:]
         # Each list has HTML and the names of sources in turn.
-        in_head = _SCRIPT.split(head)
+        in_head = _SCRIPT.split(page[:end_of_head])
         # Few bodies have scripts, and a plain search is much faster than the pattern.
-        in_body = _SCRIPT.split(body) if _SCRIPT_START in body else [body]
+        has_scripts = page.rfind(_SCRIPT_START, end_of_head) >= 0
+        in_body: list[Any] = _SCRIPT.split(body) if has_scripts else [body]
         styles = _STYLE.split(b"".join(in_head[::2]))
         first, last = self._tags(tuple(styles[1::2]), (*in_head[1::2], *in_body[1::2]))
-        return b"".join([styles[0], first, *styles[2::2], last, end_of_head, *in_body[::2]])
+        return b"".join([styles[0], first, *styles[2::2], last, *in_body[::2]])
 
     def _url(self, name: str) -> str:
         return f"/static/{version_of(self.content(name))}/{PREFIX}{name}"

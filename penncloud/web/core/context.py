@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import Any, Final
 from urllib.parse import SplitResult
 
@@ -233,8 +233,8 @@ class WebContext:
         if problem:
             request.setResponseCode(problem_status)
         common = self._begin_page(request, template, problem)
-        html = self.templates.get_template(template).render(common | values)
-        return self.join_statics(html.encode())
+        pieces = self.templates.get_template(template).generate(common | values)
+        return self.join_statics(_encode(pieces))
 
     async def settings_page(
         self,
@@ -287,8 +287,7 @@ class WebContext:
         common = self._begin_page(request, template, "")
         pieces = self.templates.get_template(template).generate(common | values)
         parts = paced(self.environment, chunks(pieces, _PIECES_PER_STEP))
-        html = "".join(["".join(part) async for part in parts])
-        return self.join_statics(html.encode())
+        return self.join_statics(b"".join([_encode(part) async for part in parts]))
 
     def _begin_page(self, request: WebRequest, template: str, problem: str) -> dict[str, Any]:
         """Set the content type, and return the values that all templates can use."""
@@ -326,3 +325,8 @@ class Pages:
         if not self._cloud.parts.is_on("chat"):
             return 0
         return await self._cloud.chat.attachments.used_bytes(user)
+
+
+def _encode(pieces: Iterable[str]) -> bytes:
+    """Encode each piece alone. Most are ASCII, which is only copied, unlike a page with one other letter."""
+    return b"".join(map(str.encode, pieces))
