@@ -33,7 +33,7 @@ function inboxOf(user) {
 }
 
 function getMessages(user) {
-  inboxOf(user).getNewMessages(MailServices.mailSession.topmostMsgWindow, null);
+  inboxOf(user).getNewMessages(Services.wm.getMostRecentWindow("mail:3pane").msgWindow, null);
 }
 
 function toggleStar(user) {
