@@ -45,6 +45,12 @@ async def _client(cell: Difference[Client | None]) -> Client | None:
     if present is None or present.is_removed:
         text = f"The application {name} stays removed."
         return cell.choose(replace(client, is_removed=True), "application", client.id, text)
+    if client.settings.backchannel_logout_uri != present.settings.backchannel_logout_uri:
+        text = (
+            f"The back-channel logout URI of {name} has changed, and returns as in the backup. The"
+            " application may miss logouts, so check the URI, and end its sessions there."
+        )
+        comparison.consequences.append(Consequence("change", "application", client.id, text))
     if client.secret_hash != present.secret_hash:
         text = f"The secret of {name} has changed, so neither works. Create a new one."
         secret_hash = _NO_SECRET

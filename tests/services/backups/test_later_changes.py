@@ -1,7 +1,9 @@
 """A restore after an administrator has changed what was already disabled, being deleted or renamed."""
 
+from msgspec.structs import replace
+
 from penncloud.services.applications.access import find_standing
-from penncloud.services.applications.clients import ClientSettings
+from penncloud.services.applications.clients import ClientSettings, base_of
 from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.applications.rows import (
     CLIENT_ROWS,
@@ -240,6 +242,12 @@ class ApplicationTests(ApplicationCase):
         super().setUp()
         self.add_wiki()
         self.back_up()
+
+    def test_the_loss_of_a_later_logout_uri_is_reported(self):
+        settings = replace(WIKI, backchannel_logout_uri="https://new.test/logout")
+        self.wait(self.clients.change("root", self.client.id, settings, [], base_of(WIKI, [])))
+        self.assertIn("back-channel logout URI of Wiki has changed", self.texts())
+        self.assertEqual(self.texts(), "")
 
     def test_the_backups_owner_of_a_name_does_not_get_the_account_of_a_later_one(self):
         self.assertTrue(self.can_log_in("ada"))
