@@ -27,6 +27,7 @@ DATES: Final = {
     "0.5.0": "2026-12-29",
     "0.6.0": "2027-01-01",
     "0.7.0": "2027-01-03",
+    "0.8.0": "2027-01-04",
 }
 # `penncloud upgrade` writes this file into a virtual environment when that is complete.
 BUILD_FILE: Final = "penncloud-build"
