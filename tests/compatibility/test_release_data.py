@@ -13,7 +13,13 @@ from penncloud.platform.text.toml_files import warn
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.taps._options import role_options
 from tests.compatibility.cloud import Cloud
-from tests.compatibility.data_checks import ChecksSince03, ChecksSince04, ChecksSince05, DataChecks
+from tests.compatibility.data_checks import (
+    ChecksSince03,
+    ChecksSince04,
+    ChecksSince05,
+    ChecksSince08,
+    DataChecks,
+)
 from tests.compatibility.make_release_data import RELEASES
 from tests.packaging.releases import PREVIOUS
 
@@ -101,3 +107,7 @@ class Release06Tests(Release05Tests):
 
 class Release07Tests(Release06Tests):
     release = (0, 7)
+
+
+class Release08Tests(ReleaseMixin, ChecksSince08, SynchronousTestCase):
+    release = (0, 8)

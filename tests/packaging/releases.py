@@ -88,6 +88,7 @@ RELEASES: Final = {
     "0.5": Release("0.5.0", "df7ab23fcca94fccedb9bf9c51dfc5a15bf07519"),
     "0.6": Release("0.6.0", "8a7af79197834085faf123af399e1854da45fef9"),
     "0.7": Release("0.7.0", "73be7c579448c93751aaa01c60ec4e8bc924b742"),
+    "0.8": Release("0.8.0", "6b6faf209dc96b664ed45fb736c03def5eea1959"),
 }
 # The only release that runs beside this code, and to which an upgrade can be rolled back.
 PREVIOUS: Final = RELEASES["0.7"]
