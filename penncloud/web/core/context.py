@@ -328,5 +328,8 @@ class Pages:
 
 
 def _encode(pieces: Iterable[str]) -> bytes:
-    """Encode each piece alone. Most are ASCII, which is only copied, unlike a page with one other letter."""
+    """Encode the pieces of a page one by one.
+
+    Most pieces are ASCII, which Python only copies. One other character would make encoding the whole page slow.
+    """
     return b"".join(map(str.encode, pieces))
