@@ -244,7 +244,7 @@ class Campus:
         schedule_by_mail(self._cloud, "CANCEL")
 
     def _fill_bookings(self):
-        """Of two requests, the first is confirmed. Their links are mailed to kai."""
+        """Request two bookings as kai, and confirm the first with the link from its email."""
         olga = self._api("olga")
         settings = {"time_zone": "Europe/Berlin", "hours": ["09:00-12:00"] * 7, "room": "hall"}
         page = olga.post("/booking-pages", title="Office hours", buffer_minutes=30, **settings)

@@ -47,7 +47,7 @@ def _refuse_wrong_login(command):
 
 
 class _SubmissionServer(ThreadingTCPServer):
-    """It accepts every login and sender, which is all that connecting an account asks for."""
+    """An SMTP server that accepts every login and sender. That suffices to connect an account."""
 
     allow_reuse_address = daemon_threads = True
 
