@@ -330,6 +330,7 @@ class Pages:
 def _encode(pieces: Iterable[str]) -> bytes:
     """Encode the pieces of a page one by one.
 
-    Most pieces are ASCII, which Python only copies. One other character would make encoding the whole page slow.
+    Most pieces are ASCII, which Python only copies.
+    A single non-ASCII character would make it slow to encode the page as a whole.
     """
     return b"".join(map(str.encode, pieces))
