@@ -6,7 +6,7 @@
 cloud=localhost/penncloud
 address=localhost/penncloud-address
 # The previous release, for a cloud that was upgraded without keeping its image.
-previous_commit=73be7c579448c93751aaa01c60ec4e8bc924b742
+previous_commit=6b6faf209dc96b664ed45fb736c03def5eea1959
 # Of two equal variables in .env, the later one counts.
 pin="PENNCLOUD_IMAGE=$cloud:pinned # rolled back; the next upgrade removes this line"
 

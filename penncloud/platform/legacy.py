@@ -18,7 +18,7 @@ from penncloud.platform.text.toml_files import warn
 Document = dict[str, dict[str, Any]]
 
 # The release that has the data version `COMPATIBILITY_FLOOR`.
-_FLOOR_RELEASE: Final = (0, 7)
+_FLOOR_RELEASE: Final = (0, 8)
 
 # The types of the keys, by section.
 OLD_KEYS: Final[Mapping[str, Mapping[str, Any]]] = {

@@ -32,9 +32,9 @@ RoleName = Literal["lb", "http", "smtp", "imap", "storage", "coordinator", "agen
 # The servers that read and write the data of services.
 DATA_ROLES: Final = ("http", "smtp", "imap")
 # The number of the latest migration, for storage servers and agents, which do not load the services.
-DATA_VERSION: Final = 12
+DATA_VERSION: Final = 13
 # `DATA_VERSION` of the previous release. No older server can run beside this release, or after a rollback.
-COMPATIBILITY_FLOOR: Final = 11
+COMPATIBILITY_FLOOR: Final = 12
 # State of the mail server in a frontend; empty if it has none.
 MailStatus = Literal["", "stands by for mail", "serves mail"]
 

@@ -8,7 +8,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.base.jobs.finalization import ROLLBACK_S
 from tests.compatibility.cloud import Cloud
-from tests.compatibility.data_checks import ChecksSince05
+from tests.compatibility.data_checks import ChecksSince08
 from tests.compatibility.make_release_data import record, start_options
 from tests.compatibility.survey import differences, survey
 from tests.packaging.releases import PREVIOUS
@@ -19,13 +19,7 @@ from tests.waiting import PATIENCE_S, wait_until
 PHASE = "servers"
 
 
-def _between_releases(previous, current):
-    """The previous release has no `location`, so it shows a booked room as the `place` of an event."""
-    room = " > place: 'The shed' is now ''"
-    return [each for each in differences(previous, current) if not each.endswith(room)]
-
-
-class RollbackTests(ChecksSince05, SynchronousTestCase):
+class RollbackTests(ChecksSince08, SynchronousTestCase):
     release = PREVIOUS.number
 
     def setUp(self):
@@ -43,7 +37,7 @@ class RollbackTests(ChecksSince05, SynchronousTestCase):
 
     def differences(self, expected, found):
         """The later release has recorded `expected`, so that is what may have more keys."""
-        return _between_releases(found, expected)
+        return differences(found, expected)
 
     def test_the_previous_release_reads_changes_and_restores_all_data(self):
         self.expected = json.loads(json.dumps(record(self.cloud, self.release)))
@@ -57,7 +51,7 @@ class RollbackTests(ChecksSince05, SynchronousTestCase):
 
         self.restart(ROOT)
         found = survey(self.cloud, self.release, self.expected)
-        self.assertEqual(_between_releases(changed, found), [])
+        self.assertEqual(differences(changed, found), [])
 
     @second_tier
     def test_a_rollback_by_hand_restarts_the_week_and_is_refused_after_it(self):

@@ -14,11 +14,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.stored import Stored, decode_json, unknown_fields
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.backups.storage.repository import Repository
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.migrations import Migration
 from penncloud.services.cloud import DECLARATIONS
-from penncloud.services.mail.settings.filters import MailFilter
-from penncloud.services.mail.settings.legacy import stored_name
 from tests.compatibility import stored_types
 from tests.compatibility.make_release_data import RELEASES
 from tests.compatibility.stored_types import Comparison, Schema
@@ -27,94 +24,11 @@ from tests.packaging.releases import PREVIOUS
 
 # Changes since the previous release, as the test reports them.
 # These are written only after the finalization of their migration.
-GATED: dict[str, Migration] = dict.fromkeys(
-    (
-        "Account.mail: dropped on rewriting",
-        "ClientSettings.uses_directory_address: dropped on rewriting",
-        "DeletedPerson.renamed_to: dropped on rewriting",
-        "Item.is_from_other_account: dropped on rewriting",
-        "Login.username: dropped on rewriting",
-        "Person.renamed_to: dropped on rewriting",
-        "Settings.group_base_dn: dropped on rewriting",
-        "booking-claims: new row",
-        "booking-links: new row",
-        "booking/*: new row",
-        "mail-forwards: new row",
-        "mail-groups: new row",
-        "mail-log-refused: new row",
-        "mail-log: new row",
-        "other-accounts/*: new row",
-    ),
-    NEW_FORMATS,
-)
+GATED: dict[str, Migration] = {}
 # The previous release may drop these new fields, with the result given.
-LOSABLE: dict[str, str] = {
-    "Account.maker": "nothing reads it",
-    "Consent.previewed": "the next sync accepts all losses, as in the previous release",
-    "DeletedPerson.pronouns": "the upgrade guide says so",
-    "Entry.preview": "lists show the snippet, as for mail of the previous release",
-    "Group.absent_managers": "a returning member does not become a manager again",
-    "Group.changes": "open connections check the access of everybody again",
-    "Group.digest": "the group is read whole until its job has written it again",
-    "GroupLink.aliases": "the next sync adopts those that the directory still lists",
-    "GroupLink.former_aliases": "a contested address does not return by itself",
-    "Link.can_edit_docx": "its visitors only view Word files again",
-    "Lock.editing": "for at most a minute, it counts as the lock of an app",
-    "Login.is_plain_oauth": "the application also gets an ID token",
-    "Made.shares_disk": "the disk is examined again",
-    "Person.pronouns": "the upgrade guide says so",
-    "PersonLink.address": "the next sync writes it again",
-    "PersonLink.family_name": "the next sync writes it again",
-    "PersonLink.former_aliases": "a contested address does not return by itself",
-    "PersonLink.given_name": "the next sync writes it again",
-    "PersonLink.is_disputed": "the next sync writes it again",
-    "PersonLink.principal_name": "the next sync writes it again",
-    "StoredPlan.replaced_secrets": (
-        "`--new-key` is gated; the key of an earlier target is forgotten, as in the previous release"
-    ),
-    "ThreadedMessage.topic": "it is read from the message's entry",
-    "TokenHashes.family": "any wrong refresh token ends the login, as in the previous release",
-    "TrashedForm.stamp": "the form is restored without its link",
-}
+LOSABLE: dict[str, str] = {}
 # These change no stored bytes, for the reason given.
-HARMLESS: dict[str, str] = {
-    **dict.fromkeys(
-        (
-            "MailFilter.conditions: new required field",
-            "MailFilter.field: removed field",
-            "MailFilter.further: removed field",
-            "MailFilter.labels: default changed from [] to unset",
-            "MailFilter.match: dropped on rewriting",
-            "MailFilter.needs_all: removed field",
-            "MailFilter.of_envelope: removed field",
-            "MailFilter.test: removed field",
-            "MailFilter.text: removed field",
-            "mail/* settings-filters[][]: can no longer be Struct",
-            "mail/* settings-filters[][]: can now be Raw",
-        ),
-        "services/mail/settings/legacy.py converts filters to and from their stored form",
-    ),
-    **dict.fromkeys(
-        (
-            "MailFilter.forward_to: can no longer be List",
-            "MailFilter.forward_to: can now be List max_length=10",
-            "MailFilter.labels: can no longer be List",
-            "MailFilter.labels: can now be List max_length=10",
-        ),
-        "the previous release checks these limits before it stores a filter",
-    ),
-    **dict.fromkeys(
-        (
-            "MailFilter.folder: can no longer be Str",
-            "MailFilter.folder: can now be Str max_length=1000",
-        ),
-        "a stored filter has the id of its folder, which is short",
-    ),
-    **dict.fromkeys(
-        ("Limits.label: removed field", "Limits.note: removed field"),
-        "no release has written these fields into the limits of a grant",
-    ),
-}
+HARMLESS: dict[str, str] = {}
 # Fields that only 0.1 and 0.2 have written. They are kept as unknown ones.
 DROPPED = {"BlobRef.sha256", "Body.sha256"}
 
@@ -138,9 +52,6 @@ class PreviousReleaseTests(SynchronousTestCase):
         for schema in (old, new):  # The types of columns were found.
             (version,) = schema.columns["migrations version"].values()
             self.assertIn("begun", schema.structs[version.items[0]["Struct"].struct].fields)
-        # The codec of filters stores some fields under other names.
-        filters = new.structs[f"{MailFilter.__module__}.MailFilter"]
-        filters.fields = {stored_name(name): each for name, each in filters.fields.items()}
         changes = set(Comparison(old, new).changes())
         listed = GATED.keys() | HARMLESS.keys() | {f"{x}: dropped on rewriting" for x in LOSABLE}
         if unlisted := sorted(changes - listed):

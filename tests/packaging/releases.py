@@ -91,7 +91,7 @@ RELEASES: Final = {
     "0.8": Release("0.8.0", "6b6faf209dc96b664ed45fb736c03def5eea1959"),
 }
 # The only release that runs beside this code, and to which an upgrade can be rolled back.
-PREVIOUS: Final = RELEASES["0.7"]
+PREVIOUS: Final = RELEASES["0.8"]
 
 
 def _git(repository: Path, *arguments: str) -> bytes:

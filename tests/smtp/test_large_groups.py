@@ -2,7 +2,7 @@
 
 from attrs import evolve
 
-from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.legacy import PREVIOUS_FORMATS
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.mail.delivery.postponed import (
     BATCHES,
@@ -173,7 +173,7 @@ class LargeGroupTests(ForwardingCase):
         self.assertFalse(self.inbox(LAST)[0].entry.is_external)
 
     async def test_sender_waits_before_the_upgrade_is_finalized(self):
-        await self.cloud.migrations.advance(DataVersion(*[NEW_FORMATS.number - 1] * 3))
+        await self.cloud.migrations.advance(DataVersion(*[PREVIOUS_FORMATS.number - 1] * 3))
         await self.receive("staff")
         self.assertEqual(set(await self.counts(*MEMBERS)), {1})
         self.assertFalse(await self.postponed.row.has_any())

@@ -46,7 +46,6 @@ from penncloud.services.backups.plan.state import HOW_TO_CONFIRM, SHARES_DISK, S
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.planned import PlannedRun
 from penncloud.services.backups.storage.repository import Repository
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.store.client.connect import StoreTable
 
@@ -140,8 +139,6 @@ def _set(arguments: argparse.Namespace) -> int:
     key = None if path is None or is_new_key_file(path) else read_key(path)
 
     async def run(cloud: Cloud) -> None:
-        if arguments.new_key:  # The previous release would forget the replaced key.
-            await cloud.migrations.require_finalized(NEW_FORMATS)
         stored, state = await cloud.backup_plans.read()
         old = stored.plan if stored else _DEFAULTS
         is_same_target = outer_target(old.target) == outer_target(target)

@@ -40,7 +40,7 @@ from penncloud.services.moving.marks import MOVED_ROWS, OBJECTS
 
 _PAGE: Final = "docs/running/upgrade-old.md"
 # The oldest release with each version of the data.
-_RELEASES: Final = {9: "0.4", 10: "0.6", 11: "0.7"}
+_RELEASES: Final = {9: "0.4", 10: "0.6", 11: "0.7", 12: "0.8"}
 
 
 @frozen

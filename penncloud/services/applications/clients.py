@@ -28,7 +28,6 @@ from penncloud.services.applications.rows import (
 from penncloud.services.applications.usernames import Usernames
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import Base, members_of
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import Identity, name_of
 from penncloud.services.common import Common
 from penncloud.services.identity.cloud_settings import HAS_APPLICATIONS, SETTINGS_ROW
@@ -60,8 +59,7 @@ def base_of(settings: ClientSettings, groups: Sequence[str]) -> Base:
 class Clients:
     """Registers, finds, changes and removes applications (OAuth clients).
 
-    Methods raise Unavailable. Changes also raise BadApplication, NoSuchApplication, NoSuchGroup and
-    UpgradePending.
+    Methods raise Unavailable. Changes also raise BadApplication, NoSuchApplication and NoSuchGroup.
     """
 
     def __init__(self, common: Common) -> None:
@@ -105,8 +103,7 @@ class Clients:
 
     async def defaults(self) -> ClientSettings:
         """Return the settings with which a new application starts."""
-        is_finalized = await self._common.migrations.is_finalized(NEW_FORMATS)
-        return ClientSettings(uses_directory_address=is_finalized)
+        return ClientSettings(uses_directory_address=True)
 
     async def add(
         self,
@@ -119,8 +116,6 @@ class Clients:
         """Register an application, and return it with its client secret, which is "" if it is public."""
         common = self._common
         _check(settings, groups)
-        if is_public or _needs_finalization(settings):
-            await common.migrations.require_finalized(NEW_FORMATS)
         client_id = common.environment.entropy(12).hex()
         secret = "" if is_public else common.environment.entropy(32).hex()
         secret_hash = hash_token(secret) if secret else ""
@@ -145,8 +140,6 @@ class Clients:
         Raises EditConflict.
         """
         _check(settings, groups)
-        if _needs_finalization(settings):
-            await self._common.migrations.require_finalized(NEW_FORMATS)
         typed = dict(zip(groups, await self._identities(groups), strict=True))
 
         def merge(old: Client) -> Client:
@@ -268,11 +261,6 @@ def _check(settings: ClientSettings, groups: Sequence[str]) -> None:
         # RFC 9700, 2.6: codes do not cross a network unencrypted.
         if not origin.is_https and not is_loopback(origin.host):
             raise BadApplication(tr("a redirect URI needs HTTPS, unless its host is localhost"))
-
-
-def _needs_finalization(settings: ClientSettings) -> bool:
-    uris = (*settings.redirect_uris, *settings.post_logout_redirect_uris)
-    return settings.uses_directory_address or any(map(is_private_use, uris))
 
 
 def _describe(client: Client) -> str:

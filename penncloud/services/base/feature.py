@@ -11,7 +11,7 @@ from penncloud.services.base.blobs import CHUNK_ROWS
 from penncloud.services.base.declarations import Feature, Inheritance
 from penncloud.services.base.jobs.migrator import SWEEP_ROW, Migrator
 from penncloud.services.base.jobs.queue import JOB_ROWS, Handler, JobKind, Jobs
-from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.legacy import NEW_FORMATS, PREVIOUS_FORMATS
 from penncloud.services.base.migrations import (
     MIGRATIONS_ROW,
     Conversion,
@@ -55,7 +55,7 @@ class BaseFeature(Feature):
         return {**self._migrator.jobs(), PURGE: self._purging.run}
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {NEW_FORMATS: convert_nothing}
+        return {PREVIOUS_FORMATS: convert_nothing, NEW_FORMATS: convert_nothing}
 
     def inheritance(self) -> Inheritance:
         return Inheritance()

@@ -1,4 +1,4 @@
-"""The migration that converts nothing, but permits the formats that release 0.7 cannot handle."""
+"""The migrations that convert nothing, but permit formats that earlier releases cannot handle."""
 
 from __future__ import annotations
 
@@ -7,6 +7,9 @@ from typing import Final
 from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import Migration
 
-NEW_FORMATS: Final = Migration(
+PREVIOUS_FORMATS: Final = Migration(
     12, tr("Enables the new features, and prevents release 0.7 from running on the data.")
+)
+NEW_FORMATS: Final = Migration(
+    13, tr("Enables the new features, and prevents release 0.8 from running on the data.")
 )

@@ -114,7 +114,7 @@ class ChatFeature(Feature):
         self._environment = common.environment
         self.lists = Lists(common.table, common.notifications, common.environment.now)
         self.threads = self.lists.threads
-        self.thread_choices = ThreadChoices(common.table, self.lists, common.migrations)
+        self.thread_choices = ThreadChoices(common.table, self.lists)
         self.saved = SavedMessages(common)
         self.statuses = Statuses(common.table, common.environment.now)
         self.channels = Channels(common, self.lists)

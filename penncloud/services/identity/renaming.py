@@ -22,8 +22,6 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import JobKind, Jobs
-from penncloud.services.base.legacy import NEW_FORMATS
-from penncloud.services.base.migrations import Migrations
 from penncloud.services.identity.accounts import (
     Account,
     AccountLeaving,
@@ -64,7 +62,6 @@ class Renaming:
     _people: People
     _settings: CloudSettings
     _jobs: Jobs
-    _migrations: Migrations
     _audit: AuditLog
     _domains: list[str]
     # They get an account's key and its new name, and yield further consequences.
@@ -94,7 +91,7 @@ class Renaming:
     async def rename(self, actor: str, name: str, typed: str) -> str:
         """Give the account that has or had `name` a new username, and return that.
 
-        Raises NoSuchAccount, AccountLeaving, BadName, NameTaken, TooManyNames and UpgradePending.
+        Raises NoSuchAccount, AccountLeaving, BadName, NameTaken and TooManyNames.
         """
         account, new = await self._check(name, typed)
         key, renamed = account.name, self._settings.renamed
@@ -134,7 +131,6 @@ class Renaming:
 
     async def _check(self, name: str, typed: str) -> tuple[Account, str]:
         """Return the account and its new name, or raise the errors of `rename`."""
-        await self._migrations.require_finalized(NEW_FORMATS)
         renamed = await self._settings.read_renamed()
         account = await get_account(self._table, renamed.key(name))
         if account.is_leaving:

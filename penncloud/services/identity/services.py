@@ -112,7 +112,6 @@ class IdentityServices:
             people=self.people,
             settings=self.settings,
             jobs=self.jobs,
-            migrations=self.migrations,
             audit=self.audit,
             domains=self.cluster.domains,
         )

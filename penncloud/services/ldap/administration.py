@@ -11,7 +11,6 @@ from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Preview
 from penncloud.services.base.edits import Base
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.secrets import StoredSecret
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import find_group
@@ -98,7 +97,6 @@ class LdapAdministration:
                 tr("the server or the account was changed elsewhere; reload the page")
             )
         new = self.prepare(settings, password, old)
-        await self._check_format(new)
         await self._row.mutate([setup.if_unchanged(), *draft.replace(new)])
 
     async def discard_draft(self) -> None:
@@ -111,15 +109,9 @@ class LdapAdministration:
         """Describe the large changes of a plan."""
         return await preview_of(self._common, plan)
 
-    async def _check_format(self, setup: Setup) -> None:
-        """Raise UpgradePending for a base of groups, because the previous release would not find them."""
-        if setup.settings.group_base_dn:
-            await self._common.migrations.require_finalized(NEW_FORMATS)
-
     async def start(self, actor: str, setup: Setup, consent: Consent) -> None:
         """Activate an LDAP setup, and schedule a sync."""
         common = self._common
-        await self._check_format(setup)
         operations: list[SubOperation] = [SETUP.put(setup), CONSENT.put(consent)]
         old = await self.state()
         # A draft stays only if this is just another run with the current settings.

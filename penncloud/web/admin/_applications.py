@@ -20,7 +20,6 @@ from penncloud.services.applications.clients import (
 from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.applications.rows import Client, ClientSettings
 from penncloud.services.base.edits import NO_BASE, Base
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
@@ -99,7 +98,7 @@ class ApplicationPages(AdminPages):
             client, secret = await self._clients.add(
                 actor, typed.settings, typed.groups, is_public=typed.is_public
             )
-        except (BadApplication, NoSuchGroup, UpgradePending) as error:
+        except (BadApplication, NoSuchGroup) as error:
             return await self._form(request, typed, problem=sentence(error))
         return await self.show(request, client.id, new_secret=secret)
 
@@ -118,7 +117,7 @@ class ApplicationPages(AdminPages):
                 await self._clients.change(
                     actor, client.id, typed.settings, typed.groups, typed.base
                 )
-        except (BadApplication, NoSuchGroup, UpgradePending) as error:
+        except (BadApplication, NoSuchGroup) as error:
             return await self._form(request, typed, client, problem=sentence(error))
         return see_other(request, f"/admin/applications/{client.id}?done=saved")
 

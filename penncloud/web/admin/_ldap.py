@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from penncloud.platform.i18n import as_sentence, tr
 from penncloud.platform.stored import known_fields
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.ldap.administration import LdapAdministration
 from penncloud.services.ldap.feature import LdapFeature
 from penncloud.services.ldap.rows import Consent
@@ -71,7 +70,7 @@ class LdapPages(AdminPages):
         try:
             with ask_on_conflict(_FIELDS, form, secrets={"password": tr("Password")}):
                 await self._admin.save_draft(typed, form.text("password", ""), read_base(form))
-        except (LdapRefused, UpgradePending) as error:
+        except LdapRefused as error:
             return await self.show(request, sentence(error), typed)
         return see_other(request, "/admin/ldap/preview")
 

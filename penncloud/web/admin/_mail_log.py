@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from penncloud.platform.i18n import trc
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.mail.trace.search import LogEntry
 from penncloud.services.mail.trace.storage import KEPT_DAYS
 from penncloud.services.mail.trace.times import BadTime, parse_range
@@ -57,7 +56,7 @@ class MailLogPages(AdminPages):
                 page = await self._cloud.mail.log.search(
                     request.login.name, asked["q"], since=since, until=until, cursor=cursor
                 )
-        except (BadTime, UpgradePending) as error:
+        except BadTime as error:
             problem = sentence(error)
         return self._page(
             request,

@@ -6,7 +6,6 @@ from typing import Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.consequences import Preview
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.accounts import AccountLeaving, BadName, NameTaken
 from penncloud.services.identity.renaming import TooManyNames
 from penncloud.web.admin._layout import AdminPages
@@ -14,7 +13,7 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
-_REFUSALS: Final = (AccountLeaving, BadName, NameTaken, TooManyNames, UpgradePending)
+_REFUSALS: Final = (AccountLeaving, BadName, NameTaken, TooManyNames)
 
 
 class RenamePages(AdminPages):

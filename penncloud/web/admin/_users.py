@@ -9,8 +9,6 @@ from penncloud.platform.i18n import Listed, message_of, tr
 from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
 from penncloud.services.base.consequences import Action, MailChoice, Preview
 from penncloud.services.base.edits import Base, members_of, values_of
-from penncloud.services.base.legacy import NEW_FORMATS
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import Account, BadName, NameTaken
 from penncloud.services.identity.groups import GroupFull
@@ -175,21 +173,19 @@ class UserPages(AdminPages):
         name = self._user_name(name)
         account = (await self._cloud.user_admin.user(name)).account
         entered = request.form() if problem else request.query
-        has_choice = await self._cloud.migrations.is_finalized(NEW_FORMATS)
         action = self._disabling(name, entered)
         if action.mail is None and account.disabled:
             action = Action(
                 "disable", name, mail=account.mail, forward_to=await self._forward_of(account)
             )
         elif action.mail is None:
-            action = Action("disable", name, mail="keep" if has_choice else "refuse")
+            action = Action("disable", name, mail="keep")
         return self._page(
             request,
             "disable_user",
             problem,
             account=account,
             action=action,
-            has_choice=has_choice,
             **await self._preview(request, action),
         )
 
@@ -250,7 +246,7 @@ class UserPages(AdminPages):
                     return await self.user(request, name, done=Listed.of(report, " "))
                 case _:
                     raise WebError(404, tr("There is no page at this URL."))
-        except (BadForward, UpgradePending) as error:
+        except BadForward as error:
             return await self.confirm_disabling(request, name, sentence(error))
         except (BadSize, GroupFull) as error:
             return await self.user(request, name, sentence(error))

@@ -10,7 +10,7 @@ from msgspec import Meta
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
 from penncloud.services.mail.trace.search import LogPage
 from penncloud.services.mail.trace.times import BadTime, parse_range
-from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
+from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Refusal
 
 api = Endpoints(ADMIN_SCOPE)
@@ -18,7 +18,7 @@ api = Endpoints(ADMIN_SCOPE)
 _Text = Annotated[str, Meta(max_length=1000)]
 
 
-@api.route("GET", "/mail-log", Refusal(409, "bad_time", BadTime), UPGRADE_PENDING)
+@api.route("GET", "/mail-log", Refusal(409, "bad_time", BadTime))
 async def search_mail_log(
     call: Call,
     *,

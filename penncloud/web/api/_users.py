@@ -33,7 +33,7 @@ from penncloud.services.identity.passwords import (
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.leaving.deletions import DeletionRefused, DeletionStatus
 from penncloud.services.mail.addresses.disabled_users import BadForward
-from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
+from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Download, Name, Page, Paging, Refusal, matching
 
 own_api = Endpoints(ACCOUNT_SCOPE)
@@ -147,7 +147,6 @@ async def get_user(call: Call, name: Name) -> User:
     _LEAVING,
     _MANAGED,
     BAD_FORWARD,
-    UPGRADE_PENDING,
     Refusal(409, "always_administrator", AlwaysAdministrator),
 )
 async def change_user(call: Call, name: Name, body: UserChange) -> User:
@@ -260,7 +259,6 @@ async def delete_user(
     _OWN_ACCOUNT,
     _LEAVING,
     BAD_FORWARD,
-    UPGRADE_PENDING,
 )
 async def preview_action(
     call: Call,

@@ -8,7 +8,6 @@ from typing import Final
 from attrs import asdict
 
 from penncloud.platform.i18n import message_of, tr
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import ascii_domain
@@ -28,7 +27,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
-_REFUSALS: Final = (BadAccount, TooManyAttempts, UpgradePending)
+_REFUSALS: Final = (BadAccount, TooManyAttempts)
 # A refused form shows these fields again, but never the password.
 _FIELDS: Final = (
     "address",

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from penncloud.services.backups.storage.legacy import has_old_servers, may_set_versions
 from penncloud.services.backups.storage.restore import VerificationFailed, restore_backup
-from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.legacy import PREVIOUS_FORMATS
 from penncloud.services.base.migrations import MIGRATIONS_ROW, VERSION, Migrations
 from penncloud.store.client.loader import Loader
 from penncloud.store.coordinator.messages import NodeInfo
@@ -100,12 +100,12 @@ class EarlierReleaseTests(BackupTestCase):
         return [NodeInfo("lb", "lb", "", 0, 0, "up"), *storages]
 
     def test_one_old_storage_server_rules_out_loads(self) -> None:
-        new = NEW_FORMATS.number
+        new = PREVIOUS_FORMATS.number
         self.assertTrue(has_old_servers(self.nodes(new, new - 1)))
         self.assertFalse(has_old_servers(self.nodes(new, new)))
 
     def test_versions_are_set_only_after_the_upgrade_is_finalized(self) -> None:
-        new = NEW_FORMATS.number
+        new = PREVIOUS_FORMATS.number
         for begun, oldest, expected in (
             (new, new, True),
             (new - 1, new, False),

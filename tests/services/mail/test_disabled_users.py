@@ -5,7 +5,7 @@ from __future__ import annotations
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.consequences import Action
-from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.legacy import PREVIOUS_FORMATS
 from penncloud.services.base.migrations import DataVersion, UpgradePending
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.formats.addresses import Address
@@ -122,7 +122,7 @@ class DisabledUserTests(SynchronousTestCase):
         self.assertEqual(self.do(accounts.set_enabled_by_ldap(account, True)).mail, "refuse")
 
     def test_the_choice_waits_for_the_finalized_upgrade(self):
-        self.do(self.cloud.migrations.advance(DataVersion(*[NEW_FORMATS.number - 1] * 3)))
+        self.do(self.cloud.migrations.advance(DataVersion(*[PREVIOUS_FORMATS.number - 1] * 3)))
         self.assertRaises(UpgradePending, self.disable, "leavy", "keep")
         self.assertRaises(UpgradePending, self.disable, "leavy", to="heir")
         self.assertTrue(self.disable("leavy").disabled)

@@ -10,7 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.edits import NO_BASE
-from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.legacy import PREVIOUS_FORMATS
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.hours import BadBookingPage, hours_text, parse_hours
@@ -266,7 +266,7 @@ class OwnerTests(BookingCase):
         self.assertEqual(slots["starts"], ["2023-11-15T14:00:00Z", "2023-11-15T14:30:00Z"])
 
     async def test_pages_wait_for_the_finalized_upgrade(self):
-        await self.cloud.migrations.advance(DataVersion(*[NEW_FORMATS.number - 1] * 3))
+        await self.cloud.migrations.advance(DataVersion(*[PREVIOUS_FORMATS.number - 1] * 3))
         refusal = await self.api.refusal("POST", "/booking-pages", SETTINGS)
         self.assertEqual(refusal, (409, "upgrade_pending"))
 

@@ -13,7 +13,7 @@ from penncloud.services.backups.storage.layers import (
     layer_path,
     read_frames,
 )
-from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.legacy import PREVIOUS_FORMATS
 from penncloud.services.base.migrations import DataTooNew, Migrations
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.placement.tablets import row_hash
@@ -39,7 +39,9 @@ async def may_compress(table: Table) -> bool:
 
 def has_old_servers(nodes: Sequence[NodeInfo]) -> bool:
     """Return whether a storage server, running or not, has release 0.7, which cannot load cells."""
-    return any(node.role == "storage" and node.data_version < NEW_FORMATS.number for node in nodes)
+    return any(
+        node.role == "storage" and node.data_version < PREVIOUS_FORMATS.number for node in nodes
+    )
 
 
 async def may_set_versions(table: Table, nodes: Sequence[NodeInfo]) -> bool:
@@ -50,7 +52,7 @@ async def may_set_versions(table: Table, nodes: Sequence[NodeInfo]) -> bool:
     if has_old_servers(nodes):
         return False
     try:
-        return (await Migrations(table).version()).begun >= NEW_FORMATS.number
+        return (await Migrations(table).version()).begun >= PREVIOUS_FORMATS.number
     except DataTooNew:
         return False
 

@@ -17,7 +17,6 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base, values_of
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import UNKNOWN, Identity, Row, name_of
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.booking.hours import BadBookingPage, hours_text, parse_hours
@@ -100,9 +99,8 @@ class BookingPages:
     async def create(self, user: str, calendar: str, settings: BookingSettings) -> BookingPage:
         """Create a page with a link, for the owner of the calendar with this key.
 
-        Raises BadBookingPage, NoSuchCollection, NotAllowed and UpgradePending.
+        Raises BadBookingPage, NoSuchCollection and NotAllowed.
         """
-        await self._common.migrations.require_finalized(NEW_FORMATS)
         view = await self._chosen(user, calendar)
         page = BookingPage(
             id=self._common.environment.entropy(8).hex(),

@@ -10,8 +10,6 @@ from collections.abc import Iterable
 from typing import Final
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.legacy import NEW_FORMATS
-from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.records import TEXT, Row, json_of
 from penncloud.services.base.rights import NotAllowed, Read
 from penncloud.services.chat.access import Access
@@ -31,8 +29,7 @@ CHOICES: Final = CHANNEL_ROWS.columns(
 class ThreadChoices:
     """Lets users follow and leave threads. The methods raise Unavailable."""
 
-    def __init__(self, table: Table, lists: Lists, migrations: Migrations) -> None:
-        self._migrations = migrations
+    def __init__(self, table: Table, lists: Lists) -> None:
         self._table = table
         self._lists = lists
 
@@ -57,14 +54,12 @@ class ThreadChoices:
     async def choose(self, access: Access[Read], user: str, root_id: str, *, follows: bool) -> None:
         """Follow or leave a thread. Its present replies count as read.
 
-        Raises NoSuchMessage, UpgradePending, and NotAllowed if a user who is not a member wants to follow.
+        Raises NoSuchMessage, and NotAllowed if a user who is not a member wants to follow.
         """
         if follows and not access.is_member:
             raise NotAllowed(tr("join the channel to follow its threads"))
         if "-" in root_id:
             raise NoSuchMessage
-        # The previous release would leave a deleted user's choices to the next owner of the name.
-        await self._migrations.require_finalized(NEW_FORMATS)
         channel_id, root = access.channel.id, await access.history.get(root_id)
         if not access.is_member:
             await self._lists.note_author(user, channel_id)  # The user's deletion looks there.

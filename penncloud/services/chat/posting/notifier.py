@@ -106,7 +106,7 @@ class Notifier:
         self._table = common.table
         self._channels = channels
         self._lists = lists
-        self._choices = ThreadChoices(common.table, lists, common.migrations)
+        self._choices = ThreadChoices(common.table, lists)
         self._running = 0
 
     async def start(self, access: Access[Read], version: int, mark: Mark) -> None:

@@ -19,7 +19,6 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Action
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import TEXT, RowKind
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import BadAddress
@@ -63,9 +62,7 @@ class DisabledUsers:
         return account
 
     async def check(self, action: Action) -> None:
-        """Raise BadForward or UpgradePending unless the action's choice for the mail is possible."""
-        if action.mail in ("keep", "forward"):
-            await self._common.migrations.require_finalized(NEW_FORMATS)
+        """Raise BadForward unless the action's choice for the mail is possible."""
         target = action.forward_to
         if (action.mail == "forward") != bool(target):
             raise BadForward(tr("To forward the mail, choose forwarding and name its recipient."))

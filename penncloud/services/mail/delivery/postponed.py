@@ -16,7 +16,6 @@ from attrs import evolve
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import Stored
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import TEXT, Record, RowKind, digits, json_of
 from penncloud.services.common import Common
 from penncloud.services.mail.addresses.destinations import Author
@@ -195,8 +194,6 @@ class PostponedDeliveries:
         await self._common.jobs.schedule(GROUP_DELIVERY, entry.id)
 
     async def _has_room(self) -> bool:
-        if not await self._common.migrations.is_finalized(NEW_FORMATS):
-            return False
         waiting = await self.row.page(BATCHES, MAX_WAITING_BATCHES, max_value=0)
         return len(waiting) < MAX_WAITING_BATCHES
 

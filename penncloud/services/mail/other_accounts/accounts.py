@@ -14,7 +14,6 @@ from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.jobs.queue import MARGIN_S
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import (
@@ -119,7 +118,7 @@ def status_of(account: OtherAccount) -> AccountStatus:
 class OtherAccounts:
     """One user's other accounts. The methods raise BadAccount, NoSuchOtherAccount and Unavailable.
 
-    Those that contact a server also raise TooManyAttempts and UpgradePending.
+    Those that contact a server also raise TooManyAttempts.
     """
 
     _common: Common
@@ -272,7 +271,6 @@ class OtherAccounts:
             raise BadAccount(tr("you can connect up to {limit} accounts", limit=MAX_ACCOUNTS))
 
     async def _begin_attempt(self) -> None:
-        await self._common.migrations.require_finalized(NEW_FORMATS)
         await account_for(self._common.table, self._user, self._requester)
         await self._common.throttle.take(ATTEMPTS, self._user)
 

@@ -73,8 +73,6 @@ class AttachmentWords:
         for segment in sorted(state.segments, key=lambda each: -each.newest):
             blocks = await self._index.segments.read_terms(segment, ATTACHMENT_STATES)
             if unread := with_unread_attachments(blocks):
-                if not await self._index.may_store_attachments():
-                    return None
                 return segment, sorted(unread)[:_MESSAGES_PER_MERGE]
         return None
 

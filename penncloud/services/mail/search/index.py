@@ -21,7 +21,6 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.long_work import CHUNK_ITEMS, chunks, paced, paced_sorted
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather, retry_on_conflict
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import json_of
 from penncloud.services.base.rights import Read
 from penncloud.services.base.text_index.merging import Merged, SegmentMerger, segments_to_merge
@@ -140,10 +139,6 @@ class MailIndex:
         stored = await self.row.read(_STATE)
         state = stored.value
         return stored.version, state if state and state.format == _FORMAT else IndexState()
-
-    async def may_store_attachments(self) -> bool:
-        """Return False while the previous release can run, whose purge would leave the texts behind."""
-        return await self.mailbox.bodies.migrations.is_finalized(NEW_FORMATS)
 
     async def check_not_merged(self, state: IndexState) -> None:
         """Raise Conflict if a segment was merged since `state` was read. A search may have missed terms."""

@@ -177,7 +177,7 @@ class MailSearch:
                         break
         await self._examine(batch, page)
         await self._index.check_not_merged(state)
-        if page.lacks_attachments and await self._index.may_store_attachments():
+        if page.lacks_attachments:
             is_complete = False
             await self._mailbox.row.jobs.report_change(INDEXING, self._mailbox.name)
         is_interrupted = page.next is not None and len(page.messages) < limit

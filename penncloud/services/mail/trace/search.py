@@ -12,7 +12,6 @@ from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.common import Common
 from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.mail.mailbox.folders import NoSuchFolder
@@ -176,10 +175,9 @@ class MailLog:
     ) -> LogPage:
         """Return the entries for an address, a domain, a Message-ID or a refused client, or else all.
 
-        Raises UpgradePending, Unavailable.
+        Raises Unavailable.
         """
         trace, now = self._trace, self._common.environment.now()
-        await self._common.migrations.require_finalized(NEW_FORMATS)
         query = query.encode(errors="replace").decode().strip()
         await self._common.audit.record(actor, "search the mail log", query[:MAX_NAME_CHARS] or "*")
         await trace.flush()

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.audit.writer import BufferedWriter
-from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.common import Common
 from penncloud.services.mail.trace.steps import Step
 from penncloud.services.mail.trace.storage import (
@@ -110,13 +109,11 @@ class StepWriter(BufferedWriter):
 
     async def _write_batch(self) -> None:
         batch = self._batch = self._batch or self._take_batch()
-        # The previous release would not delete the steps of a user with the account.
-        if await self._common.migrations.is_finalized(NEW_FORMATS):
-            if self._server and not self._has_written:
-                await self._rows.note_crash(self._server)
-            self._has_written = True
-            await self._common.jobs.expect_change(TRACE_EXPIRY, "")
-            await self._rows.add(batch, self._server)
+        if self._server and not self._has_written:
+            await self._rows.note_crash(self._server)
+        self._has_written = True
+        await self._common.jobs.expect_change(TRACE_EXPIRY, "")
+        await self._rows.add(batch, self._server)
         self._batch = None
 
     def _take_batch(self) -> Batch:

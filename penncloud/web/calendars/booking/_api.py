@@ -17,7 +17,7 @@ from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import DAY_S
 from penncloud.services.collections.collections import DEFAULT, NoSuchCollection
 from penncloud.services.formats.times import utc_time
-from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
+from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 
 api: Final = Endpoints("calendars")
@@ -80,7 +80,7 @@ async def list_booking_pages(call: Call, paging: Paging) -> Page[BookingPageInfo
     return paging.cut(sorted(found, key=lambda each: each.key), lambda each: each.key)
 
 
-@api.route("POST", "/booking-pages", *_REFUSALS, UPGRADE_PENDING, status=201)
+@api.route("POST", "/booking-pages", *_REFUSALS, status=201)
 async def create_booking_page(call: Call, body: BookingPageFields) -> BookingPageInfo:
     """Create a booking page with a public link."""
     page = await _pages(call).create(call.user, body.calendar, _settings(body))

@@ -9,7 +9,6 @@ from typing import Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.edits import Base, values_of
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.hours import BadBookingPage, hours_text
@@ -113,7 +112,7 @@ class OwnerPages:
             else:
                 with ask_on_conflict(_LABELS, form):
                     await self._pages.edit(user, page.key, calendar, settings, read_base(form))
-        except (BadBookingPage, UpgradePending) as error:
+        except BadBookingPage as error:
             typed = {name: form.text(name, "") for name in form.fields}
             return await self._form(request, page, typed, sentence(error))
         return see_other(request, f"{_LIST}?done=saved")
