@@ -34,7 +34,6 @@ from penncloud.services.base.edits import values_of
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import Account, get_account
-from penncloud.services.identity.passwords import password_warning
 from penncloud.services.identity.profiles import PROFILE_TEXTS, ProfileChange
 from penncloud.services.joining.imports import users_as_csv
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
@@ -158,14 +157,8 @@ def _add(arguments: argparse.Namespace) -> int:
 
     async def create(cloud: Cloud, by: str) -> None:
         await cloud.user_admin.create_user(by, arguments.name, password, arguments.full_name)
-        _warn_of(password, arguments.name)
 
     return change_cloud(arguments, create)
-
-
-def _warn_of(password: str, name: str) -> None:
-    if warning := password_warning(password):
-        print(f"penncloud: warning: {name}: {warning}", file=sys.stderr)
 
 
 def _passwd(arguments: argparse.Namespace) -> int:
@@ -176,7 +169,6 @@ def _passwd(arguments: argparse.Namespace) -> int:
         if revoked := await admin.set_password(by, name, password, revokes=arguments.revoke):
             print(*cloud.revocations.sentences(revoked, arguments.name), sep="\n")
             await warn_of_applications(cloud, name)
-        _warn_of(password, arguments.name)
 
     return change_cloud(arguments, change)
 

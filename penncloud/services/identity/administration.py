@@ -233,11 +233,9 @@ class UserAdministration:
         return UserDetails(account, login.value_or(0.0), [], usage, Person(name))
 
     async def create_user(self, actor: str, name: str, password: str, full_name: str = "") -> None:
-        """Create an account. A common password is allowed (see `password_warning`). Raises BadProfile."""
+        """Create an account. Raises BadProfile."""
         full_name = check_full_name(full_name)
-        await self._accounts.create(
-            name, password, reserved_names=True, may_be_common=True, client=actor
-        )
+        await self._accounts.create(name, password, reserved_names=True, client=actor)
         await self._audit.record(actor, "create account", name)
         if full_name:
             await self._people.update(name, full_name=full_name)
@@ -265,7 +263,7 @@ class UserAdministration:
         if revokes:
             revoked = await self._revocations.revoke(actor, name, password)
         else:
-            await self._accounts.set_password(name, password, may_be_common=actor != name)
+            await self._accounts.set_password(name, password)
         await self._audit.record(actor, "change password", name)
         return revoked
 

@@ -23,7 +23,6 @@ MIN_CHARACTERS: Final = 8
 MAX_BYTES: Final = 1024
 # The first password of `admin` in a cluster that is reachable from its own machine only.
 DEFAULT_PASSWORD: Final = "password"
-COMMON_WARNING: Final = tr("The password is one of the most common. Ask the user to change it.")
 _MAX_CONCURRENT_HASHES: Final = 2
 # The list of common passwords leaves out runs and repetitions, such as 87654321 and abababab.
 _RUNS: Final = "01234567890 abcdefghijklmnopqrstuvwxyz qwertyuiop asdfghjkl"
@@ -37,8 +36,7 @@ class BadPassword(PennCloudError):
 def check_password(name: str, password: str, *, may_be_common: bool = False) -> None:
     """Raise BadPassword unless `password` is acceptable for the account `name`.
 
-    `may_be_common` is for a password that an administrator gives to somebody else, and for the first
-    administrator of a cloud that other machines cannot reach.
+    `may_be_common` is for the first administrator of a cloud that other machines cannot reach.
     """
     if len(password) < MIN_CHARACTERS:
         raise BadPassword(
@@ -65,11 +63,6 @@ def check_password(name: str, password: str, *, may_be_common: bool = False) -> 
                 "unrelated words."
             )
         )
-
-
-def password_warning(password: str) -> str:
-    """Return a warning for an administrator who has set this password for somebody, or ""."""
-    return str(COMMON_WARNING) if _is_common(password.lower()) else ""
 
 
 def _is_common(password: str) -> bool:

@@ -12,12 +12,7 @@ from penncloud.services.base.edits import Base, members_of, values_of
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import Account, BadName, NameTaken
 from penncloud.services.identity.groups import GroupFull
-from penncloud.services.identity.passwords import (
-    COMMON_WARNING,
-    MIN_CHARACTERS,
-    BadPassword,
-    password_warning,
-)
+from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.joining.imports import users_as_csv
 from penncloud.services.mail.addresses.disabled_users import BadForward
@@ -37,7 +32,6 @@ MAX_NATURAL: Final = 500
 MAX_FOUND: Final = 250
 _DONE: Final = {
     "created": tr("Account created."),
-    "created-common": Listed.of((tr("Account created."), COMMON_WARNING), " "),
     "disable": tr("Account disabled. The user has been logged out."),
     "enable": tr("Account enabled."),
     "promote": tr("The user is now an administrator."),
@@ -125,8 +119,7 @@ class UserPages(AdminPages):
             return await self.new(request, name=name, problem=message_of(error))
         except BadProfile as error:
             return await self.new(request, name=name, problem=sentence(error))
-        done = "created-common" if password_warning(form.text("password", "")) else "created"
-        return see_other(request, f"/admin/users/{name}?done={done}")
+        return see_other(request, f"/admin/users/{name}?done=created")
 
     async def invite(self, request: WebRequest) -> bytes:
         """Create an invitation link and show it once."""

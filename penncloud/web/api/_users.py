@@ -24,12 +24,7 @@ from penncloud.services.identity.logins.api_tokens import (
     NoSuchToken,
 )
 from penncloud.services.identity.logins.revocation import Revoked
-from penncloud.services.identity.passwords import (
-    MAX_BYTES,
-    MIN_CHARACTERS,
-    BadPassword,
-    password_warning,
-)
+from penncloud.services.identity.passwords import MAX_BYTES, MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.leaving.deletions import DeletionRefused, DeletionStatus
 from penncloud.services.mail.addresses.disabled_users import BadForward
@@ -65,12 +60,6 @@ class NewUser(Body, frozen=True):
     name: NewName
     password: _Password
     full_name: Annotated[str, Meta(max_length=1000)] = ""
-
-
-class CreatedUser(User, frozen=True):
-    """A new account. It has a `warning` if its password is one of the most common."""
-
-    warning: str | UnsetType = UNSET
 
 
 class UserChange(Body, frozen=True):
@@ -123,13 +112,12 @@ async def list_users(call: Call, paging: Paging) -> Page[User]:
     Refusal(409, "bad_profile", BadProfile),
     status=201,
 )
-async def create_user(call: Call, body: NewUser) -> CreatedUser:
+async def create_user(call: Call, body: NewUser) -> User:
     """Create a user."""
     await call.cloud.user_admin.create_user(
         call.user, call.cloud.renamed.parse_new(body.name), body.password, body.full_name
     )
-    fields = msgspec.structs.asdict(await get_user(call, body.name))
-    return CreatedUser(**fields, warning=password_warning(body.password) or UNSET)
+    return await get_user(call, body.name)
 
 
 @api.route("GET", "/users/{name}", NO_SUCH_USER)
@@ -178,10 +166,7 @@ async def change_user(call: Call, name: Name, body: UserChange) -> User:
 
 @api.route("PUT", "/users/{name}/password", NO_SUCH_USER, _BAD_PASSWORD, _LEAVING, _MANAGED)
 async def set_password(call: Call, name: Name, body: NewPassword) -> None:
-    """Set a user's password, and end the user's sessions.
-
-    For your own account, common passwords are refused.
-    """
+    """Set a user's password, and end the user's sessions."""
     await call.cloud.user_admin.set_password(
         call.user, call.name(name), body.password, revokes=body.revoke
     )

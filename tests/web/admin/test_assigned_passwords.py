@@ -1,6 +1,5 @@
-"""Administrators can give somebody a common password, but nobody can choose one."""
+"""An administrator cannot give somebody a common password."""
 
-import contextlib
 import io
 import sys
 
@@ -12,37 +11,36 @@ COMMON = "password123"
 
 
 class CommandTests(CommandCase):
-    def warning(self, password, *command):
+    def give(self, password, *command):
         self.patch(sys, "stdin", io.StringIO(f"{password}\n"))
-        with contextlib.redirect_stderr(io.StringIO()) as errors:
-            self.assertNotIn("common", self.run_command("user", *command, "ada"))
-        self.assertTrue(self.successResultOf(self.world.cloud.accounts.verify("ada", password)))
-        return errors.getvalue()
+        self.run_command("user", *command, "ada")
 
-    def test_common_password_is_set_with_a_warning(self):
-        self.assertIn("most common", self.warning(COMMON, "add"))
-        self.assertIn("most common", self.warning("12345678", "passwd"))
-        self.assertIn("most common", self.warning("Iloveyou", "passwd", "--revoke"))
-        self.assertEqual(self.warning("seven green kettles", "passwd"), "")
+    def test_common_password_is_refused(self):
+        self.assertRaises(BadPassword, self.give, "12345678", "add")
+        self.give("seven green kettles", "add")
+        self.assertRaises(BadPassword, self.give, COMMON, "passwd")
+        self.assertRaises(BadPassword, self.give, "Iloveyou", "passwd", "--revoke")
+        accounts = self.world.cloud.accounts
+        self.assertTrue(self.successResultOf(accounts.verify("ada", "seven green kettles")))
 
     def test_short_and_default_passwords_are_refused(self):
         for password in ("1234567", "password"):
-            self.assertRaises(BadPassword, self.warning, password, "add")
+            self.assertRaises(BadPassword, self.give, password, "add")
 
 
 class WebTests(ApiCase):
-    async def test_console_creates_the_account_and_warns(self):
+    async def test_console_refuses_it(self):
         browser = self.frontend.browser()
         await browser.log_in("admin")
         answer = await browser.post("/admin/add-user", {"name": "eva", "password": COMMON})
-        self.assertEqual(answer.status, 303)
-        self.assertIn("most common", (await browser.get(answer.header("location"))).text)
+        self.assertIn("most common", answer.text)
+        self.assertFalse(await self.cloud.accounts.exists("eva"))
 
-    async def test_api_sets_it_for_others_but_not_for_the_caller(self):
-        created = await self.admin.call("POST", "/users", {"name": "eva", "password": COMMON})
-        self.assertIn("most common", created["warning"])
-        for revoke in (False, True):
-            body = {"password": "12345678", "revoke": revoke}
-            await self.admin.call("PUT", "/users/eva/password", body)
-            refused = await self.admin.refusal("PUT", "/users/Admin/password", body)
+    async def test_api_refuses_it(self):
+        refused = await self.admin.refusal("POST", "/users", {"name": "eva", "password": COMMON})
+        self.assertEqual(refused, (409, "bad_password"))
+        for name in ("ada", "Admin"):
+            refused = await self.admin.refusal(
+                "PUT", f"/users/{name}/password", {"password": COMMON}
+            )
             self.assertEqual(refused, (409, "bad_password"))

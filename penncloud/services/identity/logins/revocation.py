@@ -98,9 +98,7 @@ class Revocations:
         if password is None:
             new = await self._accounts.revoke(name, revocation)
         else:
-            new = await self._accounts.set_password(
-                name, password, may_be_common=actor != name, revocation=revocation
-            )
+            new = await self._accounts.set_password(name, password, revocation=revocation)
         return await self._complete(actor, old, new, ended)
 
     async def change_password(self, account: Account, password: str, *, revokes: bool) -> Account:
