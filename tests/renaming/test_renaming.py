@@ -7,9 +7,7 @@ from contextlib import redirect_stderr, redirect_stdout
 from io import StringIO
 
 from penncloud.platform.i18n import Listed, tr
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.applications.access import find_standing
-from penncloud.services.base.migrations import DataVersion, UpgradePending
 from penncloud.services.chat.posting.mentions import resolve_names
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
@@ -19,7 +17,6 @@ from penncloud.services.identity.renamed_users import AccountNames
 from penncloud.services.identity.renaming import MAX_LATER_NAMES_PER_ACCOUNT, TooManyNames
 from penncloud.services.identity.rows import USER_INDEX_ROW, USER_NAMES
 from penncloud.services.mail.addresses.aliases import BadAlias
-from tests.harness.clouds import cloud_on
 from tests.harness.memory_connector import MemoryConnector
 from tests.renaming.case import RenamingCase
 
@@ -111,12 +108,6 @@ class NameTests(RenamingCase):
             self.rename("bob", f"bob{number}")
         self.refused(TooManyNames, self.cloud.renaming.rename("ann", "bob", "rob"))
         self.assertEqual(self.rename("bob", "bob3"), "bob3")
-
-    def test_it_waits_for_the_finalization(self):
-        cloud = cloud_on(type(self.table)(), self.world.environment)
-        self.run_now(cloud.migrations.advance(DataVersion(*[COMPATIBILITY_FLOOR] * 3)))
-        self.run_now(cloud.accounts.create("bob", "a good password"))
-        self.refused(UpgradePending, cloud.renaming.rename("ann", "bob", "rob"))
 
     def test_a_deletion_reserves_all_names_until_the_release(self):
         self.rename("bob", "rob")

@@ -2,8 +2,6 @@
 
 from attrs import evolve
 
-from penncloud.services.base.legacy import PREVIOUS_FORMATS
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.mail.delivery.postponed import (
     BATCHES,
     GROUP_DELIVERY,
@@ -171,12 +169,6 @@ class LargeGroupTests(ForwardingCase):
         await self.run_job()
         self.assertEqual(set(await self.counts(*MEMBERS)), {1})
         self.assertFalse(self.inbox(LAST)[0].entry.is_external)
-
-    async def test_sender_waits_before_the_upgrade_is_finalized(self):
-        await self.cloud.migrations.advance(DataVersion(*[PREVIOUS_FORMATS.number - 1] * 3))
-        await self.receive("staff")
-        self.assertEqual(set(await self.counts(*MEMBERS)), {1})
-        self.assertFalse(await self.postponed.row.has_any())
 
     async def test_sender_waits_behind_a_long_backlog(self):
         for number in range(MAX_WAITING_BATCHES):

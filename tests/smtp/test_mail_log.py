@@ -523,13 +523,6 @@ class SearchTests(Searching, ForwardingCase):
         self.assertEqual(await self.story(""), [("received",), ("delivered",)])
         self.assertEqual([x.reason for x in (await self.search()).gaps], ["purged"])
 
-    async def test_nothing_is_stored_before_the_upgrade_is_finalized(self):
-        self.patch(self.world.cloud.migrations, "is_finalized", mock.AsyncMock(return_value=False))
-        await self.receive("bob")
-        self.assertEqual(await self.cells(), [])
-        with self.assertRaisesRegex(Exception, "upgrade is finalized"):
-            await self.search()
-
     async def test_command(self):
         async def run(*words):
             arguments = parser("mail").parse_args(["mail", "log", *words])

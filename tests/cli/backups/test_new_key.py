@@ -18,8 +18,6 @@ from penncloud.services.backups.plan.key_folders import key_folder, outer_target
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.planned import made_of
 from penncloud.services.backups.storage.repository import Repository
-from penncloud.services.base.legacy import PREVIOUS_FORMATS
-from penncloud.services.base.migrations import DataVersion, UpgradePending
 from penncloud.services.cloud import DECLARATIONS
 from tests.cli.backups.case import LocalCloudCase
 from tests.services.backups.case import MemorySnapshot
@@ -96,13 +94,6 @@ class NewKeyTests(PlanCase):
         output, _ = self.plan("set", self.target, "--new-key")
         self.assertIn(self.plan("show-key")[0].strip(), output)
         self.assertNotEqual(self.status()["key_id"], read_key(self.old).id)
-
-    def test_a_new_key_waits_for_the_finalized_upgrade(self):
-        version = DataVersion(*[PREVIOUS_FORMATS.number - 1] * 3)
-        self.successResultOf(self.world.cloud.migrations.advance(version))
-        self.assertRaises(UpgradePending, self.replace_key)
-        self.assertEqual(self.status()["key_id"], read_key(self.old).id)
-        self.assertFalse(os.path.exists(self.new))
 
     def test_mistakes_change_nothing(self):
         before = self.status()

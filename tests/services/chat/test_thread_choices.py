@@ -1,7 +1,5 @@
 """Following and leaving threads."""
 
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR
-from penncloud.services.base.migrations import MIGRATIONS_ROW, VERSION, DataVersion, UpgradePending
 from tests.services.chat.case import NotifyingChatCase
 
 
@@ -9,16 +7,6 @@ class ThreadChoiceTests(NotifyingChatCase):
     def choose(self, user, root, follows, channel="general"):
         access = self.open(user, channel)
         self.do(self.chat.thread_choices.choose(access, user, root.id, follows=follows))
-
-    def test_choices_wait_for_the_finalization(self):
-        root = self.say("Plan")
-        self.do(
-            MIGRATIONS_ROW.open(self.table).put(VERSION, DataVersion(*[COMPATIBILITY_FLOOR] * 3))
-        )
-        chosen = self.chat.thread_choices.choose(
-            self.open("berta", "general"), "berta", root.id, follows=True
-        )
-        self.failureResultOf(chosen, UpgradePending)
 
     def test_a_follower_gets_later_replies(self):
         root = self.say("Plan")

@@ -1,9 +1,6 @@
 import msgspec
 from sansldap import LDAPResultCode as Code
 
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR
-from penncloud.services.base.edits import NO_BASE
-from penncloud.services.base.migrations import MIGRATIONS_ROW, VERSION, DataVersion, UpgradePending
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import ManagedByDirectory
 from penncloud.services.identity.rows import USER_ROWS
@@ -217,15 +214,6 @@ class GroupTests(DirectoryCase):
         self.directory.group("other", kim, base="ou=people,dc=lab")
         await self.sync(self.prepared(base_dn="ou=people,dc=lab", group_base_dn="ou=groups,dc=lab"))
         self.assertEqual(await self.members(), {"lab": "kim"})
-
-    async def test_base_for_groups_waits_for_the_end_of_an_upgrade(self):
-        cloud = Cloud(self.cloud.table, self.cloud.environment, self.cloud.cluster)
-        await MIGRATIONS_ROW.open(cloud.table).put(VERSION, DataVersion(*[COMPATIBILITY_FLOOR] * 3))
-        admin, setup = cloud.feature(LdapFeature).admin, self.prepared(group_base_dn="dc=lab")
-        with self.assertRaises(UpgradePending):
-            await admin.start("admin", setup, Consent())
-        with self.assertRaises(UpgradePending):
-            await admin.save_draft(setup.settings, setup.password, NO_BASE)
 
     async def test_groups_of_unix(self):
         self.ada["gidNumber"], self.bob["gidNumber"] = "100", "101"

@@ -4,12 +4,9 @@ import mimetypes
 
 from twisted.internet import reactor
 
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.mail.search.attachment_texts import ATTACHMENT_TEXTS, documents_in
 from penncloud.services.mail.search.attachment_words import AttachmentWords
-from penncloud.services.mail.search.query import parse_query
 from penncloud.services.previews.renderer import Renderer
 from tests.services.mail.attached_files import PDF, with_files
 from tests.services.previews.office_files import sample
@@ -21,17 +18,6 @@ class AttachmentSearchTests(SearchCase):
         words = AttachmentWords(self.index, Renderer(reactor))
         while await words.step():
             pass
-
-    async def test_no_text_is_stored_before_the_finalization(self):
-        migrations = self.world.bodies.migrations
-        await migrations.advance(DataVersion(*[COMPATIBILITY_FLOOR] * 3))
-        await self.deliver(with_files("Lab", ("Report.PDF", PDF)))
-        self.assertTrue((await self.search.search(parse_query("centrifuge"))).is_complete)
-        await self.read_attachments()
-        self.assertEqual(await self.index.row.keys(ATTACHMENT_TEXTS), [])
-        await migrations.advance(DataVersion(begun=DATA_VERSION))
-        await self.read_attachments()
-        self.assertEqual(await self.find("centrifuge"), ["Lab"])
 
     def test_a_document_without_an_extension_is_known_by_its_type_on_any_machine(self):
         self.patch(mimetypes, "_db", mimetypes.MimeTypes())

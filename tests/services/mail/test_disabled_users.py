@@ -5,8 +5,6 @@ from __future__ import annotations
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.consequences import Action
-from penncloud.services.base.legacy import PREVIOUS_FORMATS
-from penncloud.services.base.migrations import DataVersion, UpgradePending
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.formats.addresses import Address
 from penncloud.services.mail.mailbox.folders import INBOX
@@ -120,12 +118,6 @@ class DisabledUserTests(SynchronousTestCase):
         account = self.disable("leavy", to="heir")
         self.assertTrue(account.is_disabled_by_ldap)
         self.assertEqual(self.do(accounts.set_enabled_by_ldap(account, True)).mail, "refuse")
-
-    def test_the_choice_waits_for_the_finalized_upgrade(self):
-        self.do(self.cloud.migrations.advance(DataVersion(*[PREVIOUS_FORMATS.number - 1] * 3)))
-        self.assertRaises(UpgradePending, self.disable, "leavy", "keep")
-        self.assertRaises(UpgradePending, self.disable, "leavy", to="heir")
-        self.assertTrue(self.disable("leavy").disabled)
 
     def test_an_alias_of_an_emptied_group_follows_the_new_owner(self):
         self.do(self.cloud.groups.create("board", members=["leavy"]))

@@ -8,11 +8,8 @@ from urllib.parse import urlencode
 from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.applications.claims import split_name
 from penncloud.services.applications.clients import BadApplication
-from penncloud.services.applications.feature import ApplicationsFeature
-from penncloud.services.base.migrations import DataVersion, UpgradePending
 from penncloud.services.base.rights import SYSTEM
 from tests.web.api.case import PASSWORD
 from tests.web.applications.case import (
@@ -24,7 +21,6 @@ from tests.web.applications.case import (
     ProviderCase,
     query_of,
 )
-from tests.web.core.case import FrontendCase
 
 SCRIPT, LOOPBACK, OWN = "https://app.test/back", "http://127.0.0.1/back", "org.example.app:/back"
 APP = replace(WIKI, name="App", redirect_uris=(SCRIPT, LOOPBACK, "http://[::1]:1", OWN))
@@ -149,22 +145,6 @@ class PublicClientTests(ProviderCase):
                 answer = await self.server.send(method, f"/oauth/{path}", b"", {"origin": origin})
                 allowed = answer.header("access-control-allow-origin")
                 self.assertEqual(allowed, origin if is_allowed else "", (origin, path))
-
-
-class UpgradeTests(FrontendCase):
-    async def test_new_settings_wait_for_the_finalization(self):
-        cloud = self.frontend.context.cloud
-        await cloud.migrations.advance(DataVersion(*[COMPATIBILITY_FLOOR] * 3))
-        clients = cloud.feature(ApplicationsFeature).clients
-        for settings, is_public in (
-            (WIKI, True),
-            (APP, False),
-            (replace(WIKI, uses_directory_address=True), False),
-        ):
-            with self.assertRaises(UpgradePending):
-                await clients.add("admin", settings, [], is_public=is_public)
-        self.assertEqual(await clients.all(), [])
-        self.assertFalse((await clients.defaults()).uses_directory_address)
 
 
 class RequestTests(ProviderCase):

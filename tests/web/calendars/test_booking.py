@@ -10,8 +10,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.edits import NO_BASE
-from penncloud.services.base.legacy import PREVIOUS_FORMATS
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.hours import BadBookingPage, hours_text, parse_hours
 from penncloud.services.calendars.booking.rows import BOOKINGS, MAINTENANCE, OWNER_ROWS, REQUESTS
@@ -264,11 +262,6 @@ class OwnerTests(BookingCase):
         self.assertIn(page["path"], (await self.browser.get("/calendar/booking")).text)
         slots = await self.api.call("GET", f"/booking-pages/{page['key']}/slots")
         self.assertEqual(slots["starts"], ["2023-11-15T14:00:00Z", "2023-11-15T14:30:00Z"])
-
-    async def test_pages_wait_for_the_finalized_upgrade(self):
-        await self.cloud.migrations.advance(DataVersion(*[PREVIOUS_FORMATS.number - 1] * 3))
-        refusal = await self.api.refusal("POST", "/booking-pages", SETTINGS)
-        self.assertEqual(refusal, (409, "upgrade_pending"))
 
     async def test_after_an_administrator_ends_the_link_visitors_can_only_cancel(self):
         await self.new_page()

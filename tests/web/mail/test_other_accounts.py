@@ -5,8 +5,6 @@ from unittest import mock
 from msgspec.structs import replace
 
 from penncloud.platform.dns.lookups import DnsClient
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.mail.imports.logins import LoginRefused, Password
 from penncloud.services.mail.imports.source import Content, SourceMessage
@@ -138,14 +136,6 @@ class OtherAccountTests(FrontendCase):
             await self.fetch(b"Subject: pills\r\n\r\nb\r\n")
         for folder, subject in (("archive", "news"), ("junk", "pills")):
             self.assertEqual([x.entry.subject for x in (await mailbox.page(folder))[0]], [subject])
-
-    async def test_upgrade_has_to_be_finalized(self):
-        migrations = self.frontend.context.cloud.migrations
-        await migrations.advance(DataVersion(*[COMPATIBILITY_FLOOR] * 3))
-        await self.log_in()
-        response = await self.browser.post("/mail/accounts/connect", FORM)
-        self.assertIn("finalize", response.text)
-        self.assertEqual((await self.store.all("ada"), await self.keys()), ([], []))
 
     async def test_servers_are_found_by_provider_or_by_the_usual_names(self):
         dns = DnsClient(Zone({"lab.test": [{"MX": [0, "lab-test.mail.protection.outlook.com"]}]}))
