@@ -58,7 +58,6 @@ from penncloud.services.backups.storage.contents import (
 from penncloud.services.backups.storage.create import get_cluster_id
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import SavedCell
-from penncloud.services.backups.storage.legacy import has_old_servers, may_set_versions
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import (
     Target,
@@ -271,13 +270,7 @@ def _restore(
                 await check_empty(target)
             nodes = (await directory.view()).nodes
             before = [node for node in nodes if node.id in writers]
-            target = evolve(
-                target,
-                loader=connect_loader(
-                    environment, cluster, table, has_old_servers=has_old_servers(nodes)
-                ),
-                may_set_versions=is_new or await may_set_versions(table, nodes),
-            )
+            target = evolve(target, loader=connect_loader(environment, cluster, table))
             pause = Pause(table, directory, control, progress.print)
             await pause.begin(writers)
             try:

@@ -140,14 +140,9 @@ async def take_snapshot(environment: Environment, cluster: Cluster, table: Store
     return snapshot
 
 
-def connect_loader(
-    environment: Environment, cluster: Cluster, table: StoreTable, *, has_old_servers: bool
-) -> Loader:
-    """Return the bulk operations of the store that `table` from `connect_table` uses.
-
-    `has_old_servers`: a storage server does not know their calls, so the cluster has none.
-    """
-    loader = Loader() if has_old_servers else ClusterLoader(environment, table)
+def connect_loader(environment: Environment, cluster: Cluster, table: StoreTable) -> Loader:
+    """Return the bulk operations of the store that `table` from `connect_table` uses."""
+    loader: Loader = ClusterLoader(environment, table)
     if cluster.store.url:
         from penncloud.store.client.postgres_table import PostgresLoader
 

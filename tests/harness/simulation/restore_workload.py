@@ -122,7 +122,6 @@ class Restores(Workload):
             now=environment.now,
             features=(),
             loader=ClusterLoader(environment, table),
-            may_set_versions=True,
         )
         backup, self._restored = self._waiting[0], None
         self._attempts += 1

@@ -5,12 +5,8 @@ from __future__ import annotations
 from attrs import evolve
 from msgspec.structs import replace
 
-from penncloud.services.backups.storage.legacy import has_old_servers, may_set_versions
 from penncloud.services.backups.storage.restore import VerificationFailed, restore_backup
-from penncloud.services.base.legacy import PREVIOUS_FORMATS
-from penncloud.services.base.migrations import MIGRATIONS_ROW, VERSION, Migrations
 from penncloud.store.client.loader import Loader
-from penncloud.store.coordinator.messages import NodeInfo
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap
 from tests.harness.memory_table import MemoryTable
 from tests.services.backups.case import BackupTestCase
@@ -51,16 +47,16 @@ class BulkRestoreTests(BackupTestCase):
         target = evolve(self.target(self.new), **options)
         self.run_now(restore_backup(self.repository, self.manifest, target, replace=True))
 
-    def restore_large(self, *, may_set_versions: bool) -> _Store:
+    def restore_large(self) -> _Store:
         tablets = [replace(each, cell_bytes=10**8) for each in self.manifest.tablets]
         self.manifest = replace(self.manifest, tablets=tablets)
         store = _Store()
-        self.restore(loader=store, tablet_map=store.tablet_map, may_set_versions=may_set_versions)
+        self.restore(loader=store, tablet_map=store.tablet_map)
         self.assertEqual(self.contents(self.new), self.contents(self.table))
         return store
 
     def test_tablets_are_split_like_the_saved_ones_and_get_their_version(self) -> None:
-        store = self.restore_large(may_set_versions=True)
+        store = self.restore_large()
         saved = self.manifest.tablets
         self.assertEqual(sorted(each.lo for each in store.tablets), [each.lo for each in saved])
         self.assertEqual(store.versions, [saved[0].version] * 2)
@@ -68,15 +64,12 @@ class BulkRestoreTests(BackupTestCase):
     def test_values_in_packs_count_for_the_splits(self) -> None:
         self.manifest = replace(self.manifest, bytes=10**9)
         store = _Store()
-        self.restore(loader=store, tablet_map=store.tablet_map, may_set_versions=True)
+        self.restore(loader=store, tablet_map=store.tablet_map)
         self.assertEqual(len(store.tablets), len(self.manifest.tablets))
-
-    def test_no_split_sets_a_version_while_a_rollback_is_possible(self) -> None:
-        self.assertEqual(self.restore_large(may_set_versions=False).versions, [0, 0])
 
     def test_small_cloud_keeps_its_single_tablet(self) -> None:
         store = _Store()
-        self.restore(loader=store, tablet_map=store.tablet_map, may_set_versions=True)
+        self.restore(loader=store, tablet_map=store.tablet_map)
         self.assertEqual(len(store.tablets), 1)
 
     @second_tier
@@ -84,7 +77,7 @@ class BulkRestoreTests(BackupTestCase):
         tablets = [replace(each, version=10_500) for each in self.manifest.tablets]
         self.manifest = replace(self.manifest, tablets=tablets)
         store = _Store()
-        self.restore(loader=store, tablet_map=store.tablet_map, may_set_versions=True)
+        self.restore(loader=store, tablet_map=store.tablet_map)
         self.assertEqual(store.versions, [10_500])
         self.assertGreater(self.run_now(self.new.put(b"row0", b"new", b"")), 10_500)
 
@@ -92,26 +85,3 @@ class BulkRestoreTests(BackupTestCase):
         target = evolve(self.target(self.new), loader=_Losing())
         restoring = restore_backup(self.repository, self.manifest, target, replace=True)
         self.failureResultOf(restoring, VerificationFailed)
-
-
-class EarlierReleaseTests(BackupTestCase):
-    def nodes(self, *data_versions: int) -> list[NodeInfo]:
-        storages = [NodeInfo("storage", "s", "", 0, 0, "up", data_version=x) for x in data_versions]
-        return [NodeInfo("lb", "lb", "", 0, 0, "up"), *storages]
-
-    def test_one_old_storage_server_rules_out_loads(self) -> None:
-        new = PREVIOUS_FORMATS.number
-        self.assertTrue(has_old_servers(self.nodes(new, new - 1)))
-        self.assertFalse(has_old_servers(self.nodes(new, new)))
-
-    def test_versions_are_set_only_after_the_upgrade_is_finalized(self) -> None:
-        new = PREVIOUS_FORMATS.number
-        for begun, oldest, expected in (
-            (new, new, True),
-            (new - 1, new, False),
-            (new, new - 1, False),
-        ):
-            version = replace(self.run_now(Migrations(self.table).version()), begun=begun)
-            self.run_now(MIGRATIONS_ROW.open(self.table).mutate([VERSION.put(version)]))
-            found = self.run_now(may_set_versions(self.table, self.nodes(new, oldest)))
-            self.assertEqual(found, expected)

@@ -1,8 +1,8 @@
-"""Earlier releases: the unsorted and uncompressed backups of 0.5, and the storage servers of 0.7."""
+"""Earlier releases: the unsorted and uncompressed backups of 0.5."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final
 
 from penncloud.services.backups.storage.files import Files
@@ -13,9 +13,7 @@ from penncloud.services.backups.storage.layers import (
     layer_path,
     read_frames,
 )
-from penncloud.services.base.legacy import PREVIOUS_FORMATS
 from penncloud.services.base.migrations import DataTooNew, Migrations
-from penncloud.store.client.directory import NodeInfo
 from penncloud.store.placement.tablets import row_hash
 from penncloud.store.server.backup_messages import DELETED
 from penncloud.store.table import Table
@@ -35,26 +33,6 @@ async def may_compress(table: Table) -> bool:
         return (await Migrations(table).version()).begun > _DATA_VERSION_OF_0_5
     except DataTooNew:
         return True
-
-
-def has_old_servers(nodes: Sequence[NodeInfo]) -> bool:
-    """Return whether a storage server, running or not, has release 0.7, which cannot load cells."""
-    return any(
-        node.role == "storage" and node.data_version < PREVIOUS_FORMATS.number for node in nodes
-    )
-
-
-async def may_set_versions(table: Table, nodes: Sequence[NodeInfo]) -> bool:
-    """Return whether a restore may set the versions of tablets, which 0.7 cannot read in a log.
-
-    The version of the data alone does not tell: an earlier restore may have deleted or replaced it.
-    """
-    if has_old_servers(nodes):
-        return False
-    try:
-        return (await Migrations(table).version()).begun >= PREVIOUS_FORMATS.number
-    except DataTooNew:
-        return False
 
 
 def cells_without_layers(files: Files, backup: str, tablet: int) -> Iterator[SavedCell]:

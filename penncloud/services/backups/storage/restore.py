@@ -74,8 +74,6 @@ class Target:
 
     `advance_version(tablet, minimum)` increases the version of a tablet. It returns False if only mutations
     can do that. `now` returns Unix seconds. `features` repair their rows afterwards.
-
-    `may_set_versions`: no storage server of the previous release runs, or can run after a rollback.
     """
 
     table: Table
@@ -87,7 +85,6 @@ class Target:
     features: Sequence[Feature]
     progress: ShowProgress = no_progress
     loader: Loader = field(factory=Loader)
-    may_set_versions: bool = False
 
     def writer(self) -> CellWriter:
         return CellWriter(self.table, self.loader, self.report)
@@ -311,15 +308,12 @@ async def _prepare_tablet(
     minimum, at = minimum_version(manifest, tablet), split_point(manifest, tablet)
     if await target.advance_version(tablet.id, minimum):
         return False
-    if target.may_set_versions:
-        if at is None and may_halve and await _is_far_below(target, tablet, minimum):
-            at = (tablet.lo + tablet.hi) // 2
-        if at is not None and await target.loader.split(tablet, at, minimum):
-            return True
-    # Before the split, because the halves inherit the version.
+    if at is None and may_halve and await _is_far_below(target, tablet, minimum):
+        at = (tablet.lo + tablet.hi) // 2
+    if at is not None and await target.loader.split(tablet, at, minimum):
+        return True
     await _advance_version(target, tablet, minimum)
-    at = split_point(manifest, tablet)
-    return at is not None and await target.loader.split(tablet, at, 0)
+    return False
 
 
 async def _is_far_below(target: Target, tablet: Tablet, minimum: int) -> bool:
