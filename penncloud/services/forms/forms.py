@@ -233,6 +233,8 @@ class Forms:
             if owner.disabled and not form.audience:
                 return None
             right = Right.EDIT if user == form.owner else Right.NONE
+        elif owner.is_leaving:
+            return None
         else:
             right = member_right(owner, user) if user else Right.NONE
         if right:

@@ -298,7 +298,9 @@ class People:
                 person, is_disabled=account.value.disabled, tag=account.value.tag
             )
         group = (await read_group(self._table, name)).value
-        return Person(name, is_group=True, tag=group.tag) if group else None
+        if group is None:
+            return None
+        return Person(name, is_group=True, is_disabled=group.is_leaving, tag=group.tag)
 
     async def search(self, text: str, limit: int) -> Found:
         """Search users and groups by name, sorted by label.

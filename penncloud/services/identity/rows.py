@@ -68,6 +68,12 @@ class Group(Stored, frozen=True, omit_defaults=True):
     name: str = ""
     tag: str = ""  # see `Identity`
     digest: str = ""  # only in the cell, see `LargeValues`
+    before_lock: Group | None = None  # members and settings of a deleted group, see `Groups.lock`
+
+    @property
+    def is_leaving(self) -> bool:
+        """Whether the group has been deleted, and its data waits to be erased."""
+        return self.before_lock is not None
 
     @property
     def identity(self) -> Identity:
@@ -99,6 +105,7 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
     releases_name: bool = False  # at the end of this round
     problem: str = ""  # why the last attempt has failed
     version: int = 0
+    erase_at: float | None = None  # None: the data was never to be kept; 0: it is kept no longer
 
     @property
     def started(self) -> float:
@@ -109,9 +116,15 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
         return self.stage in ("locking", "transferring")
 
     @property
+    def is_kept(self) -> bool:
+        """Whether the deletion only waits for `erase_at`. It does so before its first destructive step."""
+        waiting_stage = "deleting" if self.heir else "locking"
+        return bool(self.erase_at) and self.stage == waiting_stage and self.finished is None
+
+    @property
     def state(self) -> str:
         """The deletion's stage, in words for administrators."""
-        if self.stage == "deleted":
+        if self.stage == "deleted" or self.is_kept:
             return trc("account", "deleted")
         if self.heir and self.stage != "deleting":
             return tr("transferring to {heir}", heir=self.heir)

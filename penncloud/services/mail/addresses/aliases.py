@@ -25,8 +25,8 @@ from penncloud.services.formats.addresses import (
 )
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.cloud_settings import find_renamed
-from penncloud.services.identity.groups import Groups, find_group
-from penncloud.services.identity.rows import ALIAS_ROW, ALIASES, find_name, is_reserved
+from penncloud.services.identity.groups import Groups, find_group, find_owner
+from penncloud.services.identity.rows import ALIAS_ROW, ALIASES, Group, is_reserved
 from penncloud.store.table import Table
 
 ENDED_ALIAS_ROW: Final = RowKind(
@@ -100,10 +100,13 @@ class Aliases:
                     domains=", ".join(domains),
                 )
             )
-        if await find_account(self._table, local) or await find_renamed(self._table, local):
-            raise BadAlias(tr("there is already a user {name}", name=local))
-        if await find_name(self._table, local) == "group":
+        owner = await find_owner(self._table, local)
+        # The alias that a transfer has left can be changed while its deleted owner is kept.
+        is_taken = owner is not None and not owner.is_leaving
+        if is_taken and isinstance(owner, Group):
             raise BadAlias(tr("there is already a group {name}", name=local))
+        if is_taken or await find_renamed(self._table, local):
+            raise BadAlias(tr("there is already a user {name}", name=local))
         stored = await self._row.read(column)
         if not stored and await is_reserved(self._table, local):
             raise BadAlias(

@@ -233,7 +233,8 @@ class LocalAddresses:
         If it reaches nobody, its mail goes to the new owners, or where it was chosen for disabled users.
         """
         user = await self._account(name)
-        if user is not None:
+        # A deleted account is kept for a while, and a transfer has made its name an alias.
+        if user is not None and not user.is_leaving:
             found = Destination([_recipient(user)])
         else:
             found = await self._members(await self._alias_targets(Address(name, domain)) or [name])
