@@ -147,6 +147,8 @@ class Grant(Stored, frozen=True, omit_defaults=True):
     earlier_makers: tuple[Identity, ...] = ()  # have saved it before `maker`
     terms: Terms = NO_TERMS
     audience: str = ""  # its name, if the grantee is `AUDIENCE`
+    # In `INLINE_GRANTS`: the version of the owner's row since which it has existed without a gap.
+    since: int = 0
 
     @property
     def makers(self) -> set[Identity]:
@@ -177,7 +179,12 @@ _RECEIVED: Final = GRANT_ROWS.columns(
 # Instead of `_GIVEN`, in the `grant_rows` of a feature.
 GRANT_CELLS: Final = Layout()
 INLINE_GRANTS: Final = GRANT_CELLS.columns(
-    "grant/ITEM/GRANTEE", _GRANT, _MEANING, key=(TEXT, TEXT), longest="ITEM"
+    "grant/ITEM/GRANTEE",
+    _GRANT,
+    _MEANING,
+    key=(TEXT, TEXT),
+    longest="ITEM",
+    complete=lambda grant, _, version: msgspec.structs.replace(grant, since=grant.since or version),
 )
 _LIMITS: Final = grant_limits.declare_in(GRANT_CELLS)
 
@@ -454,6 +461,8 @@ class Grants:
         live = None if old[0] is None or old[0].terms.has_expired(grant.created) else old[0]
         if live and live.can_edit == can_edit and live.terms != grant.terms:
             grant = msgspec.structs.replace(grant, created=live.created)
+        if live:
+            grant = msgspec.structs.replace(grant, since=live.since)
         if replaces:
             grant = keep_unknown(old[1], grant)
         grant = keep_unknown(live, grant)
@@ -469,7 +478,7 @@ class Grants:
     async def put_back(self, feature: str, grant: Grant) -> None:
         """Store a revoked grant again, with its makers and terms. Raises CannotGrant."""
         _check_number(await self.given(feature, grant.owner))
-        await self._put(feature, grant)
+        await self._put(feature, msgspec.structs.replace(grant, since=0))
 
     async def if_unchanged(
         self, feature: str, owner: str, items: Sequence[str], grantee: str
@@ -501,6 +510,7 @@ class Grants:
             is_group=True,
             terms=terms,
             audience=audience,
+            since=old.since if old else 0,
         )
         await self._put(feature, keep_unknown(old, grant))
 
@@ -572,7 +582,7 @@ class Grants:
                 copy = msgspec.structs.replace(
                     grant, owner=heir, item=items[grant.item], maker=maker, earlier_makers=former
                 )
-                await self._put(feature, copy)
+                await self._put(feature, msgspec.structs.replace(copy, since=0))
 
     async def copy_received(self, feature: str, guest: str, user: str) -> list[Grant]:
         """Copy a guest's received grants, with their terms, to a user, and return them.
