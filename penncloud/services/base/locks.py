@@ -3,7 +3,7 @@
 The locks of an owner are one cell, `locks`, in a row of the feature that has the locked things.
 
 A lock belongs to a path, not to an entry, so it does not move with the file. WebDAV clients and the editor of
-Word files take and obey locks. The other web pages ignore them.
+Word files take locks. Whoever replaces a file's content obeys them, see `files.writing.locked_files`.
 
 Users with whom a folder is shared see it under another path. Its locks are stored with its owner, under the
 path that the owner sees.

@@ -40,6 +40,7 @@ from penncloud.services.files.tree.entries import (
     TooDeep,
 )
 from penncloud.services.files.tree.lookups import find_twins
+from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.formats.media_types import media_type
 from penncloud.store.table import Unavailable
 from penncloud.web.core.application import json_response
@@ -61,6 +62,7 @@ _ERRORS: Final[dict[type[PennCloudError], tuple[int, str]]] = {
     NoSuchEntry: (404, "missing"),
     NameTaken: (409, "taken"),
     Changed: (409, "changed"),
+    FileLocked: (423, "locked"),
     IntoItself: (409, "into-itself"),
     UploadExpired: (409, "expired"),
     NoSuchUpload: (404, "expired"),

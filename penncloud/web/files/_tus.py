@@ -29,6 +29,7 @@ from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import EXPIRE_S, PartialUpload, PartialUploads
 from penncloud.services.files.home.upload_rights import find_destination
 from penncloud.services.files.tree.entries import AlreadyStored, Changed, NameTaken, clean_name
+from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.files.writing.uploads import NewFile
 from penncloud.services.formats.http_dates import http_date
 from penncloud.web.core.context import WebContext
@@ -166,8 +167,8 @@ class Tus(FilePages):
             try:
                 await uploads.finish(*place, replace=file.replace, modified=file.modified)
                 return
-            except (NameTaken, Changed):
-                pass  # The file has been changed during the upload, so both are kept.
+            except (NameTaken, Changed, FileLocked):
+                pass  # The file has been changed or locked during the upload, so both are kept.
         await uploads.finish(*place, keep_both=True, modified=file.modified)
 
     def _uploads(self, request: WebRequest) -> PartialUploads:

@@ -49,6 +49,7 @@ from penncloud.services.files.tree.cells import if_unchanged
 from penncloud.services.files.tree.document_marks import MARKS, is_markdown
 from penncloud.services.files.tree.entries import VISITOR, Changed, Entry, NameTaken, numbered_name
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import PAGE_CELLS, Conflict, StorageFailed, SubOperation, Unavailable
@@ -157,6 +158,8 @@ class Saver:
         cut = self._cut
         try:
             head = await self._write_file(file, marking)
+        except FileLocked:
+            return False  # The edits wait in the log, and are merged with what the app saves.
         except QuotaExceeded:
             if not cut.head.lacks_space:
                 await cut.row.mutate(cut.replace_head(replace(cut.head, lacks_space=True)))

@@ -27,6 +27,7 @@ from penncloud.services.files.home.upload_rights import start_upload, upload_con
 from penncloud.services.files.tree.entries import ROOT, SEPARATOR, Entry, FileVersion, Folder, Item
 from penncloud.services.files.tree.tree import Listing, Tree
 from penncloud.services.files.writing.editing import BatchResult, Editor
+from penncloud.services.files.writing.locked_files import check_unlocked
 from penncloud.services.files.writing.space import Space
 from penncloud.services.files.writing.uploads import FileOptions, Upload
 from penncloud.store.table import PAGE_CELLS
@@ -295,6 +296,8 @@ class Home:
     async def restore_version(self, item: Item, number: int) -> Entry:
         place, original = await self.places.locate(item)
         tree = place.require(Edit, "change").tree
+        _, file = await tree.find_item(original)
+        await check_unlocked(tree, file.id)
         return place.seen(await restore_version(tree, original, number))
 
     async def delete_versions(self, item: Item, number: int | None = None) -> None:

@@ -23,6 +23,7 @@ from penncloud.services.files.tree.entries import (
     if_exists,
     numbered_name,
 )
+from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.identity.rows import is_guest
 
@@ -116,8 +117,9 @@ class Notes:
         if await self._has_content(entry, content):
             return SavedNote(entry, "saved")
         if is_unchanged:
-            saved = await home.create_file(folder_id, name, content, replace=entry.version)
-            return SavedNote(saved, "saved")
+            with suppress(FileLocked):
+                saved = await home.create_file(folder_id, name, content, replace=entry.version)
+                return SavedNote(saved, "saved")
         user = tr("Guest") if is_guest(self._user) else self._user
         remark = trc("in the name of a file", "version of {user}", user=user)
         copy_name = numbered_name(name, translate(remark))

@@ -59,6 +59,7 @@ from penncloud.services.files.tree.index import is_media
 from penncloud.services.files.tree.paths import UPLOAD
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.locked_files import check_unlocked
 from penncloud.services.files.writing.space import Space
 from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.services.identity.rows import is_guest
@@ -107,6 +108,8 @@ class NewFile:
     keeps_version: bool = True  # of the replaced content
     guards_version: bool = False  # It is kept like a typed one, or QuotaExceeded is raised.
     is_typed: bool = False  # see `Entry`
+    # Without this, `replace` raises FileLocked for a locked file. `overwrite` is for WebDAV, which checks.
+    has_checked_locks: bool = False
     copy_of: Entry | None = None  # The new file gets its unknown fields.
 
 
@@ -126,6 +129,7 @@ class FileOptions(TypedDict, total=False):
     keeps_version: bool
     guards_version: bool
     is_typed: bool
+    has_checked_locks: bool
     copy_of: Entry | None
 
 
@@ -390,6 +394,8 @@ class Uploads:
             raise NameTaken(existing)
         if not file.overwrite and file.replace != existing.version:
             raise Changed(existing)
+        if not file.overwrite and not file.has_checked_locks:
+            await check_unlocked(self._tree, existing.id)
         return file.name, existing
 
     async def _find_aside(self, file: NewFile, reorganized: float) -> SetAsideFile | None:

@@ -280,6 +280,7 @@ class DavFiles(ResourceTree[File]):
             target.name,
             overwrite=overwrite,
             replace=target.existing.entry.version if target.existing and not overwrite else None,
+            has_checked_locks=True,
             modified=times.modified,
             created=times.created,
             checksum=checksum.text,
