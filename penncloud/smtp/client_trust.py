@@ -9,7 +9,7 @@ from functools import lru_cache, partial
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from penncloud.platform.addresses import Networks, is_public
+from penncloud.platform.addresses import LOOPBACK, Networks, is_public
 from penncloud.platform.config import Smtp
 
 
@@ -20,16 +20,24 @@ class ClientKind(Enum):
 
 
 class ClientTrust(Collector):
-    """Classifies SMTP clients by IP address, using `trusted_networks`. `now` returns Unix seconds."""
+    """Classifies SMTP clients by IP address, using `trusted_networks`. `now` returns Unix seconds.
 
-    def __init__(self, now: Callable[[], float]) -> None:
+    The default networks, `LOOPBACK`, count only if other machines cannot reach the cloud. Elsewhere, a
+    tunnel, a proxy or a container's NAT can make every sender's connection come from this machine.
+    """
+
+    def __init__(self, now: Callable[[], float], *, is_private: bool = False) -> None:
         self._now = now
+        self._is_private = is_private
         self._last_private: tuple[str, float] | None = None
         self.configure(Smtp())
 
     def configure(self, config: Smtp) -> None:
         """Apply the `trusted_networks` setting. Raises ConfigurationError."""
-        self._networks = Networks.parse(config.trusted_networks, "[smtp]: trusted_networks")
+        trusted = config.trusted_networks
+        if not self._is_private:
+            trusted = [each for each in trusted if each not in LOOPBACK]
+        self._networks = Networks.parse(trusted, "[smtp]: trusted_networks")
         self._kind = lru_cache(1024)(partial(_kind, self._networks))
 
     def classify(self, address: str) -> ClientKind:

@@ -46,7 +46,12 @@ from penncloud.services.mail.domain_reports.intake import MAX_MESSAGE_BYTES, Not
 from penncloud.services.mail.domain_reports.parsing import BadReport
 from penncloud.services.mail.domain_reports.store import Reporter
 from penncloud.services.mail.junk.judging import reason_field
-from penncloud.services.mail.junk.reasons import FORGED_SENDER, RSPAMD, SEVERAL_SENDERS
+from penncloud.services.mail.junk.reasons import (
+    FORGED_SENDER,
+    HIDDEN_SENDER,
+    RSPAMD,
+    SEVERAL_SENDERS,
+)
 from penncloud.services.mail.mailbox.additions import Evidence, NewEntry
 from penncloud.services.mail.mailbox.folders import INBOX, JUNK
 from penncloud.services.mail.mailbox.references import mailbox_reference
@@ -117,6 +122,7 @@ class InboundDelivery:
         virus_scanner: VirusScanner | None = None,
         old_server: OldServer | None = None,
         reports: ReportIntake | None = None,
+        is_private: bool = False,
     ) -> None:
         self.outbox = outbox
         self.hostname = hostname
@@ -127,7 +133,7 @@ class InboundDelivery:
         self.reports = reports
         self.environment = environment
         self.local_delivery = local_delivery
-        self.trust = ClientTrust(environment.now)
+        self.trust = ClientTrust(environment.now, is_private=is_private)
         self.notifier = StatusNotifier(environment, local_delivery, outbox, hostname)
         self.confirmed = ConfirmedDeliveries(environment, local_delivery)
 
@@ -602,16 +608,19 @@ class IncomingMessage:
         return errors
 
     async def _finish_sender_check(self) -> SenderVerdict:
+        """Return the verdict on the sender. Raises Refusal if there is none, so that the client retries."""
         if self._sender_check is None:
             return SenderVerdict(b"")
         envelope = self._envelope
         client = None if self._client_kind is ClientKind.HIDDEN else envelope.client
         try:
             verdict = await self._sender_check.finish(client, envelope.sender, envelope.helo)
-        except Exception:  # noqa: BLE001 - an error in a check must not prevent the delivery
+        except Exception as error:
             _log.failure("{id}: cannot check the sender", id=self.id)
-            return SenderVerdict(b"")
+            raise unverified() from error
         if self._client_kind is not ClientKind.TRUSTED:
+            if verdict.is_undecided:  # RFC 7208, 8.6; RFC 7489, 6.6.3
+                raise unverified()
             return verdict
         return SenderVerdict(
             b"",
@@ -621,7 +630,7 @@ class IncomingMessage:
         )
 
     async def _scan(self, rspamd: Rspamd) -> SpamVerdict:
-        """Ask the spam filter. Raises Refusal if the message is spam."""
+        """Ask the spam filter. Raises Refusal if the message is spam, or cannot be scanned now."""
         envelope, delivery = self._envelope, self._delivery
         users = owners_of(envelope.recipients.values())
         return await rspamd.scan(
@@ -715,6 +724,8 @@ def _why_junk(verdict: SenderVerdict) -> str:
         return RSPAMD
     if verdict.fails_dmarc:
         return FORGED_SENDER
+    if verdict.needs_address:
+        return HIDDEN_SENDER
     return SEVERAL_SENDERS
 
 

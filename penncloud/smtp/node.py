@@ -16,6 +16,7 @@ from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import LoopingCall
 from twisted.logger import Logger
 
+from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster, Role, Smtp
 from penncloud.platform.connections.floating_ports import FloatingPorts
 from penncloud.platform.connections.listening import PortTaken, listen, port_of
@@ -112,6 +113,7 @@ class SmtpNode:
             virus_scanner=cloud.virus_scanner,
             old_server=self._old_server,
             reports=mail.report_intake(self._dns, config.hostname),
+            is_private=is_loopback(role.host),
         )
         self._server = SmtpServer(environment, inbound, registry, config, cluster.max_message_bytes)
         self._submission = SubmissionService(

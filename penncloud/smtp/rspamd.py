@@ -123,7 +123,7 @@ class Rspamd:
         other servers. `client_name` is the client's confirmed name in DNS; rspamd adds points without it.
         `mailbox` is the address of the only account that receives the message, as it is given to `learn`.
 
-        Raises Refusal if rspamd rejects the message. If rspamd fails, the message is accepted.
+        Raises Refusal if rspamd rejects the message, and a temporary one if rspamd fails.
         """
         headers = {
             "IP": [client],
@@ -145,11 +145,11 @@ class Rspamd:
             reply = await self._check(message, headers)
         except SpamFilterFailed as error:
             self.log.warn(
-                "message from <{sender}> not scanned for spam: {error}",
+                "message from <{sender}> deferred, because it was not scanned for spam: {error}",
                 sender=sender,
                 error=str(error),
             )
-            return SpamVerdict()
+            raise Refusal(451, "4.3.0", "Cannot check for spam now, try again later") from error
         if reply.action == "reject":
             raise Refusal(554, "5.7.1", "The message was classified as spam")
         if reply.action == "soft reject":

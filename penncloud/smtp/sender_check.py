@@ -1,7 +1,8 @@
 """Checks whether the sender of a received message is genuine, with SPF, DKIM and DMARC.
 
 If a gateway hides the client's address, SPF proves nothing. A message then fails DMARC only if it would fail
-from every address. Our own mail servers do not count, because they sign what our users write.
+from every address. Our own mail servers do not count, because they sign what our users write. The domain's
+policy applies to such a message all the same, unless a signature proves its author.
 """
 
 from __future__ import annotations
@@ -54,8 +55,8 @@ class SenderVerdict:
     """The combined result of the SPF, DKIM and DMARC checks of a message.
 
     `field` is the Authentication-Results header (RFC 8601). `verified_domain` is the domain in From if the
-    message passes DMARC, otherwise empty. `is_junk`: the message fails, and the domain requests to reject or
-    quarantine such messages; or it has several authors.
+    message passes DMARC, otherwise empty. `is_junk`: the message does not pass, and the domain requests to
+    reject or quarantine such messages; or it has several authors.
 
     `author` is the address in From if the message passes DMARC, or would pass it if the domain had a record.
     `is_undecided`: there is none only because a lookup has failed. `imitates_us`: there is none, although
@@ -152,6 +153,7 @@ class _PolicyLookup:
 
 
 _ASSUMED: Final = _PolicyLookup(dmarc.Policy("quarantine"), is_assumed=True)
+_STRICTEST: Final = _PolicyLookup(dmarc.Policy("reject", is_dkim_strict=True, is_spf_strict=True))
 
 
 class SenderCheck:
@@ -204,7 +206,7 @@ class SenderCheck:
         result = await self._check_dmarc(from_domain, lookup, spf_result, dkim)
         # DMARC can verify only one author, so several are treated as junk.
         is_junk = len(authors) > 1
-        if lookup.policy is not None and result == "fail":
+        if lookup.policy is not None and result in ("fail", _HIDDEN):
             is_junk = self._is_junk_by_policy(lookup.policy)
         dmarc_text = f"dmarc={result}" + (f" header.from={from_domain}" if from_domain else "")
         field = self._format_field(spf_result, *(dkim or [_DkimResult("none")]), dmarc_text)
@@ -212,6 +214,10 @@ class SenderCheck:
         if result == "none":
             lookup = _ASSUMED
             proof = await self._check_dmarc(from_domain, lookup, spf_result, dkim)
+        elif lookup.has_failed:  # A message that passes every policy does not wait for its own.
+            lookup = _STRICTEST
+            if await self._check_dmarc(from_domain, lookup, spf_result, dkim) == "pass":
+                proof = "pass"
         complete = [x for x in dkim if x.signature and self._covers_decisive_fields(x.signature)]
         may_be_altered = (
             proof == "pass"

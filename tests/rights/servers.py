@@ -207,7 +207,7 @@ class Servers:
     @cached_property
     def smtp(self):
         inbound = InboundDelivery(self._environment, *self._mail, DnsClient(Zone({})))
-        config = Smtp(id="smtp-1")
+        config = Smtp(id="smtp-1", trusted_networks=["private"])
         return SmtpServer(self._environment, inbound, CollectorRegistry(), config, 100_000)
 
     @cached_property

@@ -3,6 +3,7 @@
 from email import message_from_bytes
 from types import SimpleNamespace
 
+from penncloud.platform.config import Smtp
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.formats.addresses import parse_address
@@ -58,6 +59,7 @@ class ForwardingCase(RunnerCase):
             "mx.penncloud",
             DnsClient(self.zone),
         )
+        self.delivery.trust.configure(Smtp(trusted_networks=["private"]))
         self.keys = ReadyKeys(world.table, world.environment, DnsClient(self.zone), "penncloud")
 
     def restart(self, **settings):

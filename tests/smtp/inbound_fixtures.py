@@ -100,6 +100,7 @@ class ServerCase(TestCase):
                 self.world.outbox,
                 "mx.penncloud",
                 self.dns,
+                is_private=True,
             ),
             CollectorRegistry(),
             self.config,

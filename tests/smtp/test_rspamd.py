@@ -155,12 +155,15 @@ class Silent(Protocol):
 
 
 class UnavailableRspamdTests(RspamdCase):
-    """Without an answer of the filter, mail is delivered."""
+    """Without an answer of the filter, mail is deferred."""
 
     async def check(self, url: str) -> None:
         self.use(url, url)
+        with self.assertRaisesRegex(Refusal, "^451 4.3.0"):
+            await self.receive(GTUBE + b"\r\n")
+        self.assertEqual((await self.box.page("inbox"))[0], [])
+        self.delivery.rspamd = None
         await self.receive(GTUBE + b"\r\n")
-        self.assertNotIn("X-Spam", await self.newest("inbox"))
         await self.box.editor.move("inbox", [1], "junk")
         with self.assertRaises(SpamFilterFailed):
             await SpamTrainer(self.rspamd, self.world.mail).train("bob")

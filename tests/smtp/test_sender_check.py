@@ -8,6 +8,7 @@ from attrs import evolve
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
+from penncloud.platform.config import Smtp
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.declarations import Feature
 from penncloud.services.cooperation import CalendarReceiver
@@ -16,6 +17,7 @@ from penncloud.services.mail.addresses.destinations import Destination, LocalRec
 from penncloud.services.mail.authentication.dkim import SigningKey
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.storage.bodies import INLINE_BYTES
+from penncloud.smtp.commands import Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
 from penncloud.smtp.sender_check import TIMEOUT_S
 from tests.services.calendars.invitations import mail_with
@@ -196,19 +198,34 @@ class SenderCheckTests(TestCase):
         self.assertEqual(found.entry.sender, "alice@penncloud")
         self.assertTrue(found.entry.is_external)
 
-    async def test_failed_lookups_do_not_make_a_message_junk(self) -> None:
+    async def assert_deferred(self, receiving) -> None:
+        with self.assertRaisesRegex(Refusal, "^451 4.7.0"):
+            await receiving
+        for folder in ("inbox", "junk"):
+            self.assertEqual((await self.world.mail.mailbox("bob").page(folder))[0], [])
+
+    async def test_failed_lookups_defer_a_message(self) -> None:
         for name in ("x.org", KEY.dns_name, "_dmarc.x.org"):
             records = self.zone.records[name]
             self.zone.records[name] = [("TIMEOUT", "TIMEOUT")]
             message = signed(MESSAGE).replace(b"hello", b"hallo")
             if name != KEY.dns_name:
                 message = MESSAGE
-            await self.receive(message, STRANGER)
-            found, lines = await self.only("inbox")
-            self.assertIn("dmarc=temperror", lines[3])
-            self.assertTrue(found.entry.is_external)
-            await self.world.local_delivery.mailbox("bob").editor.delete("inbox", [found.uid])
+            await self.assert_deferred(self.receive(message, STRANGER))
             self.zone.records[name] = records
+
+    async def test_message_that_passes_every_policy_needs_no_policy(self) -> None:
+        self.zone.records["_dmarc.x.org"] = [("TIMEOUT", "TIMEOUT")]
+        self.zone.records["news.x.org"] = [("TXT", "v=spf1 +all")]
+        await self.assert_deferred(self.receive(MESSAGE, sender="ann@news.x.org"))
+        await self.receive(MESSAGE)
+        self.assertIn("dmarc=temperror", (await self.only("inbox"))[1][3])
+
+    async def test_error_in_a_check_defers_a_message(self) -> None:
+        self.zone.records["_dmarc.x.org"] = [("TXT", "v=DMARC1; p=quarantine")]
+        self.delivery.environment = evolve(self.world.environment, random=None)
+        await self.assert_deferred(self.receive(MESSAGE, STRANGER))
+        self.assertTrue(self.flushLoggedErrors(AttributeError))
 
     async def test_broken_name_server_of_a_forger_does_not_prevent_the_verdict(self) -> None:
         key = evolve(KEY, domain="y.org")
@@ -233,9 +250,7 @@ class SenderCheckTests(TestCase):
         receiving = Deferred.fromCoroutine(self.receive(signed(MESSAGE), STRANGER))
         self.assertFalse(receiving.called)
         self.world.clock.advance(TIMEOUT_S)
-        self.successResultOf(receiving)
-        _, lines = await self.only("inbox")
-        self.assertIn("spf=temperror", lines[1])
+        await self.assert_deferred(receiving)
 
     async def test_large_message(self) -> None:
         """The body is stored while it arrives, and the results of the checks are prepended."""
@@ -250,8 +265,9 @@ class SenderCheckTests(TestCase):
             stop = None if length is None else offset + length
             self.assertEqual(b"".join([each async for each in pieces]), content[offset:stop])
 
-    async def test_private_clients_are_not_checked(self) -> None:
-        """Hosts in private networks forward mail, so their address says nothing about the sender."""
+    async def test_trusted_clients_are_not_checked_and_need_no_dns(self) -> None:
+        self.delivery.trust.configure(Smtp(trusted_networks=["10.0.0.1"]))
+        self.zone.is_silent = True
         await self.receive(MESSAGE, "10.0.0.1")
         found, lines = await self.only("inbox")
         self.assertTrue(lines[0].startswith("Received: "))

@@ -7,6 +7,7 @@ from penncloud.platform.config import Smtp
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.health.mail_findings import HIDDEN_WARN_S, check_trust
 from penncloud.services.health.reports import ServerReport, parse_metrics
+from penncloud.smtp.client_trust import ClientTrust
 from penncloud.smtp.server import SmtpServer
 from tests.smtp.forwarding_case import PRIVATE, ForwardingCase, letter
 from tests.smtp.sample_messages import STRANGER, signed
@@ -41,7 +42,25 @@ class TrustCase(ForwardingCase):
 
 
 class NetworkTests(TrustCase):
-    async def test_without_the_key_private_addresses_are_trusted_with_a_warning(self):
+    async def test_by_default_forged_mail_is_junk_from_every_address(self):
+        for client in (PRIVATE, "127.0.0.1", "::1", STRANGER):
+            self.assertEqual((await self.deliver(client=client))[0], "junk", client)
+
+    async def test_loopback_is_trusted_by_default_only_if_others_cannot_reach_the_cloud(self):
+        self.trust("127.0.0.0/8", "::1", PRIVATE)  # Earlier releases wrote the first two unasked.
+        clients = ("127.0.0.1", "::1", PRIVATE)
+        self.assertEqual([await self.is_checked(x) for x in clients], [True, True, False])
+        self.delivery.trust = ClientTrust(self.world.environment.now, is_private=True)
+        self.assertEqual([await self.is_checked(x) for x in clients], [False, False, True])
+        self.trust()
+        self.assertTrue(await self.is_checked("127.0.0.1"))
+
+    async def test_program_on_the_machine_can_be_trusted_by_its_address(self):
+        self.trust("127.0.0.1")
+        self.assertFalse(await self.is_checked("127.0.0.1"))
+
+    async def test_all_private_addresses_can_be_trusted_with_a_warning(self):
+        self.trust("private")
         self.assertFalse(await self.is_checked(PRIVATE))
         self.assertTrue(await self.is_checked(STRANGER))
         [finding] = self.findings()
@@ -89,7 +108,13 @@ class HiddenAddressTests(TrustCase):
         folder, entry, _ = await self.deliver(signed(letter()))
         self.assertEqual((folder, entry.is_external), ("inbox", False))
 
-    async def test_mail_that_may_pass_spf_is_neither_junk_nor_proven(self):
+    async def test_unsigned_mail_is_junk_if_its_domain_forbids_unverified_mail(self):
+        folder, entry, _ = await self.deliver()
+        self.assertEqual(folder, "junk")
+        self.assertIn("cannot be verified", entry.junk_reason)
+
+    async def test_other_mail_that_may_pass_spf_is_neither_junk_nor_proven(self):
+        self.zone.records["_dmarc.x.org"] = [("TXT", "v=DMARC1; p=none")]
         await self.group(members=["carol"], outside=["ann@x.org"], members_only=True)
         for record in (
             "v=spf1 mx -all",
@@ -109,12 +134,12 @@ class HiddenAddressTests(TrustCase):
         self.zone.records["x.org"] = [("TXT", "v=spf1 -all")]
         self.assertEqual((await self.deliver())[0], "junk")
 
-    async def test_our_domain_is_forged_unless_its_record_permits_other_senders(self):
+    async def test_unsigned_mail_from_our_domain_is_junk(self):
         await self.forward("bob", "bob@far.org")
-        for terms, folder in (("mx", "junk"), ("mx include:y.org", "inbox")):
+        for terms in ("mx", "mx include:y.org"):
             self.zone.records["us.org"] = [("TXT", f"v=spf1 {terms} -all")]
             found, entry, _ = await self.deliver(letter("alice@us.org"), "alice@us.org")
-            self.assertEqual((found, entry.is_external), (folder, True))
+            self.assertEqual((found, entry.is_external), ("junk", True))
         self.assertEqual(await self.sent(), [])
 
     async def test_doctor_names_the_address_until_it_is_trusted_or_silent(self):

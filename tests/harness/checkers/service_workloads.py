@@ -55,7 +55,7 @@ class Mail(Workload):
             mail = Cloud(table, environment, Cluster(domain=_DOMAIN), Role(id="mx")).mail
             local_delivery, outbox = mail.delivery, mail.outbox
             self._delivery = InboundDelivery(
-                environment, local_delivery, outbox, "mx", DnsClient(None)
+                environment, local_delivery, outbox, "mx", DnsClient(None), is_private=True
             )
         return self._delivery
 
@@ -69,11 +69,11 @@ class Mail(Workload):
     async def send(self, user: User, names: Sequence[str], subject: str) -> None:
         message = _message(subject, *user.rng.choices(_SIZES, _WEIGHTS))
         delivery = self._services(user.access)
-        # A client in the private network, so that nothing is looked up in the DNS.
+        # A trusted client, so that nothing is looked up in the DNS.
         envelope = Envelope(
             None,
             {Address(name, _DOMAIN): Destination([LocalRecipient(name)]) for name in names},
-            "10.0.0.1",
+            "127.0.0.1",
             "mx",
             "ESMTP",
         )

@@ -310,7 +310,9 @@ class Cluster:
     def _mail_server(self, name: str) -> Callable[[Environment, Disk], Node]:
         def build(environment: Environment, _disk: Disk) -> Node:
 
-            role = config.Smtp(id=name, host=self._address(name), port=SMTP_PORT)
+            role = config.Smtp(
+                id=name, host=self._address(name), port=SMTP_PORT, trusted_networks=["private"]
+            )
             return mail_server(environment, self._configuration_of(name), role)
 
         return build

@@ -8,11 +8,21 @@ from typing import Final
 from penncloud.platform.i18n import Listed, tr
 
 FORGED_SENDER: Final = tr("Its sender is probably forged: it fails the DMARC check.")
+HIDDEN_SENDER: Final = tr(
+    "Its sender cannot be verified, although the sender's domain requires that."
+)
 SEVERAL_SENDERS: Final = tr("It names several senders, which cannot be verified.")
 UNCONFIRMED_SENDER: Final = tr("It names a known sender, but neither SPF nor DKIM confirms that.")
 RSPAMD: Final = tr("The spam filter rspamd regards it as junk.")
 ADVISED: Final = tr("It resembles what several other users have marked as junk.")
-_CONSTANT: Final = (FORGED_SENDER, SEVERAL_SENDERS, UNCONFIRMED_SENDER, RSPAMD, ADVISED)
+_CONSTANT: Final = (
+    FORGED_SENDER,
+    HIDDEN_SENDER,
+    SEVERAL_SENDERS,
+    UNCONFIRMED_SENDER,
+    RSPAMD,
+    ADVISED,
+)
 
 
 def resembles_junk(words: str) -> str:
