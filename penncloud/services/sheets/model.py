@@ -380,11 +380,14 @@ class Table(Struct):
 
 
 class TableEnd(Struct):
-    """The name, range and column formulas of a table without a totals row, for appending rows to it."""
+    """The name, range and column formulas of a table, for appending rows to it."""
 
-    name: str
+    name: str  # "" for plain cells that end with totals
     range: Range
-    formulas: list[str]  # for the row below it, by column; "" where a column is not calculated
+    formulas: list[
+        str
+    ]  # for the row below its data, by column; "" where a column is not calculated
+    has_totals: bool = False
 
 
 class Workbook(Struct, omit_defaults=True):

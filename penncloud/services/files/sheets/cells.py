@@ -23,12 +23,18 @@ from penncloud.services.files.sheets.changes import (
 from penncloud.services.files.sheets.rows import APPENDED, SHEET_SAVING, LogEntry, joined
 from penncloud.services.files.sheets.saving import read_file
 from penncloud.services.files.sheets.service import Sheets
-from penncloud.services.files.sheets.table_rows import extending_tables
+from penncloud.services.files.sheets.table_rows import (
+    extending_tables,
+    inserting_above_totals,
+    table_with_totals,
+)
 from penncloud.services.files.tree.entries import Denied, FilesError
+from penncloud.services.files.writing.locked_files import check_unlocked
 from penncloud.services.sheets.model import (
     MAX_COLUMNS,
     MAX_ROWS,
     Content,
+    Part,
     Range,
     SetCells,
     SheetOutline,
@@ -48,6 +54,9 @@ class BadRange(FilesError):
 
 class WouldDamage(FilesError):
     """A change would damage a part of the file, such as a signature."""
+
+    def __init__(self, part: Part) -> None:
+        super().__init__(f"this would damage a part of the file: {part.kind.replace('_', ' ')}")
 
 
 class NoSpace(FilesError):
@@ -141,6 +150,7 @@ class Cells(Generic[Checked]):
         marks = self._marks()
         if request_id and (earlier := await marks.get(request_id)):
             return 0, earlier
+        await check_unlocked(trees.tree(document.address.owner), document.address.entry_id)
         log, position, outlines = await self._sheets.outlines(document)
         await trees.storage.common.jobs.report_change(SHEET_SAVING, document.id)
         await log.catch_up()
@@ -156,10 +166,17 @@ class Cells(Generic[Checked]):
         sheet = place.find(outlines)
         end = next(each.rows for each in extents if each.id == sheet.id)
         area = place.filled_by(rows, end if appends else None)
+        table = table_with_totals(sheet, area) if appends else None
+        if table:
+            area = place.filled_by(rows, table.range[2])
+            _check_insertion(sheet, table.range[2])
         rows = [list(map(_as_text, row)) for row in rows] if log.head.kind == "csv" else rows
         setting = _setting(sheet, area, rows)
         operations = encode_checked(log.head.kind, extents, [setting])
-        if appends:
+        if table:
+            insertion = inserting_above_totals(sheet, table, setting)
+            operations = encode_checked(log.head.kind, extents, insertion)
+        elif appends:
             extension = extending_tables(sheet, unseen, setting)
             # The values are stored also if the table cannot follow.
             with suppress(BadChange):
@@ -178,6 +195,14 @@ def _as_text(value: Value) -> Value:
     return None if value is None else str(value)
 
 
+def _check_insertion(sheet: SheetOutline, row: int) -> None:
+    """Raise WouldDamage if new rows before `row` would split a part of the file, such as a pivot table."""
+    for part in sheet.parts:
+        top, _, bottom, _ = part.range or _EVERYTHING
+        if "insert" in part.damaged_by and top < row <= bottom:
+            raise WouldDamage(part)
+
+
 def _setting(sheet: SheetOutline, area: Range, rows: Rows) -> SetCells:
     for part in sheet.parts:
         # The fonts within a text belong to the value that a script means to replace.
@@ -186,9 +211,7 @@ def _setting(sheet: SheetOutline, area: Range, rows: Rows) -> SetCells:
             and "set" in part.damaged_by
             and overlap(part.range or area, area)
         ):
-            raise WouldDamage(
-                f"this would damage a part of the file: {part.kind.replace('_', ' ')}"
-            )
+            raise WouldDamage(part)
     cells: list[tuple[int, int, Content]] = [
         (row, column, None if value == "" else value)
         for row, values in enumerate(rows, area[0])

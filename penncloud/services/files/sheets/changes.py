@@ -74,12 +74,14 @@ def _sets_beside(operation: Operation, sort: model.Reorder) -> bool:
 
 
 def only_fills(entry: LogEntry) -> bool:
-    """Return whether a log entry only appends rows or sets non-empty cells.
+    """Return whether a log entry only adds rows at the end or sets non-empty cells.
 
     After such an entry, `extents_after` is exact about the last row.
     """
-    if entry.appends or entry.reloads:
-        return entry.appends
+    if entry.reloads:
+        return False
+    if entry.appends:
+        return not moves_cells(entry.decode())
     return all(
         isinstance(each, model.SetCells) and all(x is not None for _, _, x in each.cells)
         for each in entry.decode()

@@ -47,6 +47,7 @@ from penncloud.services.files.sheets.rows import (
 )
 from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.tree.entries import ReadOnly
+from penncloud.services.files.writing.locked_files import FileLocked, check_unlocked
 from penncloud.services.previews.renderer import RenderingFailed
 from penncloud.services.sheets.model import Change
 from penncloud.store.table import PAGE_CELLS, Conflict
@@ -177,7 +178,7 @@ class SheetRoom(BaseRoom):
                 with self._shares.spending(visitor, 0.0):
                     try:
                         answers[sender] = await self._accept(log, batch, sender, update)
-                    except (BadChange, ReadOnly, RenderingFailed) as error:
+                    except (BadChange, FileLocked, ReadOnly, RenderingFailed) as error:
                         reason = sender.connection.translated(message_of(error))
                         answers[sender] = messages.Refused(reason)
         try:
@@ -252,6 +253,8 @@ class SheetRoom(BaseRoom):
             return messages.Confirmed()
         if any(crosses(change.operations, each) for each in (*unseen, *batch)):
             return Behind()
+        if not batch:
+            await check_unlocked(self._trees.tree(log.address.owner), log.address.entry_id)
         extents = extents_after(await log.extents(), (x for each in batch for x in each.decode()))
         entry = LogEntry(
             change.id, author, encode_checked(log.head.kind, extents, change.operations)

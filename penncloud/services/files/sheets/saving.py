@@ -58,6 +58,7 @@ from penncloud.services.files.tree.cells import if_unchanged, new_id
 from penncloud.services.files.tree.document_marks import MARKS, Mark, SheetMark
 from penncloud.services.files.tree.entries import Changed, Entry, NameTaken, numbered_name
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.locked_files import FileLocked, check_unlocked
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.previews.renderer import RenderingFailed
@@ -205,6 +206,8 @@ class Saver:
                     await self._save()
                 else:
                     return False
+            except FileLocked:
+                return False  # The changes wait in the log until the app has closed the file.
             except QuotaExceeded:
                 if not head.lacks_space:
                     await self._store(replace(head, lacks_space=True))
@@ -218,6 +221,7 @@ class Saver:
 
         If they cannot be applied, retry with the first half. A single change that still fails is skipped.
         """
+        await check_unlocked(self._tree, self._file.id)
         head, entries = self._log.head, self._log.unsaved
         content = await read_file(self._tree, self._file)
         while (result := await self._apply(content, entries)) is None:

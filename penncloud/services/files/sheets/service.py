@@ -203,7 +203,7 @@ class Sheets:
         await IdempotencyMarks(row, APPENDED, self._environment.now).delete_expired()
         idle_s, delay_s = now - head.saved_at, SHEET_SAVING.delay_s
         if head.position != tip.value.position:
-            # The edits can have to wait: for space, or for their file to leave the trash.
+            # The edits can have to wait: for space, for a lock, or for their file to leave the trash.
             with suppress(NotEditable, NoSuchEntry):
                 if idle_s < delay_s or (await self.save(document_id)).is_saved:
                     return now + delay_s

@@ -1,4 +1,4 @@
-"""Extends a table over the rows that a script appends below it. The page does that in growth.js."""
+"""Extends a table over the rows that a script appends to it. The page does that in growth.js."""
 
 from __future__ import annotations
 
@@ -9,12 +9,45 @@ from penncloud.services.sheets.model import (
     Content,
     ExtendRanges,
     ExtendTable,
+    Insert,
     Operation,
+    Range,
     SetCells,
     SheetOutline,
     TableEnd,
 )
-from penncloud.services.sheets.references import copy_formula, extend_formula
+from penncloud.services.sheets.references import copy_formula, extend_formula, shift_formula
+
+
+def table_with_totals(sheet: SheetOutline, area: Range) -> TableEnd | None:
+    """Return the table above whose totals the rows go that would otherwise be appended in `area`."""
+    _, left, _, right = area
+    crossed = [x for x in sheet.tables if x.range[1] <= right and left <= x.range[3]]
+    lowest = max(crossed, key=lambda each: each.range[2], default=None)
+    return lowest if lowest and lowest.has_totals else None
+
+
+def inserting_above_totals(
+    sheet: SheetOutline, table: TableEnd, appended: SetCells
+) -> list[Operation]:
+    """Return the operations that move a table's totals down, and write and count rows in their place."""
+    top, left, first, right = table.range
+    last = max(row for row, _, _ in appended.cells)
+    insertion = Insert(sheet.id, "rows", first, last - first + 1)
+    start = min(top + 1, first - 1)
+    extension = ExtendRanges(sheet.id, "rows", (first, left, last, right), True, start)
+
+    def after_insertion(formula: str) -> str:
+        # In the last old row, a reference to the formula's own row is not taken for one to the totals.
+        in_old_row = copy_formula(formula, -1, 0)
+        return copy_formula(shift_formula(in_old_row, insertion, sheet.name, is_local=True), 1, 0)
+
+    data = TableEnd(
+        table.name, (top, left, first - 1, right), [after_insertion(x) for x in table.formulas]
+    )
+    filled = {(row, column) for row, column, value in appended.cells if value is not None}
+    calculated = [x for x in _formulas(sheet, data, extension) if x[:2] not in filled]
+    return [insertion, extension, SetCells(sheet.id, [*appended.cells, *calculated])]
 
 
 def extending_tables(
@@ -26,7 +59,7 @@ def extending_tables(
     """
     filled = {(row, column) for row, column, value in appended.cells if value is not None}
     operations: list[Operation] = []
-    for table in sheet.tables:
+    for table in (each for each in sheet.tables if not each.has_totals):
         top, left, bottom, right = table.range
         for each in later:
             if isinstance(each, ExtendTable) and (each.name, each.axis) == (table.name, "rows"):

@@ -199,6 +199,7 @@ class Saver:
             return await uploads.store(file, mark_id if upload_id else "", ref, writer)
 
         options["is_typed"] = True
+        options["has_checked_locks"] = True
         start = partial(uploads.start, folder_id, name, upload_id=upload_id, store=store, **options)
         return await upload_whole(start, self._save.content)
 

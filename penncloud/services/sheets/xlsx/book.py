@@ -35,6 +35,7 @@ from penncloud.services.sheets.xlsx.rules import Rules
 from penncloud.services.sheets.xlsx.strings import Strings
 from penncloud.services.sheets.xlsx.styles import Styles
 from penncloud.services.sheets.xlsx.tables import Renamed, Table, replace_references, tables_of
+from penncloud.services.sheets.xlsx.totals import ends_with_totals
 from penncloud.services.sheets.xlsx.worksheet import (
     Cells,
     Formula,
@@ -639,9 +640,9 @@ class Book:
                 cells=size,
                 parts=parts[sheet.id],
             )
-            outline.tables = [
-                x.end() for x in self._tables if x.sheet is sheet and not x.has_totals
-            ]
+            tables = [each for each in self._tables if each.sheet is sheet]
+            outline.tables = [each.end() for each in tables if not each.has_totals]
+            outline.tables += ends_with_totals(sheet, tables, height)
             result.append(outline)
         return result
 

@@ -92,28 +92,9 @@ class Table:
         )
 
     def end(self) -> model.TableEnd:
-        columns = range(self.range[1], self.range[3] + 1)
-        return model.TableEnd(self.name, self.range, [self._next_formula(x) for x in columns])
-
-    def _next_formula(self, column: int) -> str:
-        """Return the formula to autofill in a column of a new table row, judging by the last rows, or "".
-
-        It is the one that most of the last rows have. See growth.js.
-        """
-        top, _, bottom, _ = self.range
-        rows = range(bottom, top + self.has_headings - 1, -1)[:_SAMPLED_ROWS]
-        candidates = Counter(
-            copy_formula(cell.formula.text, bottom + 1 - row, 0)
-            for row in rows
-            if (cell := self.sheet.get(row, column)) and cell.formula
-        )
-        for text, times in candidates.most_common(1):
-            # An amount such as =12+7 is no rule for its column.
-            uses_row = "[" in text or copy_formula(text, 1, 0) != text
-            is_everywhere = times == len(rows) > 1
-            if 2 * times >= len(rows) and (uses_row or is_everywhere):
-                return formulas.typed_text(text)
-        return ""
+        first, left, last, right = self._data_in(self.range)
+        usual = [next_formula(self.sheet, first, last, x) for x in range(left, right + 1)]
+        return model.TableEnd(self.name, self.range, usual, self.has_totals)
 
     def resolve(self, brackets: str, row: int) -> str:
         """Convert the brackets after the table name to A1 notation for a formula in `row`."""
@@ -290,6 +271,26 @@ class Table:
         for items in self.sheet.root.findall("tableParts"):
             items[:] = [each for each in items if markup.relationship_id(each) != self._link.id]
             markup.recount(self.sheet.root, items)
+
+
+def next_formula(sheet: Worksheet, first: int, last: int, column: int) -> str:
+    """Return the formula to autofill in a column of a new row after the rows `first` to `last`, or "".
+
+    It is the one that most of the last rows have. See growth.js.
+    """
+    rows = range(last, first - 1, -1)[:_SAMPLED_ROWS]
+    candidates = Counter(
+        copy_formula(cell.formula.text, last + 1 - row, 0)
+        for row in rows
+        if (cell := sheet.get(row, column)) and cell.formula
+    )
+    for text, times in candidates.most_common(1):
+        # An amount such as =12+7 is no rule for its column.
+        uses_row = "[" in text or copy_formula(text, 1, 0) != text
+        is_everywhere = times == len(rows) > 1
+        if 2 * times >= len(rows) and (uses_row or is_everywhere):
+            return formulas.typed_text(text)
+    return ""
 
 
 def _free_name(heading: str, taken: set[str]) -> str:

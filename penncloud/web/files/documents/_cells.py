@@ -17,6 +17,7 @@ from penncloud.services.files.public_forms import names_in
 from penncloud.services.files.sheets.cells import BadRange, Cells, NoSpace, Place, WouldDamage
 from penncloud.services.files.sheets.changes import BadChange
 from penncloud.services.files.tree.entries import Denied, ReadOnly
+from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.sheets.model import Value
 from penncloud.services.sheets.spreadsheets import CannotOpen, NoSuchSheet
 from penncloud.web.core.api import Call, Endpoints
@@ -42,6 +43,7 @@ _WRITING: Final = (
     Refusal(403, "read_only", ReadOnly),
     Refusal(409, "would_damage", WouldDamage),
     Refusal(413, "too_large", BadChange),
+    Refusal(423, "locked", FileLocked),
     Refusal(507, "storage_full", NoSpace),
 )
 _Path = Annotated[str, Meta(min_length=1, max_length=10_000, examples=["/Budget.xlsx"])]
@@ -90,7 +92,7 @@ async def append_rows(
     range: _Range = "",
     idempotency_key: IdempotencyKey = "",
 ) -> WrittenCells:
-    """Append rows below the last value of a sheet, only once for each Idempotency-Key."""
+    """Append rows below the last value of a sheet or above its totals, only once for each Idempotency-Key."""
     cells, key = await _open(call, path, Edit), call.uid(idempotency_key)
     written = await cells.write(Place.parse(range), body.values, appends=True, request_id=key)
     return WrittenCells(written)

@@ -82,3 +82,43 @@ class CellTests(SheetCase):
         self.assertEqual((len(answers), len(lines)), (25, 28))
         for name, written in answers:
             self.assertEqual(lines[int(written.rpartition("B")[2]) - 1], f"{name},1")
+
+
+class TotalsTests(SheetCase):
+    """In the ledger's sheet Sums, A1:D4 has totals in row 4, and so has the table A7:C10 in row 10."""
+
+    def append(self, *rows, sheet="Sums"):
+        return self.cells("POST", f"range={sheet}", rows, name="b.xlsx").json["range"]
+
+    def read(self, area):
+        return self.cells("GET", f"range={area}", name="b.xlsx").json["values"]
+
+    def test_rows_go_above_the_totals_row_of_a_table_and_are_counted(self):
+        self.put(workbooks.apply(workbooks.LEDGER, workbooks.typed(2, F1="=SUM(B8:B9)")), "b.xlsx")
+        ((before,),) = self.read("Sums!B10")
+        self.assertEqual(self.append(["Cy", 100], ["Di", 200]), "Sums!A10:B11")
+        self.assertEqual(self.append(["Ed", 400]), "Sums!A12:B12")
+        self.assertEqual([self.read("Sums!B13"), self.read("Sums!F1")], [[[before + 700]]] * 2)
+        tables = workbooks.read(self.content(self.entry("b.xlsx"))).tables
+        self.assertEqual([x.range for x in tables if x.has_totals], [(6, 0, 12, 2)])
+
+    def test_rows_go_above_plain_totals_and_get_the_formulas_of_the_rows_before(self):
+        cells = workbooks.typed(
+            A1="Rent", B1=1, C1="=B1/B$3", A2="Food", B2=3, C2="=B2/B$3", A3="Sum", B3="=SUM(B1:B2)"
+        )
+        self.put(workbooks.apply(b"", cells), "b.xlsx")
+        self.assertEqual(self.append(["Tea", 4], sheet=""), "Sheet1!A3:B3")
+        self.assertEqual(self.read("A3:C4"), [["Tea", 4, 0.5], ["Sum", 8, None]])
+
+    def test_rows_that_stand_directly_below_the_totals_do_not_hide_the_table(self):
+        self.put(workbooks.apply(workbooks.LEDGER, workbooks.typed(2, A11="Cy", B11=1)), "b.xlsx")
+        self.assertEqual(self.append(["Di", 2]), "Sums!A10:B10")
+
+    def test_a_separate_list_further_below_gets_the_rows(self):
+        self.put(workbooks.apply(workbooks.LEDGER, workbooks.typed(2, A12="Log")), "b.xlsx")
+        self.assertEqual(self.append(["Di", 2]), "Sums!A13:B13")
+
+    def test_a_running_sum_is_no_total(self):
+        cells = workbooks.typed(A1=1, B1="=SUM(A$1:A1)", A2=2, B2="=SUM(A$1:A2)")
+        self.put(workbooks.apply(b"", cells), "b.xlsx")
+        self.assertEqual(self.append([3], sheet=""), "Sheet1!A3")
