@@ -95,12 +95,20 @@ class ReplyListener(Protocol):
 
 class CalendarReceiver(Protocol):
     async def receive_mail(
-        self, owner: str, text: str, sender: str, author: str, is_named: bool
+        self,
+        owner: str,
+        text: str,
+        sender: str,
+        author: str,
+        is_named: bool,
+        *,
+        recipient: str = "",
     ) -> None:
         """Apply the iCalendar attachment of a mail from `sender`.
 
         author: the verified sender address, or "".
         is_named: the recipient was addressed directly, not only through a group or a list.
+        recipient: the address at which the mail arrived, if that is not the owner's main address.
         A failed delivery repeats the call.
         """
 

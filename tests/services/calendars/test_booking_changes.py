@@ -5,13 +5,13 @@ from unittest import mock
 
 from msgspec.structs import replace
 
-from penncloud.services.calendars.booking.bookings import Bookings
+from penncloud.services.calendars.booking.bookings import Bookings, CannotBook
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.maintenance import KEPT_S
 from penncloud.services.calendars.booking.rows import BookingSettings
 from penncloud.services.calendars.booking.slots import SlotTaken
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.cooperation import PlannedEvent, Planner
+from penncloud.services.cooperation import NoticeSender, PlannedEvent, Planner
 from tests.services.calendars.invitations import YEAR, TrashCase, vevent
 
 NINE = int(datetime(2027, 3, 8, 9, tzinfo=UTC).timestamp())
@@ -51,7 +51,22 @@ class BookingChangeTests(TrashCase):
         await mail.aliases.put("pair", ["cy", "kim@far.example"])
         names = ("cy", "bob", "not.here.yet", "alumnus", "pair", "lab")
         mailed = [each for each in names if await self.ask(page, self.address(each))]
-        self.assertEqual(mailed, ["cy", "bob", "not.here.yet", "alumnus"])
+        self.assertEqual(mailed, ["cy", "bob", "alumnus"])
+
+    async def test_an_address_that_may_be_a_list_on_the_old_server_is_told_to_use_another(self):
+        page = await self.pages.create("ada", "default", SETTINGS)
+        self.cloud.mail.old_system.configured = "old.test:25"
+        with mock.patch.object(type(self.cloud.offered(NoticeSender)), "send") as send:
+            self.assertEqual(await self.ask(page, self.address("all.staff")), "")
+        self.assertIn("Nothing was booked", send.call_args.args[2])
+
+    async def test_an_address_that_has_become_a_group_cannot_confirm(self):
+        page = await self.pages.create("ada", "default", SETTINGS)
+        await self.cloud.mail.aliases.put("pair", ["cy"])
+        secret = await self.ask(page, self.address("pair"))
+        await self.cloud.mail.aliases.put("pair", ["cy", "bob"])
+        with self.assertRaises(CannotBook):
+            await self.book(secret, NINE)
 
     async def test_a_polls_date_goes_to_no_address_that_may_be_a_list_on_the_old_server(self):
         self.cloud.mail.old_system.configured = "old.test:25"

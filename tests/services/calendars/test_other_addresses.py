@@ -95,13 +95,32 @@ class OtherAccountTests(AddressCase):
         self.assertTrue(await self.is_busy("ada"))
         self.assertEqual(await self.reply(), ("mailto:Ada@uni.test", "ada@uni.test", True))
 
-    async def test_an_invitation_to_both_addresses_does_not_link_them(self):
+    async def test_a_guess_of_the_address_here_is_not_confirmed(self):
+        await self.invite("ada@uni.test", self.address("ada"))
+        self.assertEqual(await self.reply(), ("mailto:ada@uni.test", "ada@uni.test", True))
+
+    async def test_a_guess_of_the_other_address_is_not_confirmed(self):
+        await connect(self.cloud, "ada")
+        await self.receive("ada", "REQUEST", vevent(*self.people(EVE, "ada@uni.test")), sender=EVE)
         own = self.address("ada")
-        await self.invite("ada@uni.test", own)
         self.assertEqual(await self.reply(), (f"mailto:{own}", own, False))
 
-    async def test_an_invitation_through_a_list_is_answered_from_here(self):
-        await self.invite("all@uni.test")
-        self.assertFalse(await self.is_busy("ada"))
+    async def test_a_guess_of_an_alias_is_not_confirmed(self):
+        await self.cloud.mail.aliases.put("chief", ["ada"])
+        await self.receive("ada", "REQUEST", vevent(*self.people(EVE, "chief")), sender=EVE)
         own = self.address("ada")
         self.assertEqual(await self.reply(), (f"mailto:{own}", own, False))
+
+    async def test_an_invitation_that_arrives_at_an_alias_is_answered_from_there(self):
+        await self.cloud.mail.aliases.put("chief", ["ada"])
+        alias = self.address("chief")
+        request = vcalendar(vevent(*self.people(EVE, "ada")), method="REQUEST")
+        await self.scheduling.reception.receive_mail(
+            "ada", request, EVE, EVE, True, recipient=alias
+        )
+        self.assertEqual(await self.reply(), (f"mailto:{alias}", alias, False))
+
+    async def test_an_invitation_through_a_list_is_answered_from_where_it_arrived(self):
+        await self.invite("all@uni.test")
+        self.assertFalse(await self.is_busy("ada"))
+        self.assertEqual(await self.reply(), ("mailto:ada@uni.test", "ada@uni.test", True))

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Container
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Sequence
 from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -87,6 +87,11 @@ MAX_NAME_CHARS: Final = 100
 # Each change sends a mail in the host's name, and notifies the host.
 MAX_MOVES_PER_DAY: Final = 10
 MOVES: Final = Limit("booking-moves", MAX_MOVES_PER_DAY, DAY_S)
+_USE_ANOTHER_ADDRESS: Final = tr(
+    "Nothing was booked, because invitations cannot be sent to this address. "
+    "Book again with another email address."
+)
+_IF_UNASKED: Final = tr("If you did not ask for this booking, you can ignore this email.")
 _DIGEST: Final = re.compile("[0-9a-f]{32}")
 
 
@@ -180,7 +185,9 @@ class Bookings(ReplyListener):
         await self._slots.check(page, start_s)
         await common.stranger_mail.admit("booking", page.id, address, client)
         # One mail to a group would become many. The page does not tell which addresses exist.
-        if not await self._feature.scheduling.addresses.post.is_personal(address, opened.view.user):
+        if not await self._is_personal(opened, address):
+            if await self._is_personal(opened, address, if_unknown=True):
+                await self._mail_refusal(page, address)
             return address
         secret = common.environment.entropy(16).hex()
         request = BookingRequest(
@@ -232,6 +239,8 @@ class Bookings(ReplyListener):
             return
         if visit.page is None:
             raise _unchangeable()
+        if visit.event is None and not await self._is_personal(visit.page, visit.address):
+            raise CannotBook(_USE_ANOTHER_ADDRESS)
         page = visit.page.page
         attempt = self._common.environment.entropy(8).hex()
         guard = partial(self._take_slot, visit, page, start_s, attempt)
@@ -447,6 +456,17 @@ class Bookings(ReplyListener):
             alarms=[] if minutes is None else [Alarm(minutes)],
         )
 
+    async def _is_personal(
+        self, opened: OpenPage, address: str, *, if_unknown: bool = False
+    ) -> bool:
+        """Return whether an address is one person's. One that only the old server knows can be a list."""
+        post = self._feature.scheduling.addresses.post
+        return await post.is_personal(address, opened.view.user, if_unknown=if_unknown)
+
+    async def _mail_refusal(self, page: BookingPage, address: str) -> None:
+        subject = tr("Your booking of “{title}” was not possible", title=page.settings.title)
+        await self._mail(page, address, subject, (_USE_ANOTHER_ADDRESS, _IF_UNASKED))
+
     async def _mail_link(self, page: BookingPage, request: BookingRequest, secret: str) -> None:
         """Send the mail that asks for a confirmation. It has nothing that the visitor has typed."""
         common = self._common
@@ -460,12 +480,17 @@ class Bookings(ReplyListener):
             tr("Open this link within an hour. The time is not reserved until you confirm it."),
             common.http.lb_url.rstrip("/") + booking_path(page.owner, secret),
             tr("Keep this email. The same link lets you reschedule or cancel."),
-            tr("If you did not ask for this booking, you can ignore this email."),
+            _IF_UNASKED,
         )
+        await self._mail(page, request.address, subject, paragraphs)
+
+    async def _mail(
+        self, page: BookingPage, address: str, subject: str, paragraphs: Sequence[str]
+    ) -> None:
         host = name_of(page.host)
         cause = MailCause((host,), "/calendar/booking", host, reader_locale.get())
-        await common.offered(NoticeSender).send(
-            request.address, subject, Listed.of(paragraphs, "\n\n"), cause=cause
+        await self._common.offered(NoticeSender).send(
+            address, subject, Listed.of(paragraphs, "\n\n"), cause=cause
         )
 
     def _guarded(

@@ -71,9 +71,18 @@ class Addresses:
         """Return the key of the account that has or had the local part of an address as its name."""
         return self._renamed.key(address.rpartition("@")[0])
 
-    async def elsewhere(self, user: str) -> list[str]:
-        """Return the addresses of the user's accounts at other providers."""
-        return list(map(comparable, await self.post.other_addresses(user)))
+    async def belongs_to(self, user: str, address: str) -> bool:
+        """Return whether an address reaches only this user, here or at another provider."""
+        if address in map(comparable, await self.post.other_addresses(user)):
+            return True
+        route = await self.route(address, user, about=user)
+        return route.user == user and not route.groups
+
+    async def is_shared(self, address: str, route: Route, author: str) -> bool:
+        """Return whether an address stands for people who need not know each other, as a list does."""
+        if route.is_hidden or not route.is_mailed:
+            return route.is_hidden
+        return not await self.post.is_personal(address, author, if_unknown=False)
 
     async def route(self, address: str, author: str, host: str = "", *, about: str = "") -> Route:
         """Resolve an address to the room, users or external recipient that its messages go to.

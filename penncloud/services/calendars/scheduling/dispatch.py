@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import cache
+from functools import lru_cache
 from typing import Final, TypeAlias
 
 from attrs import frozen
@@ -34,7 +34,7 @@ from penncloud.services.calendars.ical.times import parse_time
 from penncloud.services.calendars.notifications import ANSWER, INVITATION, problem_key
 from penncloud.services.calendars.scheduling import texts
 from penncloud.services.calendars.scheduling.addresses import AT_ONCE, Addresses
-from penncloud.services.calendars.scheduling.outgoing import News
+from penncloud.services.calendars.scheduling.outgoing import News, without_attendees
 from penncloud.services.calendars.scheduling.participants import (
     FAILED,
     address_of,
@@ -76,6 +76,7 @@ class Letter(Stored):
 
     times: start and end of what it is about, for `parse_time`. when: the same as a text for people.
     users: pairs of an address and a user. rooms: pairs of an address and a name.
+    unlisted: the attendees whom the mails show only to themselves.
     """
 
     news: News
@@ -86,6 +87,7 @@ class Letter(Stored):
     rooms: list[tuple[str, str]] = []
     mailed: list[str] = []
     when_wording: Wording | None = None
+    unlisted: list[str] = []
 
     @property
     def time(self) -> str:
@@ -268,21 +270,26 @@ class Dispatch:
         lines, heading = attendees(event), texts.headline(letter.news, event)[0]
         actor_locale = await self._common.locales.of(actor)  # Users get notifications instead.
 
-        @cache
-        def subject_and_text(language: str) -> tuple[str, str]:
+        @lru_cache(maxsize=8)
+        def write(language: str, unlisted: frozenset[str]) -> tuple[str, str, bytes]:
             """Write the mail to the visitor of a booking page, or without a language, to anybody else."""
+            shown = without_attendees(message, unlisted)
+            described = shown.components[0].copy()
+            if author:
+                described.set(author)
             with speaking(choose_locale(language) if language else actor_locale):
                 subject = f"{translate(heading)} \N{EN DASH} {translate(letter.time)}"
                 text = texts.mail_text(
-                    letter.news, event, letter.time, is_for_visitor=bool(language)
+                    letter.news, described, letter.time, is_for_visitor=bool(language)
                 )
-            return subject, text
+            return subject, text, shown.data
 
         # Otherwise deleting an account would cancel events that are now kept in another system.
         if letter.mailed and not await self._common.parts.is_on_now("calendars"):
             return problems | dict.fromkeys(letter.mailed, tr("calendars are turned off"))
         async for address in paced(self._common.environment, letter.mailed):
-            subject, text = subject_and_text(visitor_language(lines.get(address)))
+            unlisted = frozenset(letter.unlisted) - {address}
+            subject, text, data = write(visitor_language(lines.get(address)), unlisted)
             problem = await self._addresses.post.send(
                 actor,
                 f"{token}-{address}",
@@ -290,7 +297,7 @@ class Dispatch:
                 _named(lines.get(address) or event.get("ORGANIZER"), address),
                 subject=subject,
                 text=text,
-                calendar=(message.calendar.word("METHOD"), message.data),
+                calendar=(message.calendar.word("METHOD"), data),
             )
             if problem:
                 problems[address] = problem

@@ -98,9 +98,18 @@ class MailedEvents:
             return Review("unreadable", text=message_of(error))
 
     async def confirm(
-        self, user: str, text: str, sender: str, answer: Answer | None = None
+        self,
+        user: str,
+        text: str,
+        sender: str,
+        answer: Answer | None = None,
+        *,
+        recipient: str = "",
     ) -> None:
-        """Apply a message from an unverified sender, and reply to it. Raises as `CalendarView.put`."""
+        """Apply a message from an unverified sender, and reply to it. Raises as `CalendarView.put`.
+
+        For `recipient`, see `Origin`.
+        """
         message, reception = read_message(text), self._scheduling.reception
         if _is_plain_event(message):
             if await reception.find(user, message.uid) is None:
@@ -109,7 +118,8 @@ class MailedEvents:
                 event = CalendarObject.build(message.calendar)
                 await view.put(name_for(event.uid), event, "", schedules=False)
             return
-        effect = await reception.receive(user, message, Origin("confirmed", comparable(sender)))
+        origin = Origin("confirmed", comparable(sender), recipient=comparable(recipient))
+        effect = await reception.receive(user, message, origin)
         if effect.is_foreign:
             raise NotAllowed(tr("your calendar has this event with another organizer"))
         if answer and effect.stored and method_of(message) == "REQUEST":

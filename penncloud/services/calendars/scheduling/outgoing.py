@@ -77,7 +77,11 @@ def revise_as_organizer(
             if line.name == "ATTENDEE" and is_served(line) and address_of(line) not in own:
                 known = None if has_moved else earlier.get(address_of(line))
                 asked = Property("ATTENDEE", "", f";PARTSTAT={UNANSWERED};RSVP=TRUE")
-                event.properties[index] = line.with_parameters(**state_of(known or asked))
+                state = state_of(known or asked)
+                # An app can drop this parameter, which keeps the member out of mail to outsiders.
+                if (stored := earlier.get(address_of(line))) and stored.parameter("MEMBER"):
+                    state["MEMBER"] = stored.parameter("MEMBER")
+                event.properties[index] = line.with_parameters(**state)
 
 
 def update_taken(old: CalendarObject | None, draft: CalendarObject) -> None:
@@ -168,6 +172,17 @@ def only_served(content: CalendarObject | None) -> CalendarObject | None:
             x for x in event.properties if x.name != "ATTENDEE" or address_of(x) not in unserved
         ]
     return CalendarObject.build(draft.calendar)
+
+
+def without_attendees(message: CalendarObject, addresses: Collection[str]) -> CalendarObject:
+    if not addresses:
+        return message
+    calendar = message.calendar.copy()
+    for event in calendar.named("VEVENT"):
+        event.properties = [
+            x for x in event.properties if x.name != "ATTENDEE" or address_of(x) not in addresses
+        ]
+    return CalendarObject.build(calendar)
 
 
 def _unserved(event: Component) -> set[str]:

@@ -64,7 +64,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 
 # Keys of `Item.notes`.
 INVITED: Final = "invited"  # an attendee's copy, from `mail` or from the `cloud`
-INVITED_AS: Final = "invited-as"  # the only invited address of the attendee is at another provider
+INVITED_AS: Final = "invited-as"  # the address that replies, if it is not the first own attendee
 TAG: Final = "schedule-tag"
 UNPROVEN: Final = "unproven"  # the sender of that mail may be forged
 # Mail adds no more invitations while this many from the last days are untouched.
@@ -87,12 +87,14 @@ class Origin:
 
     sender: the address in the From of its mail. is_named: see `apply_request`.
     former: the address of an organizer of this cloud from whom that of the message takes over.
+    recipient: the address at which its mail arrived, or "" for the main address.
     """
 
     trust: Trust
     sender: str = ""
     former: str = ""
     is_named: bool = True
+    recipient: str = ""
 
 
 @frozen
@@ -137,7 +139,14 @@ class Reception(CalendarReceiver):
         self.inbox = Inbox(common.table, common.environment.now)
 
     async def receive_mail(
-        self, owner: str, text: str, sender: str, author: str, is_named: bool
+        self,
+        owner: str,
+        text: str,
+        sender: str,
+        author: str,
+        is_named: bool,
+        *,
+        recipient: str = "",
     ) -> None:
         # The page of the mail shows the reason.
         with suppress(BadObject, QuotaExceeded, NoSuchCollection):
@@ -152,7 +161,8 @@ class Reception(CalendarReceiver):
             )
             if method_of(message) != "COUNTER":
                 trust: Trust = "proven" if is_proven else "unproven"
-                await self.receive(owner, message, Origin(trust, sender, is_named=is_named))
+                origin = Origin(trust, sender, is_named=is_named, recipient=comparable(recipient))
+                await self.receive(owner, message, origin)
             elif is_proven and message.kind == "VEVENT":
                 await self._receive_counter(owner, message, sender)
 
@@ -247,7 +257,7 @@ class Reception(CalendarReceiver):
         if copy is None and trust != "confirmed" and has_declined(message, own):
             return Effect(None)
         message.check()
-        invited_as = "" if trust == "local" else await self._invited_elsewhere(user, message, own)
+        invited_as = await self._replying_address(user, message, own, origin)
         result = apply_request(
             stored,
             message,
@@ -260,13 +270,18 @@ class Reception(CalendarReceiver):
             result.check()
         return Effect(copy, result, invited_as=invited_as)
 
-    async def _invited_elsewhere(
-        self, user: str, message: CalendarObject, own: Collection[str]
+    async def _replying_address(
+        self, user: str, message: CalendarObject, own: Sequence[str], origin: Origin
     ) -> str:
-        """Return the user's address at another provider, if a message invites it and none of `own`."""
-        if find_attendee(message.main, own):
+        """Return the user's address at which a mail arrived, unless the reply comes from there anyway.
+
+        A reply from any other address would confirm the organizer's guess that it belongs to this user.
+        """
+        recipient = origin.recipient or own[0]
+        listed = address_of(find_attendee(message.main, own)) or own[0]
+        if origin.trust == "local" or recipient == listed:
             return ""
-        return address_of(find_attendee(message.main, await self._addresses.elsewhere(user)))
+        return recipient if await self._addresses.belongs_to(user, recipient) else ""
 
     async def find(self, user: str, uid: str, *, is_organized: bool = False) -> Copy | None:
         """Return the user's event with a UID. One that the user organizes can be in a shared calendar."""

@@ -15,6 +15,7 @@ from math import inf
 from typing import Final
 
 from attrs import evolve
+from msgspec.structs import replace
 from twisted.logger import Logger
 
 from penncloud.platform.i18n import tr, wording_of
@@ -382,7 +383,27 @@ class Scheduling:
             set_attendees(event, repeated, schedule_force_send="")
             for status, reached in statuses.items():
                 set_attendees(event, reached & after.keys(), schedule_status=status)
-        return [letter for letters in groups.values() for letter in letters]
+        letters = [letter for each in groups.values() for letter in each]
+        mailed = [each for each in letters if each.mailed]
+        unlisted = await self._unlisted_in_mail(guests, (old, draft), actor) if mailed else []
+        mailed = [replace(each, unlisted=unlisted) for each in mailed]
+        # A member of a list keeps the copy that arrives first, so the complete one goes before the mail.
+        return [each for each in letters if not each.mailed] + mailed
+
+    async def _unlisted_in_mail(
+        self, guests: Mapping[str, Route], versions: Iterable[CalendarObject | None], actor: str
+    ) -> list[str]:
+        """Return the attendees whom a mail shows only to themselves.
+
+        Those are the members that have replaced a group. While a list or a hidden group is invited, it is
+        everybody, because its subscribers and members join the attendees when they reply.
+        """
+        for address, route in guests.items():
+            if await self.addresses.is_shared(address, route, actor):
+                return [key for key, each in guests.items() if not each.room]
+        events = [event for each in versions if each for event in each.components]
+        lines = [line for event in events for line in event.all("ATTENDEE")]
+        return sorted({address_of(line) for line in lines if line.parameter("MEMBER")})
 
     async def _routes(
         self,
@@ -468,7 +489,9 @@ class Scheduling:
         if message is None or not is_served(line) or is_spam or self._is_over(content):
             return []
         route = await self.addresses.route(address_of(line), view.user)
-        if route and change.notes.get(INVITED) == "mail":
+        if route.is_mailed and await self.addresses.is_shared(address_of(line), route, view.user):
+            route = Route(route.users)  # A mail would show the attendee to all subscribers.
+        elif route and change.notes.get(INVITED) == "mail":
             route = Route(is_mailed=True)  # The organizer's calendar may be elsewhere.
         status = SENT if route.is_mailed else DELIVERED if route.users else UNKNOWN
         for event in draft.components if draft else ():
@@ -477,9 +500,9 @@ class Scheduling:
             return []
         # The organizer waits for a reply from the address that was invited.
         invited_as = change.notes.get(INVITED_AS) if route.is_mailed and view.is_own else None
-        if invited_as and invited_as in await self.addresses.elsewhere(view.user):
+        if invited_as and await self.addresses.belongs_to(view.user, invited_as):
             attendee = find_attendee(message.about.component, [invited_as])
-            message = outgoing.sent_from(message, attendee) if attendee else message
+            message = outgoing.sent_from(message, attendee or new_attendee(invited_as))
         letter = _letter(message)
         _address_to(letter, address_of(line), route)
         return [letter]
