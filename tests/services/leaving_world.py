@@ -174,7 +174,7 @@ class LeavingWorld:
         return b"".join([piece async for piece in self.cloud.exports.zip(name, actor="admin")])
 
     async def delete(self, name, heir=""):
-        await self.cloud.deletions.start(name, heir, actor="admin")
+        await self.cloud.deletions.start(name, heir, actor="admin", erase_now=True)
         await self.cloud.deletions.complete(name)
 
     async def audited(self):

@@ -178,7 +178,7 @@ class ExportTests(LeavingCase):
     def test_export_that_a_deletion_overtakes_fails(self):
         async def slow():
             yield b"x"
-            await self.deletions.start("leavy", actor="admin")
+            await self.deletions.start("leavy", actor="admin", erase_now=True)
             await self.deletions.complete("leavy")
 
         self.failureResultOf(self.export_with(slow())[0], NoSuchAccount)
@@ -269,7 +269,7 @@ class DeletionTests(LeavingCase):
         )
 
     def test_a_retry_has_the_audit_entry_of_its_job(self):
-        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
         self.do(self.deletions.retry("leavy", actor="admin"))
         self.do(self.cloud.job_admin.retry("admin", "deletion", "leavy"))
         entries = self.do(self.cloud.audit.page()).entries
@@ -281,7 +281,7 @@ class DeletionTests(LeavingCase):
             self.assertFalse(world.run(world.cloud.accounts.get("leavy")).disabled)
             self.assertEqual(world.run(world.read("leavy", "note.txt")), b"a note")
 
-        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
         self.interrupt_everywhere(lambda w: w.cloud.deletions.cancel("leavy", actor="admin"), check)
 
     def test_heir_has_nothing_as_long_as_a_deletion_can_be_cancelled(self):
@@ -305,7 +305,7 @@ class DeletionTests(LeavingCase):
             self.assertEqual(world.run(world.cloud.jobs.find(UPKEEP, "leavy")).failures, 0)
 
         self.do(self.cloud.mail.mailbox("leavy").editor.move("inbox", [1], "junk"))
-        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
         self.world.clock.advance(UPKEEP.delay_s)
         self.do(self.cloud.job_runner.run_now(UPKEEP, "leavy"))
         self.assertIsNone(self.do(self.cloud.jobs.find(UPKEEP, "leavy")))
@@ -359,7 +359,7 @@ class DeletionTests(LeavingCase):
     def test_account_is_locked_before_the_job_runs(self):
         log_in = self.cloud.authenticator.log_in_program
         self.assertIsNotNone(self.do(log_in("leavy", PASSWORD, "::1")))
-        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
         for password in (PASSWORD, self.world.app_password):
             self.assertIsNone(self.do(log_in("leavy", password, "::1")))
         self.assertIsNone(self.do(self.cloud.sessions.find(self.world.session.cookie)))
@@ -417,13 +417,13 @@ class RefusalTests(LeavingCase):
         refusal = self.fails(DeletionRefused, self.world.delete("leavy", "heir"))
         self.assertIn("Enable heir", refusal)
         self.do(accounts.set_enabled("heir", True))
-        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
         self.do(accounts.set_enabled("heir", False))
         self.assertEqual(self.fails(DeletionRefused, self.deletions.complete("leavy")), refusal)
         self.do(self.deletions.cancel("leavy", actor="admin"))
 
     def test_failed_transfer_deletes_nothing_and_can_continue(self):
-        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
         notes = self.add_notes("heir has too many notes")
         self.fails(PennCloudError, self.world.delete("leavy", "heir"))
         self.assertEqual(self.do(self.deletions.get("leavy")).problem, "heir has too many notes")
@@ -442,7 +442,7 @@ class RefusalTests(LeavingCase):
     def test_cancelling_during_the_transfer_leaves_everything(self):
         notes = self.add_notes()
         before = self.exported("leavy")
-        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
         gate = notes.gate = Deferred()
         deleting = Deferred.fromCoroutine(self.world.delete("leavy", "heir"))
         self.world.clock.advance(0)
@@ -459,7 +459,7 @@ class RefusalTests(LeavingCase):
 
     def test_disabled_account_stays_disabled_after_cancelling(self):
         self.do(self.cloud.accounts.set_enabled("leavy", False))
-        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
         self.do(self.deletions.cancel("leavy", actor="admin"))
         account = self.do(self.cloud.accounts.get("leavy"))
         self.assertEqual((account.disabled, account.is_leaving), (True, False))
@@ -472,8 +472,10 @@ class RefusalTests(LeavingCase):
     def test_two_administrators_cannot_be_deleted_at_the_same_time(self):
         self.do(self.cloud.accounts.set_administrator("other", True))
         gate = self.add_notes().gate = Deferred()
-        first = Deferred.fromCoroutine(self.deletions.start("admin", "heir", actor="other"))
-        self.do(self.deletions.start("other", actor="admin"))
+        first = Deferred.fromCoroutine(
+            self.deletions.start("admin", "heir", actor="other", erase_now=True)
+        )
+        self.do(self.deletions.start("other", actor="admin", erase_now=True))
         gate.callback(None)
         self.failureResultOf(first, DeletionRefused)
         self.assertFalse(self.do(self.cloud.accounts.get("admin")).disabled)
@@ -537,7 +539,7 @@ class NameTests(LeavingCase):
     def test_group_with_data_is_deleted_like_a_user(self):
         self.do(self.world.upload("team", "plan.txt", b"a plan"))
         self.fails(NotConfirmed, self.deletions.delete_group("team", actor="admin"))
-        self.do(self.deletions.start_group("team", "heir", actor="admin"))
+        self.do(self.deletions.start_group("team", "heir", actor="admin", erase_now=True))
         self.world.serve(10)
         self.assertEqual(self.do(self.world.read("heir", "team", "plan.txt")), b"a plan")
         self.assertEqual([row for row in self.world.rows(b"") if b"team" in row], [])

@@ -366,7 +366,7 @@ class OwnerTests(PurgeCase):
         own = self.send(f'POST /api/v1/chat/conversations {{"people": ["{OWNER}"]}}').json["id"]
         self.send(f'POST /api/v1/chat/channels/{own}/messages {{"text": "{MARKER}"}}')
         self.wait()
-        self.do(self.cloud.deletions.start(OWNER, actor=ADMIN))
+        self.do(self.cloud.deletions.start(OWNER, actor=ADMIN, erase_now=True))
         self.assert_gone()
 
     def test_deleted_group(self):
@@ -377,11 +377,11 @@ class OwnerTests(PurgeCase):
         )
         receive(self.servers, "lab", MARKER)
         self.wait()
-        self.do(self.cloud.deletions.start_group("lab", actor=ADMIN))
+        self.do(self.cloud.deletions.start_group("lab", actor=ADMIN, erase_now=True))
         self.assert_gone()
 
     def test_late_writes_are_deleted_by_a_purge_and_also_after_it(self):
-        self.do(self.cloud.deletions.start(OWNER, actor=ADMIN))
+        self.do(self.cloud.deletions.start(OWNER, actor=ADMIN, erase_now=True))
         self.purge()
         for finish in (self.purge, lambda: self.wait(_HOUR_S)):
             self.do(self.servers.table.put(b"mail-index/owner", b"late", MARKER.encode()))

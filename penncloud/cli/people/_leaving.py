@@ -1,4 +1,4 @@
-"""The commands of `user` and `group` for people who leave: export, delete, and release a name."""
+"""The commands of `user` and `group` for people who leave: export, delete, erase, and release a name."""
 
 from __future__ import annotations
 
@@ -40,7 +40,13 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import AccountLeaving, BadName, NoSuchAccount
 from penncloud.services.identity.administration import OwnAccount
 from penncloud.services.identity.groups import NoSuchGroup
-from penncloud.services.leaving.deletions import DeletionRefused, DeletionStatus, NotConfirmed
+from penncloud.services.identity.rows import Deletion
+from penncloud.services.leaving.deletions import (
+    KEPT_DAYS,
+    DeletionRefused,
+    DeletionStatus,
+    NotConfirmed,
+)
 from penncloud.services.leaving.exports import MISSING
 from penncloud.services.mail.addresses.disabled_users import BadForward
 
@@ -75,28 +81,44 @@ def add_user_commands(actions: Any) -> None:
         "delete",
         "delete an account with its data",
         _delete_user,
-        details="Waits until the data is gone; if the command is interrupted, the servers continue."
-        " Chat messages are kept. The name stays reserved until `penncloud user release`.",
+        details=f"Access ends immediately, and the data is erased after {KEPT_DAYS} days. Until then,"
+        " `--cancel` restores an account whose data was not transferred. The command waits for the"
+        " transfer; if it is interrupted, the servers continue. Chat messages are kept. The name stays"
+        " reserved until `penncloud user release`.",
         example="penncloud user delete ada --yes --transfer-to grace",
     )
+    erase = add_command(
+        actions,
+        "erase",
+        "erase the kept data of a deleted user or group now",
+        _erase,
+        details="Waits until the data is gone. This cannot be undone.",
+        example="penncloud user erase ada --yes",
+    )
+    erase.add_argument("--yes", action="store_true", help="do not ask before erasing the data")
     release = add_command(
         actions, "release", "release the name of a deleted user or group for reuse", _release
     )
     deletions = add_command(
-        actions, "deletions", "list deletions in progress and reserved names", _list
+        actions, "deletions", "list deleted users and groups, and when they are erased", _list
     )
-    for parser in (export, delete, release):
+    for parser in (export, delete, erase, release):
         parser.add_argument("name", metavar="NAME", help="username or email address of the account")
     export.add_argument("file", metavar="FILE.zip", type=Path, help="replaced if it exists")
     add_delete_options(delete)
     add_json_option(deletions)
-    for parser in (export, delete, release, deletions):
+    for parser in (export, delete, erase, release, deletions):
         add_cluster_options(parser)
 
 
 def add_delete_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--yes", action="store_true", help="do not ask before deleting data")
     add_dry_run_option(parser)
+    parser.add_argument(
+        "--erase-now",
+        action="store_true",
+        help=f"do not keep the data for {KEPT_DAYS} days; this cannot be undone",
+    )
     choice = parser.add_mutually_exclusive_group()
     choice.add_argument(
         "--transfer-to",
@@ -105,7 +127,9 @@ def add_delete_options(parser: argparse.ArgumentParser) -> None:
         " user, or to a group with a team folder",
     )
     choice.add_argument(
-        "--cancel", action="store_true", help="cancel a deletion whose transfer has not started"
+        "--cancel",
+        action="store_true",
+        help="restore a deleted user or group, unless the data has been transferred or erased",
     )
 
 
@@ -204,6 +228,8 @@ def delete_group(arguments: argparse.Namespace) -> int:
 def _delete(arguments: argparse.Namespace, typed: str, *, is_group: bool) -> int:
     if arguments.cancel and arguments.dry_run:
         raise ConfigurationError("--dry-run cannot be combined with --cancel")
+    if arguments.cancel and arguments.erase_now:
+        raise ConfigurationError("--erase-now cannot be combined with --cancel")
     typed_heir = ""
     if arguments.transfer_to is not None:
         typed_heir = get_user_name(arguments, arguments.transfer_to)
@@ -230,13 +256,48 @@ def _delete(arguments: argparse.Namespace, typed: str, *, is_group: bool) -> int
             else:
                 return
         if not arguments.yes:
-            _confirm(typed, typed_heir, inheritance)
-        await (deletions.start_group if is_group else deletions.start)(name, heir, actor=actor())
-        await _complete(cloud, name, "group" if is_group else "user")
+            _confirm(typed, typed_heir, inheritance, erase_now=arguments.erase_now)
+        start = deletions.start_group if is_group else deletions.start
+        await start(name, heir, actor=actor(), erase_now=arguments.erase_now)
+        command = "group" if is_group else "user"
+        await _complete(cloud, name, command)
         print(f"Deleted {typed}.")
         if heir:
             print(f"Given to {typed_heir}: {_listed(inheritance.given)}")
             print(f"Deleted: {_listed(inheritance.deleted)}")
+        if (deletion := await deletions.get(name)) and deletion.is_kept:
+            print(_choices(deletion, typed, command), file=sys.stderr)
+
+    return with_cloud(arguments, run)
+
+
+def _choices(deletion: Deletion, name: str, command: str) -> str:
+    """Tell how long a deleted owner's data is kept, and what can be done until then."""
+    until = format_time(deletion.erase_at or 0.0)
+    if deletion.can_cancel:
+        kept = f"The data is kept until {until}."
+        way_back = f"To restore it: penncloud {command} delete {name} --cancel"
+    else:
+        kept = f"The data that was not transferred is kept until {until}."
+        way_back = f"To save it: penncloud user export {name} {name}.zip"
+    return f"{kept}\n{way_back}\nTo erase it now: penncloud user erase {name}"
+
+
+def _erase(arguments: argparse.Namespace) -> int:
+    typed = get_user_name(arguments, arguments.name)
+
+    async def run(cloud: Cloud) -> None:
+        name = cloud.renamed.key(typed)
+        deletion = await cloud.deletions.get(name)
+        if deletion is not None and deletion.finished is None and not arguments.yes:
+            inheritance = cloud.deletions.inheritance()
+            erased = (
+                inheritance.deleted if deletion.heir else inheritance.given + inheritance.deleted
+            )
+            _confirm(typed, "", Inheritance(deleted=erased), erase_now=True)
+        await cloud.deletions.erase(name, actor=actor())
+        await _complete(cloud, name, "group" if deletion and deletion.is_group else "user")
+        print(f"Erased the data of {typed}.")
 
     return with_cloud(arguments, run)
 
@@ -245,14 +306,20 @@ def _listed(parts: tuple[str, ...]) -> str:
     return "; ".join(parts) + "."
 
 
-def _confirm(name: str, heir: str, inheritance: Inheritance) -> None:
+def _confirm(name: str, heir: str, inheritance: Inheritance, *, erase_now: bool) -> None:
     """Raise an error unless somebody types the name on a terminal."""
+    if erase_now:
+        outlook = "This cannot be undone."
+    elif heir:
+        outlook = f"The transfer cannot be undone. The rest is erased after {KEPT_DAYS} days."
+    else:
+        outlook = f"You can undo this for {KEPT_DAYS} days."
     if not sys.stdin.isatty():
-        raise ConfigurationError(f"add --yes to delete {name}; this cannot be undone")
+        raise ConfigurationError(f"add --yes to delete {name}. {outlook}")
     if heir:
         print(f"Will be given to {heir}: {_listed(inheritance.given)}")
     deleted = inheritance.deleted if heir else inheritance.given + inheritance.deleted
-    print(f"Will be deleted: {_listed(deleted)}\nThis cannot be undone.")
+    print(f"Will be deleted: {_listed(deleted)}\n{outlook}")
     print(f"Type {name} to continue: ", end="", flush=True)
     if sys.stdin.readline().strip().lower() != name:
         raise DeletionRefused("nothing was deleted")
@@ -284,13 +351,18 @@ def _release(arguments: argparse.Namespace) -> int:
     return with_cloud(arguments, run)
 
 
+def _kept_until(deletion: Deletion) -> str:
+    return format_time(deletion.erase_at or 0.0) if deletion.is_kept else "-"
+
+
 def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
         deletions = await cloud.deletions.all()
         rows = [
-            (x.name, format_time(x.started), x.heir or "-", x.state, x.problem) for x in deletions
+            (x.name, format_time(x.started), x.heir or "-", x.state, _kept_until(x), x.problem)
+            for x in deletions
         ]
-        header = ("NAME", "STARTED", "HEIR", "STATE", "PROBLEM")
+        header = ("NAME", "STARTED", "HEIR", "STATE", "KEPT UNTIL", "PROBLEM")
         print_list(arguments, header, rows, deletions=[DeletionStatus.of(x) for x in deletions])
 
     return with_cloud(arguments, run)

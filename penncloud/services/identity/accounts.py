@@ -790,12 +790,13 @@ class Accounts:
             leaving=keep_unknown(account.leaving, _Leaving(heir, was_disabled)),
         )
         operations = [account.if_unchanged, locked.put, *await self._end_sessions(name)]
+        operations += await self._deletions(name, API_TOKENS)
         await self._row(name).mutate(operations)
         await self._announce_logout(name)
 
     @retry_on_conflict
     async def unlock(self, name: str) -> None:
-        """Undo `lock`, if the account is locked. Its sessions stay ended."""
+        """Undo `lock`, if the account is locked. Its sessions and API tokens stay ended."""
         account = await self.get(name)
         if account is not None and account.leaving is not None:
             unlocked = msgspec.structs.replace(

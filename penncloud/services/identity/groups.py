@@ -170,7 +170,8 @@ class Groups:
             raise NameTaken(tr("There is already a user {name}.", name=name))
         if await find_name(self._table, name) == "alias":
             raise NameTaken(tr("There is already an alias {name}.", name=name))
-        exists = await find_group(self._table, name) is not None
+        present = await find_group(self._table, name)
+        exists = present is not None and not present.is_leaving
         tag = "" if exists else await check_not_reserved(self._table, name)
         await self._check_accounts(members)
         group = Group(tuple(sorted({*members})), description, name=name, tag=tag)
@@ -180,31 +181,32 @@ class Groups:
             raise NameTaken(tr("There is already a group {name}.", name=name)) from conflict
         # A rename claims its name before it looks for a group, so one of the two notices the other.
         if await find_renamed(self._table, name):
-            await self._withdraw(name)
+            await self.delete(name)
             raise NameTaken(tr("There is already a user {name}.", name=name))
         return group
 
-    @retry_on_conflict
-    async def _withdraw(self, name: str) -> None:
-        """Delete a group that has just been created."""
-        if version := (await self._row.read(GROUPS[name])).version:
-            await self._store(name, version, None)
-
     async def get(self, name: str) -> Group:
-        """Return a group. Raises NoSuchGroup."""
+        """Return a group. Raises NoSuchGroup, also for a locked one."""
         return (await self._read(name))[0]
 
     async def all(self) -> list[Group]:
-        """Return all groups in the order of their names."""
-        return await read_all_groups(self._table)
+        """Return all groups in the order of their names, except the locked ones."""
+        return [each for each in await read_all_groups(self._table) if not each.is_leaving]
 
     async def count(self, limit: int, deadline_s: float) -> int:
         """Return the number of groups, up to `limit`."""
         return len((await self._row.with_deadline(deadline_s).take(GROUPS, limit)).keys())
 
     async def following(self, name: str, limit: int) -> list[Group]:
-        """Return the first groups whose names are greater than `name`."""
-        return (await self._row.take(GROUPS.after(name), limit)).values()
+        """Return the first groups whose names are greater than `name`, except the locked ones."""
+        found: list[Group] = []
+        while missing := limit - len(found):
+            page = (await self._row.take(GROUPS.after(name), missing)).values()
+            found += [each for each in page if not each.is_leaving]
+            if len(page) < missing:
+                break
+            name = page[-1].name
+        return found
 
     async def of(self, user: str) -> list[str]:
         """Return the names of a user's groups in alphabetical order."""
@@ -296,10 +298,42 @@ class Groups:
 
         Otherwise a new account with the same name would inherit those roles.
         """
-        for group in await self.all():
+        for stored in await read_all_groups(self._table):
+            group = stored.before_lock or stored
             if user in group.members or user in (*group.former_readers, *group.former_managers):
-                with suppress(NoSuchGroup):
-                    await self._change(group.name, lambda old: _without_name(old, user), [user])
+                await self._forget_in(stored.name, user)
+
+    @retry_on_conflict
+    async def _forget_in(self, name: str, user: str) -> None:
+        slot = await read_group(self._table, name)
+        if (group := slot.value) is None:
+            return
+        if group.before_lock is None:
+            changed = with_change_recorded(group, slot.version, _without_name(group, user))
+        else:
+            before_lock = _without_name(group.before_lock, user)
+            changed = msgspec.structs.replace(group, before_lock=before_lock)
+        await self._store(name, slot.version, changed, [user])
+
+    @retry_on_conflict
+    async def lock(self, name: str) -> None:
+        """End all access to a deleted group's data, if the group exists. It cannot be changed until `unlock`.
+
+        The group is replaced by one without members and with everything turned off.
+        """
+        slot = await read_group(self._table, name)
+        if (group := slot.value) is not None and not group.is_leaving:
+            before_lock = msgspec.structs.replace(group, name="", changes=())
+            locked = Group(name=name, tag=group.tag, quota=group.quota, before_lock=before_lock)
+            await self._store(name, slot.version, locked)
+
+    @retry_on_conflict
+    async def unlock(self, name: str) -> None:
+        """Give a locked group its members and settings back."""
+        slot = await read_group(self._table, name)
+        if slot.value is None or (group := slot.value.before_lock) is None:
+            return
+        await self._store(name, slot.version, msgspec.structs.replace(group, name=name))
 
     @retry_on_conflict
     async def update(
@@ -328,9 +362,9 @@ class Groups:
 
     @retry_on_conflict
     async def delete(self, name: str) -> None:
-        """Delete a group. Its members keep their accounts. Raises NoSuchGroup."""
-        _, version = await self._read(name)
-        await self._store(name, version, None)
+        """Delete a group, if it exists. Its members keep their accounts."""
+        if version := (await read_group(self._table, name)).version:
+            await self._store(name, version, None)
 
     async def follow(self, name: str) -> None:
         """Notify the features that a group changed and who joined or left, and update the index."""
@@ -409,7 +443,7 @@ class Groups:
 
     async def _read(self, name: str) -> tuple[Group, int]:
         slot = await read_group(self._table, name) if is_valid_name(name) else None
-        if slot is None or slot.value is None:
+        if slot is None or slot.value is None or slot.value.is_leaving:
             raise NoSuchGroup(tr("There is no group {name}.", name=name))
         return slot.value, slot.version
 

@@ -6,6 +6,10 @@ advances it, on the condition that the cell is unchanged. Cancelling deletes the
 So a deletion is either cancelled or passes the point of no return. The cell also reserves the name, and stays
 until the name is released.
 
+Unless the administrator asks to erase it at once, the data is *kept* for `KEPT_S`: the job waits before the
+first step that destroys anything. Without a new owner, the deletion can be cancelled until then, which
+restores the owner. After a transfer, what the new owner did not get can still be exported.
+
 Requests that were in flight can write to the owner's rows after those were deleted. So the stages run again
 after `LATE_ROUND_S` (the *late round*), and before a name is released.
 
@@ -61,6 +65,13 @@ DELETION: Final = JobKind(
     "deletion",
     "Hands over and deletes the data of a user or group, and an hour later what has arrived since.",
 )
+# A kind of its own, because servers of the previous release would run `DELETION` without waiting.
+DELAYED_DELETION: Final = JobKind(
+    "delayed-deletion",
+    "Hands over the data of a deleted user or group, and erases the rest after 14 days.",
+)
+KEPT_DAYS: Final = 14
+KEPT_S: Final = KEPT_DAYS * 24 * 3600.0
 LATE_ROUND_S: Final = 3600.0
 _STARTS: Final = DELETION_ROW.column(
     "starts", MARK, "each deletion that starts changes its version"
@@ -76,7 +87,11 @@ class NotConfirmed(DeletionRefused):
 
 
 class DeletionStatus(msgspec.Struct, frozen=True):
-    """The deletion of a user or group. `problem` tells why its last attempt has failed."""
+    """The deletion of a user or group. `problem` tells why its last attempt has failed.
+
+    In the stage `deleted`, nobody has access any more. The data is then kept until `erase_at`, or has been
+    erased if that is null. `can_restore` tells whether the deletion can still be canceled.
+    """
 
     is_named_by_key = True
 
@@ -85,18 +100,32 @@ class DeletionStatus(msgspec.Struct, frozen=True):
     stage: Stage
     started: datetime
     problem: str | None
+    erase_at: datetime | None
+    can_restore: bool
 
     @classmethod
     def of(cls, deletion: Deletion) -> DeletionStatus:
         """Convert a `Deletion` to the status that the API and `--json` output."""
-        heir, problem = deletion.heir or None, deletion.problem or None
-        return cls(deletion.name, heir, deletion.stage, utc_time(deletion.started), problem)
+        erase_at = deletion.erase_at if deletion.finished is None else None
+        return cls(
+            name=deletion.name,
+            transfer_to=deletion.heir or None,
+            stage="deleted" if deletion.is_kept else deletion.stage,
+            started=utc_time(deletion.started),
+            problem=deletion.problem or None,
+            erase_at=utc_time(erase_at) if erase_at else None,
+            can_restore=deletion.can_cancel,
+        )
 
 
 async def find_deletion(table: Table, name: str) -> Deletion | None:
     if not is_valid_name(name):
         return None
     return await DELETION_ROW.open(table).get(DELETIONS[name])
+
+
+def _job_of(deletion: Deletion) -> JobKind:
+    return DELETION if deletion.erase_at is None else DELAYED_DELETION
 
 
 class Deletions:
@@ -114,17 +143,34 @@ class Deletions:
 
     # -- what administrators do ------------------------------------------------------------------------
 
-    async def start(self, name: str, heir: str = "", *, actor: str) -> None:
+    async def start(
+        self, name: str, heir: str = "", *, actor: str, erase_now: bool = False
+    ) -> None:
         """Lock an account and start deleting it. With `heir`, first transfer its data to that user or group.
 
-        Starting the same deletion again retries it immediately. Raises NoSuchAccount, DeletionRefused.
+        The data is kept for `KEPT_S`, unless `erase_now` is set. Starting the same deletion again retries it
+        immediately. Raises NoSuchAccount, DeletionRefused.
         """
         check_not_foreign(name, NoSuchAccount)
-        await self._start(name, heir, actor, is_group=False)
+        await self._start(name, heir, actor, is_group=False, erase_now=erase_now)
 
-    async def start_group(self, name: str, heir: str = "", *, actor: str) -> None:
+    async def start_group(
+        self, name: str, heir: str = "", *, actor: str, erase_now: bool = False
+    ) -> None:
         """Begin to delete a group, like `start`. Raises NoSuchGroup, DeletionRefused."""
-        await self._start(name, heir, actor, is_group=True)
+        await self._start(name, heir, actor, is_group=True, erase_now=erase_now)
+
+    @retry_on_conflict
+    async def erase(self, name: str, *, actor: str) -> None:
+        """Start erasing the kept data of a deleted owner now, after any transfer. Raises DeletionRefused."""
+        deletion = await find_deletion(self._table, name)
+        if deletion is None:
+            raise DeletionRefused(tr("{name} is not being deleted.", name=name))
+        if deletion.erase_at and deletion.finished is None:
+            await self._jobs.schedule(_job_of(deletion), name, MARGIN_S)
+            await self._store(replace(deletion, erase_at=0.0))
+            await self._common.audit.record(actor, "erase deleted data", name)
+        await self.retry(name)
 
     async def delete_group(self, name: str, *, actor: str) -> None:
         """Delete a group that has no data, and wait until it is gone. Raises NoSuchGroup, NotConfirmed."""
@@ -141,25 +187,27 @@ class Deletions:
 
     async def retry(self, name: str, *, actor: str = "") -> None:
         """Make the deletion's job run now, even during its backoff after a failure."""
-        if await find_deletion(self._table, name) is not None:
-            await self._jobs.schedule(DELETION, name)
+        if deletion := await find_deletion(self._table, name):
+            kind = _job_of(deletion)
+            await self._jobs.schedule(kind, name)
             with contextlib.suppress(NoSuchJob):
-                await self._jobs.retry(DELETION, name)
+                await self._jobs.retry(kind, name)
             if actor:
-                await self._common.audit.record(actor, "retry job", f"{DELETION.name} {name}")
+                await self._common.audit.record(actor, "retry job", f"{kind.name} {name}")
 
     async def complete(self, name: str) -> None:
-        """Run a deletion in this process, or wait for another process, until the data is gone.
+        """Run a deletion in this process, or wait for another process, until the data is kept or gone.
 
         Raises the error that stops it, after which the servers keep trying.
         """
-        await self._common.job_runner.run_now(DELETION, name)
+        if deletion := await find_deletion(self._table, name):
+            await self._common.job_runner.run_now(_job_of(deletion), name)
 
     @retry_on_conflict
     async def hurry(self, name: str) -> None:
         """Complete a deletion now, and also delete data that has arrived since it finished.
 
-        The repeat after `LATE_ROUND_S` still follows.
+        Kept data stays, and the repeat after `LATE_ROUND_S` still follows.
         """
         deletion = await find_deletion(self._table, name)
         if deletion is None or (deletion.had_late_round and deletion.stage == "deleted"):
@@ -170,11 +218,11 @@ class Deletions:
 
     @retry_on_conflict
     async def cancel(self, name: str, *, actor: str) -> None:
-        """Give up a deletion that has moved no data yet, and unlock the account. Raises DeletionRefused."""
+        """Restore a user or group whose data has been neither moved nor erased. Raises DeletionRefused."""
         deletion = await find_deletion(self._table, name)
         if deletion is None:
-            account = await self._accounts.get(name)
-            if account is None or not account.is_leaving:
+            owner = await find_owner(self._table, name)
+            if owner is None or not owner.is_leaving:
                 raise DeletionRefused(tr("{name} is not being deleted.", name=name))
         elif deletion.can_cancel:
             await self._remove(deletion)
@@ -184,8 +232,9 @@ class Deletions:
         await self._resume(name)
         await self._common.audit.record(actor, "cancel deletion", name)
         # This stops a check in progress. Its run may have locked the account again, which the next undoes.
-        await self._jobs.cancel(DELETION, name)
-        await self._jobs.schedule(DELETION, name, MARGIN_S)
+        kind = DELAYED_DELETION if deletion is None else _job_of(deletion)
+        await self._jobs.cancel(kind, name)
+        await self._jobs.schedule(kind, name, MARGIN_S)
 
     @retry_on_conflict
     async def release(self, name: str, *, actor: str) -> None:
@@ -196,11 +245,19 @@ class Deletions:
         deletion = await find_deletion(self._table, name)
         if deletion is None:
             raise DeletionRefused(tr("The name {name} is not reserved.", name=name))
+        if deletion.is_kept:
+            raise DeletionRefused(
+                tr(
+                    "The data of {name} is still kept. To release the name now, first erase the data under"
+                    " “Deleted users”, or with “penncloud user erase {name}”.",
+                    name=name,
+                )
+            )
         if deletion.finished is None:
             raise DeletionRefused(
                 tr("The name {name} can be released only after its data is gone.", name=name)
             )
-        await self._jobs.schedule(DELETION, name, MARGIN_S)
+        await self._jobs.schedule(_job_of(deletion), name, MARGIN_S)
         stage = "handing-over" if deletion.stage == "deleted" else deletion.stage
         await self._store(replace(deletion, stage=stage, releases_name=True))
         await self._common.audit.record(actor, "release name", name)
@@ -221,11 +278,13 @@ class Deletions:
         return [await self._with_problem(each) for each in found.values()]
 
     async def unfinished(self) -> list[Deletion]:
-        """Return the deletions whose data is not gone yet.
+        """Return the deletions whose data is not gone yet, including the kept ones.
 
         They are found through their jobs, which only they and recently finished deletions have.
         """
-        columns = [DELETIONS[name] async for name, _ in self._jobs.all(DELETION)]
+        kinds = DELETION, DELAYED_DELETION
+        names = {name for kind in kinds async for name, _ in self._jobs.all(kind)}
+        columns = [DELETIONS[name] for name in sorted(names)]
         found = [each for each in await self._row.get_many(columns) if each is not None]
         return [await self._with_problem(each) for each in found if each.stage != "deleted"]
 
@@ -246,17 +305,24 @@ class Deletions:
 
     # -- starting --------------------------------------------------------------------------------------
 
-    async def _start(self, name: str, heir: str, actor: str, *, is_group: bool) -> None:
-        await self._create(name, heir, actor, is_group=is_group)
+    async def _start(
+        self, name: str, heir: str, actor: str, *, is_group: bool, erase_now: bool
+    ) -> None:
+        await self._create(name, heir, actor, is_group=is_group, erase_now=erase_now)
         deletion = await find_deletion(self._table, name)
         if deletion is None or deletion.stage == "deleted":
             return
         if deletion.stage == "locking":
             await self._accounts.lock(name, heir)
+            if deletion.is_kept:
+                await self._keep(deletion)
             account = await self._accounts.get(name)
             if account is not None and account.is_admin:
                 await self._common.revocations.follow_lost_role(name)
-        await self.retry(name)
+        if erase_now:
+            await self.erase(name, actor=actor)
+        else:
+            await self.retry(name)
 
     async def _exists(self, name: str, heir: str, *, is_group: bool) -> bool:
         """Return whether this deletion has started. Raises DeletionRefused if it has another heir."""
@@ -266,7 +332,8 @@ class Deletions:
             and earlier.is_group == is_group
             and not await is_name_in_use(self._common, earlier)
         ):
-            if heir != earlier.heir and (heir or earlier.finished is None):
+            is_done = earlier.finished is not None or earlier.is_kept
+            if heir != earlier.heir and (heir or not is_done):
                 text = (
                     tr(
                         "Deleting {name} transfers its data to {heir}.",
@@ -283,7 +350,9 @@ class Deletions:
         return False
 
     @retry_on_conflict
-    async def _create(self, name: str, heir: str, actor: str, *, is_group: bool) -> None:
+    async def _create(
+        self, name: str, heir: str, actor: str, *, is_group: bool, erase_now: bool
+    ) -> None:
         """Store a deletion, unless it exists."""
         starts = await self._row.read(_STARTS)
         if await self._exists(name, heir, is_group=is_group):
@@ -298,6 +367,8 @@ class Deletions:
             environment.now(), actor, action, target, id=environment.entropy(4).hex()
         )
         deletion = Deletion(entry, name, heir, is_group=is_group, releases_name=is_address)
+        if not erase_now and not is_address:
+            deletion = replace(deletion, erase_at=entry.at + KEPT_S)
         if account is not None:
             deletion = replace(deletion, account_created=account.created)
         operations: list[SubOperation] = [
@@ -307,7 +378,7 @@ class Deletions:
         ]
         if account is not None and account.is_admin:
             operations.append(ADMINISTRATOR_DELETED.mark())
-        await self._jobs.schedule(DELETION, name, MARGIN_S)
+        await self._jobs.schedule(_job_of(deletion), name, MARGIN_S)
         await self._row.mutate(operations)
 
     async def _check(self, name: str, heir: str, *, is_group: bool) -> Account | None:
@@ -319,7 +390,7 @@ class Deletions:
             account = await get_account(self._table, name)
         deletions = {each.name: each for each in await self._row.values(DELETIONS)}
         for other in deletions.values():
-            if other.heir == name and other.stage != "deleted":
+            if other.heir == name and other.stage != "deleted" and not other.is_kept:
                 raise DeletionRefused(
                     tr(
                         "{name} is receiving the data of {other_name}.",
@@ -406,13 +477,19 @@ class Deletions:
     async def run(self, name: str) -> float | None:
         """Run the pending stages of deleting a user or group, and return when to run again, or None.
 
-        The next run is the late round, which deletes what requests in flight have written meanwhile.
+        The next run erases the kept data, or is the late round, which deletes what requests in flight have
+        written meanwhile.
         """
         while (deletion := await find_deletion(self._table, name)) is not None:
             # Conflict: an administrator has cancelled the deletion or released the name.
             with contextlib.suppress(Conflict):
                 if await is_name_in_use(self._common, deletion):
                     await self._remove(deletion)
+                elif deletion.is_kept and self._common.environment.now() < (deletion.erase_at or 0):
+                    await self._keep(deletion)
+                    return deletion.erase_at
+                elif deletion.is_kept:
+                    await self._store(replace(deletion, erase_at=0.0))
                 elif deletion.stage != "deleted":
                     await self._pass_stage(deletion)
                 elif deletion.had_late_round or deletion.finished is None:
@@ -424,20 +501,33 @@ class Deletions:
         await self._resume(name)
         return None
 
+    async def _keep(self, deletion: Deletion) -> None:
+        """End all access to an owner whose data is kept. A group needs its members until after a transfer."""
+        name = deletion.name
+        if deletion.is_group:
+            await self._common.groups.lock(name)
+        else:
+            await self._accounts.lock(name, await self._remaining_heir(deletion))
+            await self._common.people.try_to_follow(name)
+            if account := await self._accounts.get(name):
+                await self._common.revocations.follow_disabling(account)
+        await self._common.audit.finish(deletion.entry, "done")
+
     async def _resume(self, name: str) -> None:
-        """Unlock an account whose deletion was cancelled, and reschedule its background jobs.
+        """Unlock an owner whose deletion was cancelled, and reschedule its background jobs.
 
         The jobs may have dropped work during the lock.
         """
         await self._accounts.unlock(name)
+        await self._common.groups.unlock(name)
         if await find_owner(self._table, name):
+            await self._common.people.try_to_follow(name)
             for kind in self._jobs.owner_kinds:
                 await self._jobs.schedule(kind, name)
 
     async def _pass_stage(self, deletion: Deletion) -> None:
-        name, heir, features = deletion.name, deletion.heir, self._common.features
-        if deletion.finished is not None and await self._is_gone(heir):
-            heir = ""
+        name, features = deletion.name, self._common.features
+        heir = await self._remaining_heir(deletion)
         # Each time, so that no stage works on an enabled account or with an outdated new owner.
         await self._accounts.lock(name, heir)
         match deletion.stage:
@@ -461,6 +551,10 @@ class Deletions:
         if deletion.finished is None:
             await self._common.audit.finish(deletion.entry, "done")
         if deletion.releases_name:
+            # Otherwise the next owner of the name would get the mail of those kept accounts.
+            for other in await self._row.values(DELETIONS):
+                if other.is_kept and other.heir == deletion.name:
+                    await self._accounts.lock(other.name, "")
             await self._common.renaming.release(deletion.name)
             await self._remove(deletion, TAGS[deletion.name].put(deletion.entry.id))
         elif deletion.finished is None:
@@ -471,6 +565,14 @@ class Deletions:
             is_late = self._common.environment.now() >= deletion.finished + LATE_ROUND_S
             await self._store(replace(deletion, stage="deleted", had_late_round=is_late))
 
+    async def _remaining_heir(self, deletion: Deletion) -> str:
+        """Return a deletion's new owner, or "" if that one has been deleted since the transfer."""
+        if deletion.finished is None and deletion.stage != "deleting":
+            return deletion.heir
+        account = await self._accounts.get(deletion.name)
+        was_replaced = account is not None and account.is_leaving and not account.heir
+        return "" if was_replaced or await self._is_gone(deletion.heir) else deletion.heir
+
     async def _is_gone(self, heir: str) -> bool:
         account = await self._accounts.get(heir)
         if account is not None:
@@ -480,9 +582,9 @@ class Deletions:
     # -- cells -----------------------------------------------------------------------------------------
 
     async def _with_problem(self, deletion: Deletion) -> Deletion:
-        job = (
-            None if deletion.stage == "deleted" else await self._jobs.find(DELETION, deletion.name)
-        )
+        if deletion.stage == "deleted":
+            return deletion
+        job = await self._jobs.find(_job_of(deletion), deletion.name)
         return deletion if job is None else replace(deletion, problem=job.error)
 
     async def _store(self, deletion: Deletion) -> None:

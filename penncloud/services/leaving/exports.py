@@ -108,7 +108,7 @@ class Exports:
         if not await find_owner(self._common.table, name):
             raise NoSuchAccount(tr("There is no account {name}.", name=name))
         deletion = await find_deletion(self._common.table, name)
-        if deletion is not None and not deletion.can_cancel:
+        if deletion is not None and not deletion.can_cancel and not deletion.is_kept:
             raise NoSuchAccount(tr("The account {name} is being deleted.", name=name))
 
 

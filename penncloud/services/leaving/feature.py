@@ -10,7 +10,7 @@ from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.common import Common
 from penncloud.services.identity.rows import DELETION_ROW
 from penncloud.services.leaving.access_rules import ACCESS_RULES
-from penncloud.services.leaving.deletions import DELETION, Deletions
+from penncloud.services.leaving.deletions import DELAYED_DELETION, DELETION, Deletions
 from penncloud.services.leaving.exports import Exports
 from penncloud.services.leaving.legacy import TAG_NAMES, tag_released_names
 from penncloud.services.leaving.previews import Previews
@@ -31,4 +31,8 @@ class LeavingFeature(Feature):
         self.exports = Exports(common)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        return {DELETION: self.deletions.run, TAG_NAMES: partial(tag_released_names, self._common)}
+        return {
+            DELETION: self.deletions.run,
+            DELAYED_DELETION: self.deletions.run,
+            TAG_NAMES: partial(tag_released_names, self._common),
+        }

@@ -28,7 +28,9 @@ class Previews:
         match action.verb:
             case "delete":
                 await self._deletions.check(action.name, action.heir, is_group=action.is_group)
-                if await find_owner(common.table, action.name) is None:
+                deletion = await self._deletions.get(action.name)
+                is_kept = deletion is not None and deletion.is_kept
+                if is_kept or await find_owner(common.table, action.name) is None:
                     return Preview()  # Repeating a finished deletion is no error.
                 found += [each async for each in self._of_data(action)]
             case "disable":

@@ -9,7 +9,8 @@ from penncloud.services.base.consequences import Action
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.groups import NoSuchGroup, find_group
-from penncloud.services.leaving.deletions import DeletionRefused
+from penncloud.services.identity.rows import Deletion
+from penncloud.services.leaving.deletions import KEPT_DAYS, DeletionRefused
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
@@ -20,6 +21,7 @@ _DONE: Final = {
     "start": tr("The deletion has started. It continues if you leave this page."),
     "retry": tr("Trying again."),
     "cancel": tr("Deletion canceled."),
+    "erase": tr("The data is being erased."),
     "release": tr("Name released."),
 }
 
@@ -42,6 +44,7 @@ class DeletionPages(AdminPages):
             deletions=deletions,
             next=page[PER_PAGE - 1].name if len(page) > PER_PAGE else "",
             inheritance=service.inheritance(),
+            kept_days=KEPT_DAYS,
         )
 
     async def confirm(
@@ -49,6 +52,8 @@ class DeletionPages(AdminPages):
     ) -> bytes:
         """Show the confirmation page that explains what deleting a user or group will do."""
         cloud, name = self._cloud, self._user_name(name)
+        if (deletion := await cloud.deletions.get(name)) and deletion.is_kept:
+            return await self._confirm_erasure(request, deletion, problem)
         is_group = await self._is_group(request, name)
         if not is_group and not await cloud.accounts.exists(name):
             raise WebError(404, tr("There is no account {name}.", name=name))
@@ -63,9 +68,25 @@ class DeletionPages(AdminPages):
             is_group=is_group,
             usage=usage,
             heir=heir,
+            erase_now=request.method == b"POST" and bool(request.form().text("erase_now", "")),
+            kept_days=KEPT_DAYS,
             is_only_address=is_group and not await cloud.deletions.has_data(name),
             inheritance=cloud.deletions.inheritance(),
             **await self._preview(request, action),
+        )
+
+    async def _confirm_erasure(
+        self, request: WebRequest, deletion: Deletion, problem: str
+    ) -> bytes:
+        inheritance = self._cloud.deletions.inheritance()
+        return self._page(
+            request,
+            "erase_owner",
+            problem,
+            name=self._cloud.renamed.username(deletion.name),
+            erased=inheritance.deleted
+            if deletion.heir
+            else inheritance.given + inheritance.deleted,
         )
 
     async def start(self, request: WebRequest, name: str) -> bytes:
@@ -73,17 +94,15 @@ class DeletionPages(AdminPages):
         typed_heir = form.text("heir", "")
         heir = self._user_name(typed_heir)
         try:
-            if self._user_name(form.text("confirm", "")) != name:
-                raise DeletionRefused(
-                    tr("Type the name {name} to confirm.", name=self._cloud.renamed.username(name))
-                )
+            self._check_confirmed(request, name)
             if typed_heir.strip() and not heir:
                 raise DeletionRefused(
                     tr("“{name}” is not the name of a user or group.", name=typed_heir)
                 )
             deletions, is_group = self._cloud.deletions, await self._is_group(request, name)
             start = deletions.start_group if is_group else deletions.start
-            await start(name, heir, actor=request.login.name)
+            erase_now = bool(form.text("erase_now", ""))
+            await start(name, heir, actor=request.login.name, erase_now=erase_now)
         except (DeletionRefused, NoSuchAccount, NoSuchGroup) as error:
             return await self.confirm(request, name, sentence(error), typed_heir)
         return see_other(request, "/admin/deletions?done=start")
@@ -96,13 +115,24 @@ class DeletionPages(AdminPages):
                     await deletions.retry(name, actor=actor)
                 case "cancel":
                     await deletions.cancel(name, actor=actor)
+                case "erase":
+                    self._check_confirmed(request, name)
+                    await deletions.erase(name, actor=actor)
                 case "release":
                     await deletions.release(name, actor=actor)
                 case _:
                     raise WebError(404, tr("There is no page at this URL."))
         except DeletionRefused as error:
+            if action == "erase" and (deletion := await deletions.get(name)) and deletion.is_kept:
+                return await self._confirm_erasure(request, deletion, sentence(error))
             return await self.show(request, sentence(error))
         return see_other(request, f"/admin/deletions?done={action}")
+
+    def _check_confirmed(self, request: WebRequest, name: str) -> None:
+        if self._user_name(request.form().text("confirm", "")) != name:
+            raise DeletionRefused(
+                tr("Type the name {name} to confirm.", name=self._cloud.renamed.username(name))
+            )
 
     async def _is_group(self, request: WebRequest, name: str) -> bool:
         if name == request.login.name:

@@ -10,7 +10,7 @@ from msgspec import UNSET, Meta, UnsetType
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.administration import OwnGroups, UserGroup, public_group
-from penncloud.services.identity.groups import BadGroup, GroupFull, NoSuchGroup
+from penncloud.services.identity.groups import BadGroup, GroupFull, NoSuchGroup, find_group
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, GROUPS_SCOPE
 from penncloud.services.identity.rows import Group
 from penncloud.services.identity.user_names import bare_address
@@ -60,9 +60,11 @@ class GroupDeletion(Body, frozen=True):
     """Options for deleting a group.
 
     `transfer_to` is the user or group that receives its data; with null, the data is deleted.
+    Deleted data is kept for 14 days, unless `erase_now` is true.
     """
 
     transfer_to: Name | None
+    erase_now: bool = False
 
 
 class GroupChange(Body, frozen=True):
@@ -180,14 +182,19 @@ async def delete_group_with_data(call: Call, name: Name, body: GroupDeletion) ->
     heir = "" if body.transfer_to is None else call.name(body.transfer_to)
     if body.transfer_to is not None and not heir:
         raise DeletionRefused("transfer_to has no name.")
-    await call.cloud.deletions.start_group(call.name(name), heir, actor=call.user)
+    await call.cloud.deletions.start_group(
+        call.name(name), heir, actor=call.user, erase_now=body.erase_now
+    )
     return await get_deletion(call, name)
 
 
 @api.route("GET", "/groups/{name}/export", _NO_SUCH_GROUP)
 async def export_group(call: Call, name: Name) -> Download:
     """Download the team folder and the mail of a group as a zip file."""
-    name = (await call.cloud.groups.get(call.name(name))).name
+    name = call.name(name)
+    # Unlike `Groups.get`, this also finds a deleted group whose data is kept.
+    if await find_group(call.cloud.table, name) is None:
+        raise NoSuchGroup(f"There is no group {name}.")
     return Download(f"penncloud-{name}.zip", call.cloud.exports.zip(name, actor=call.user))
 
 

@@ -104,7 +104,8 @@ class LeavingCommandTests(SynchronousTestCase):
             raise ValueError("a damaged cell")
 
         self.patch(FormsFeature, "consequences", of_damaged_cell)
-        for line in ("group remove team leavy", "user disable leavy", "user delete leavy --yes"):
+        delete = "user delete leavy --yes --erase-now"
+        for line in ("group remove team leavy", "user disable leavy", delete):
             self.assertIn("cannot be listed: a damaged cell", self.command(0, *line.split()))
         self.assertFalse(self.exists("leavy"))
 
@@ -167,7 +168,11 @@ class LeavingCommandTests(SynchronousTestCase):
         self.patch(sys, "stdin", Terminal("y\nleavy\n"))
         self.assertIn("nothing was deleted", self.command(1, "user", "delete", "leavy"))
         self.assertTrue(self.exists("leavy"))
-        self.command(0, "user", "delete", "leavy")
+        self.assertIn("leavy --cancel", self.command(0, "user", "delete", "leavy"))
+        self.patch(sys, "stdin", Terminal("y\nleavy\n"))
+        self.assertRegex(self.command(1, "user", "erase", "leavy"), "Will be deleted: files.*mail")
+        self.assertTrue(self.exists("leavy"))
+        self.command(0, "user", "erase", "leavy")
         self.assertFalse(self.exists("leavy"))
 
     def test_what_the_heir_gets_is_told_before_and_afterwards(self):
@@ -200,6 +205,9 @@ class LeavingCommandTests(SynchronousTestCase):
         self.command(0, "user", "delete", "leavy", "--yes", "--transfer-to", "Heir")
         self.assertEqual(self.world.run(self.world.names("heir")), ["leavy"])
         self.assertRegex(self.command(0, "user", "deletions"), r"leavy +\S+ +heir +deleted")
+        self.assertIn("user erase leavy", self.command(1, "user", "release", "leavy"))
+        self.assertIn("--yes", self.command(2, "user", "erase", "leavy"))
+        self.command(0, "user", "erase", "leavy", "--yes")
         self.command(0, "user", "release", "leavy")
         self.assertIn("not reserved", self.command(1, "user", "release", "leavy"))
 

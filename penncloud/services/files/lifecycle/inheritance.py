@@ -11,6 +11,9 @@ mutation puts the folder into the heir's root.
 
 For a group, its team folder takes the place of the root, as the source and as the target.
 
+The leaver's row can be kept for weeks, while the heir deletes blobs. So the copied entries are then dropped
+from it, and only the trash remains for exports and backups.
+
 A deletion removes the cells that lead to something only after that thing, so it can go on after a crash.
 What the owner has put into the folders of others belongs to them, and stays.
 """
@@ -39,7 +42,14 @@ from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.legacy import count_folder_sizes
 from penncloud.services.files.shares.shares import unmount
-from penncloud.services.files.tree.cells import MAX_DEPTH, new_id, put_entry, put_new_folder
+from penncloud.services.files.tree.cells import (
+    MAX_DEPTH,
+    VERSIONS,
+    delete_entry,
+    new_id,
+    put_entry,
+    put_new_folder,
+)
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, FileVersion, Folder
 from penncloud.services.files.tree.folder_sizes import put_counter
 from penncloud.services.files.tree.index import MAX_INDEX_CELLS
@@ -135,12 +145,33 @@ async def hand_over(trees: Trees, owner: str, heir_name: str) -> None:
         await count_folder_sizes(source)
         heir = Heir(heir_name, new_id(trees.environment))
         await source.writable_row().put_if_version(HEIR, 0, heir)
+    top_id = await top_folder_id(source)
     if not heir.is_complete:
-        top_id = await top_folder_id(source)
         await _Copy(source, top_id, target, heir.folder_id).complete(OwnedDocuments(trees, owner))
         await trees.shares(owner).hand_over(heir_name, {top_id: heir.folder_id})
         complete = msgspec.structs.replace(heir, is_complete=True)
         await source.writable_row().mutate([HEIR.if_value(heir), HEIR.put(complete)])
+    await trees.shares(owner).delete_all()
+    await _drop_contents(source, top_id)
+
+
+async def _drop_contents(tree: Tree[Edit], folder_id: str) -> None:
+    """Delete the cells of the transferred entries below a folder, but not their blobs."""
+    row = tree.writable_row()
+    cursor = None
+    while True:
+        listing = await tree.list(folder_id, cursor, _COPIED_AT_ONCE)
+        operations: list[SubOperation] = []
+        for entry in (each for each in listing.entries if not each.owner):
+            if entry.is_folder:
+                await _drop_contents(tree, entry.id)
+            elif entry.has_versions:
+                await row.delete_all(VERSIONS.under(entry.id))
+            operations += delete_entry(entry)
+        if operations:
+            await row.mutate(operations)
+        if (cursor := listing.cursor) is None:
+            return
 
 
 async def _chosen_heir(tree: Tree[Read], name: str) -> Heir | None:
