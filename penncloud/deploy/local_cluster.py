@@ -63,7 +63,7 @@ from penncloud.deploy.data_directory.topology import (
 from penncloud.deploy.dns.duty import DnsDuty
 from penncloud.deploy.floating.duty import FloatingDuty
 from penncloud.deploy.floor import check_other_machines
-from penncloud.platform.addresses import LOOPBACK, local_address
+from penncloud.platform.addresses import local_address
 from penncloud.platform.capacity import usable_memory_bytes
 from penncloud.platform.children.supervisor import Launch, SupervisedProcess
 from penncloud.platform.config import (
@@ -90,8 +90,7 @@ from penncloud.store.table import Table, Unavailable
 # A server that exits this often before it listens once will not start.
 MAX_FAILED_STARTS: Final = 3
 # Other clouds may have machines of a release without this key.
-NEW_CLOUD_SETTINGS: Final = (Setting("smtp", "trusted_networks", list(LOOPBACK)),)
-_FIRST_START_KEYS: Final = ("admin_name", "admin_password", "trusted_networks")
+_FIRST_START_KEYS: Final = ("admin_name", "admin_password")
 # The options that are checked only by starting. Each depends on the others.
 _ADDRESS_OPTIONS: Final = ("host", "advertise", "tls")
 _POLL_S: Final = 0.2
@@ -183,8 +182,6 @@ class LocalCluster:
         convert_unused_workers(layout, usable_memory_bytes())
         present = read_topology(layout)
         self._is_new = present is None
-        if self._is_new:
-            settings = [*NEW_CLOUD_SETTINGS, *settings]
         if present is not None and not present.is_alone:
             present, settings = _with_given_coordinators(present, settings)
         changes = {each.key: each.value for each in settings if each.section == "store"}
@@ -322,7 +319,6 @@ class LocalCluster:
         """Undo the settings of this start, because a value that a server refuses would fail each later one.
 
         The servers and their ports, the store and the first administrator stay: they may have data by now.
-        So do the trusted networks of a new cloud, because no later start sets them.
         """
         kept = [
             each

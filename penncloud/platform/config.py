@@ -13,7 +13,7 @@ from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin
 
 import msgspec
 
-from penncloud.platform.addresses import PRIVATE, Networks, internal_host, parse_ip
+from penncloud.platform.addresses import LOOPBACK, Networks, internal_host, parse_ip
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.legacy import check_secret_file, replace_old_keys
 from penncloud.platform.text.msgspec_texts import explained, in_words
@@ -221,8 +221,7 @@ class Smtp(Role, frozen=True, kw_only=True):
     smart_host_password: str = ""
     old_server: str = ""
     address_literals: bool = False
-    # The default is for clouds of earlier releases. A new cloud gets the key with a safe value.
-    trusted_networks: list[str] = msgspec.field(default_factory=lambda: [PRIVATE])
+    trusted_networks: list[str] = msgspec.field(default_factory=lambda: list(LOOPBACK))
     private_mx_networks: list[str] = msgspec.field(default_factory=list)
     relay_tls: Literal["opportunistic", "off"] = "opportunistic"
     mta_sts_ignored: list[str] = msgspec.field(default_factory=list)

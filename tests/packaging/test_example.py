@@ -9,7 +9,6 @@ from pathlib import Path
 import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.addresses import LOOPBACK
 from penncloud.platform.config import SECTIONS, read_file, section
 
 EXAMPLE = Path(__file__).parent.parent.parent / "etc" / "penncloud.example.toml"
@@ -27,8 +26,7 @@ class ExampleTests(SynchronousTestCase):
             keys = {field.name for field in msgspec.structs.fields(kind)}
             keys -= {"store"}  # a section of its own
             self.assertEqual(set(document[name]), keys, name)
-            written = {"trusted_networks": list(LOOPBACK)} if name == "smtp" else {}
-            self.assertEqual(section(kind, document[name], name), kind(**written), name)
+            self.assertEqual(section(kind, document[name], name), kind(), name)
 
     def test_is_accepted(self) -> None:
         """Every role accepts the unchanged example file."""

@@ -121,20 +121,6 @@ class SingleTests(SynchronousTestCase):
         cluster.start()
         User(cluster.url, "admin", timeout_s=PATIENCE_S).log_in("correct horse")
 
-    def test_only_a_new_cloud_gets_trusted_networks(self) -> None:
-        """One without the key keeps its files, and `doctor` warns without failing."""
-        cluster = self.create_cluster()
-        path, line = (
-            cluster.layout.configuration("smtp-1"),
-            'trusted_networks = ["127.0.0.0/8", "::1"]',
-        )
-        self.assertIn(line, path.read_text())
-        cluster.stop()
-        path.write_text(path.read_text().replace(line, ""))
-        cluster.start()
-        self.assertIn(b"trusted_networks", cluster.penncloud("doctor").stdout)
-        self.assertNotIn("trusted_networks", path.read_text())
-
     @second_tier
     def test_password_for_an_existing_cloud(self) -> None:
         """A given password replaces only the default password. `doctor` warns of the default."""

@@ -36,7 +36,6 @@ from penncloud.deploy.data_directory.topology import (
     is_port_free,
     plan_topology,
 )
-from penncloud.deploy.local_cluster import NEW_CLOUD_SETTINGS
 from penncloud.platform import container
 from penncloud.platform.addresses import is_loopback, is_wildcard, normal_host
 from penncloud.platform.children.commands import child_environment, python_command
@@ -190,7 +189,7 @@ class NewCloud:
         options = Options(domain=self._domain, single=self._is_single, **self._first_ports)
         topology = plan_topology(options, None, is_port_free)
         given = [parse_setting(text) for text in self._settings]
-        write_configuration(self._layout, topology, [*NEW_CLOUD_SETTINGS, *given])
+        write_configuration(self._layout, topology, given)
         self._apply_saved_settings()
         # They take precedence, and some of them decide which files are written.
         write_configuration(self._layout, read_topology(self._layout) or topology, given)
@@ -201,8 +200,6 @@ class NewCloud:
         before = shared.read_local(layout).values
         changes = shared.differences({}, setup.cloud.values) | self._other_ports
         changes.pop(shared.DOMAIN, None)  # It is set already.
-        if setup != SavedSetup():  # The saved cloud may lack this key, which a new one has.
-            changes.setdefault("smtp.trusted_networks", None)
         shared.begin_trial(layout, changes, setup.cloud.paths)
         # With the earlier values as the agreed ones, the next start gives the changes to the coordinators.
         shared.agree(layout, before)

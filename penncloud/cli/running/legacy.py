@@ -93,10 +93,6 @@ async def _has_backup_plan(facts: _Facts) -> bool:
     return plan is not None
 
 
-async def _trusts_private_networks(facts: _Facts) -> bool:
-    return not any("trusted_networks" in each.get("smtp", {}) for each in facts.documents)
-
-
 @frozen
 class _Note:
     """An instruction for the administrator, shown when upgrading from `release` or earlier."""
@@ -110,9 +106,10 @@ class _Note:
 _NOTES: Final = (
     _Note("0.3", _always, f"Follow the steps in {_PAGE}#from-version-03.", is_before=True),
     _Note(
-        "0.4",
-        _trusts_private_networks,
-        "Set `smtp.trusted_networks`. Until then, mail from private addresses is not checked.",
+        "0.8",
+        _always,
+        "Mail from private addresses and from this machine is now checked for forged senders. List your"
+        " own devices in `smtp.trusted_networks`, and this machine as 127.0.0.1.",
     ),
     _Note(
         "0.4",

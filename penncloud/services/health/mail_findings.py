@@ -85,8 +85,8 @@ def check_trust(reports: Sequence[ServerReport], now: float) -> list[Finding]:
                 addresses=clients,
             )
         advice = tr(
-            "when all machines are upgraded, name only your own servers in `trusted_networks` in "
-            "[smtp]: `penncloud settings --set smtp.trusted_networks=127.0.0.0/8,::1`"
+            "name only your own servers and devices in `trusted_networks` in [smtp], or none: "
+            "`penncloud settings --set smtp.trusted_networks=`"
         )
         return [Finding("warn", INCOMING, text, advice, "trusted-networks")]
     if not clients:
@@ -128,9 +128,9 @@ async def check_spam_filter(reactor: Any, smtp: Smtp) -> list[Finding]:
         port = url.port or (443 if url.scheme == "https" else 80)
         if await can_connect(reactor, url.hostname or "", port, _CONNECT_TIMEOUT_S):
             return [Finding("ok", _SPAM, tr("rspamd answers at {url}", url=smtp.rspamd))]
-    text = tr("rspamd does not answer at {url}, so mail is delivered unchecked", url=smtp.rspamd)
+    text = tr("rspamd does not answer at {url}, so mail is deferred", url=smtp.rspamd)
     advice = tr("start rspamd, or correct `rspamd` in [smtp]")
-    return [Finding("warn", _SPAM, text, advice, "rspamd")]
+    return [Finding("bad", _SPAM, text, advice, "rspamd")]
 
 
 async def check_old_server(reactor: Any, server: str) -> Finding:

@@ -188,8 +188,8 @@ class MailTests(TestCase):
         self.assertEqual([each.level for each in await check_spam_filter(reactor, smtp)], ["ok"])
         await port.stopListening()
         [finding] = await check_spam_filter(reactor, smtp)
-        self.assertEqual(finding.level, "warn")
-        self.assertIn("mail is delivered unchecked", finding.text)
+        self.assertEqual(finding.level, "bad")
+        self.assertIn("mail is deferred", finding.text)
         self.assertEqual(await check_spam_filter(reactor, Smtp()), [])
 
 
