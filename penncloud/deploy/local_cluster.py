@@ -70,6 +70,7 @@ from penncloud.platform.config import (
     Agent,
     Cluster,
     Http,
+    Lb,
     Store,
     cluster_section,
     parse_address,
@@ -78,6 +79,7 @@ from penncloud.platform.config import (
 )
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.exposure import is_private
 from penncloud.platform.http.request_url import request_url
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.rpc.endpoints import address_text, can_connect, client_endpoint
@@ -304,6 +306,16 @@ class LocalCluster:
             return ""
         self._discard_settings()
         raise NotReady(self._explain(timeout_s))
+
+    @property
+    def is_private(self) -> bool:
+        """Whether the configuration keeps the cloud to this machine. Raises ConfigurationError."""
+        cluster = read_cluster(self._layout)
+        for role, kind in (("lb", Lb), ("http", Http)):
+            keys = read_file(str(self._layout.first_configuration(role))).get(role, {})
+            if not is_private(cluster, section(kind, keys, f"[{role}]")):
+                return False
+        return True
 
     async def _has_login_page(self) -> bool:
         topology = self.agent.topology

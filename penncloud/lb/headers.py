@@ -8,24 +8,24 @@ the balancer sends in `PROXY_TOKEN_HEADER`.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Final
 
 from attrs import frozen
 
-from penncloud.platform.addresses import is_loopback, parse_forwarded_ip, parse_ip, parse_network
+from penncloud.platform.addresses import parse_forwarded_ip, parse_ip, parse_network
 from penncloud.platform.cache import memoized
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.http.direct_http import Client
 from penncloud.platform.http.http_head import Fields, Head
 from penncloud.platform.http.public_address import (
-    FROM_OUTSIDE,
+    EXPOSED,
     NAMES_CLIENT,
     RELAY_HEADER,
     RELAYED,
     SAYS_HTTPS,
     UNENCRYPTED_HOP,
+    shows_proxy,
 )
 from penncloud.rpc.registration import BALANCER_HOST_HEADER, PROXY_TOKEN_HEADER
 
@@ -59,10 +59,6 @@ _REPLACED: Final = frozenset(
 )
 # `Connection` can name any header as hop-by-hop. A client must not remove these on the way.
 _ALWAYS_FORWARDED: Final = frozenset((b"host", b"cookie", b"authorization", b"x-csrf-token"))
-_SIGNS_OF_PROXY: Final = frozenset(
-    (b"Forwarded", b"X-Forwarded-For", b"X-Forwarded-Host", b"X-Forwarded-Proto", b"X-Real-Ip")
-)
-_FOR_PARAMETER: Final = re.compile(r"(?:^|;)for=([^;]*)", re.IGNORECASE)
 
 Header = tuple[bytes, bytes]
 
@@ -110,32 +106,28 @@ def _says_https(fields: Fields) -> bool:
     return fields.get(b"X-Forwarded-Proto", [b""])[0].partition(b",")[0].strip().lower() == b"https"
 
 
-def _names_other_machine(fields: Fields) -> bool:
-    named = [*_elements(fields, b"X-Forwarded-For"), *_elements(fields, b"X-Real-Ip")]
-    for element in _elements(fields, b"Forwarded"):
-        named += _FOR_PARAMETER.findall(element)
-    return not all(is_loopback(str(parse_forwarded_ip(each) or each)) for each in named)
-
-
 def _elements(fields: Fields, name: bytes) -> list[str]:
     """Return the non-empty elements of a comma-separated header, over all its lines (RFC 9110, 5.6.1)."""
     return b",".join(fields.get(name, ())).decode("latin-1").replace(",", " ").split()
 
 
-def mark_relayed(head: Head, peer: Client, trusted: TrustedProxies) -> None:
-    """Set `RELAY_HEADER` if a request seems to come through a proxy, and remove it otherwise."""
+def mark_relayed(
+    head: Head, peer: Client, trusted: TrustedProxies, *, is_private: bool = True
+) -> None:
+    """Replace `RELAY_HEADER` with what the balancer knows about a request's way to it."""
     fields = head.fields
     fields.pop(RELAY_HEADER, None)
-    # By default, nginx adds no header, but speaks HTTP/1.0.
-    if head.version == b"HTTP/1.0" or not _SIGNS_OF_PROXY.isdisjoint(fields):
-        words = {
+    words = [] if is_private else [EXPOSED]
+    if shows_proxy(head):
+        facts = {
             RELAYED: True,
             UNENCRYPTED_HOP: not peer.is_secure,
-            FROM_OUTSIDE: _names_other_machine(fields),
             SAYS_HTTPS: _says_https(fields),
             NAMES_CLIENT: b"X-Forwarded-For" in fields and peer.address in trusted,
         }
-        fields[RELAY_HEADER] = [b" ".join(word for word, holds in words.items() if holds)]
+        words += [word for word, holds in facts.items() if holds]
+    if words:
+        fields[RELAY_HEADER] = [b" ".join(words)]
 
 
 def request_headers(

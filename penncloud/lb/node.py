@@ -54,7 +54,7 @@ class LbNode:
         self._mail = MailBalancer(environment, role, registry, cluster.machine)
         self._web = WebFront(
             environment,
-            cluster.machine,
+            cluster,
             registry,
             max_clients=environment.max_clients // (2 if self._mail.is_enabled else 1),
             redirects=role.mode != "proxy",

@@ -163,6 +163,7 @@ class Proxy:
     trusted_proxies: TrustedProxies
     connections: FrontendConnections
     clients: Sized
+    is_private: bool
     # The id of the frontend of each WebSocket.
     websockets: dict[ClientChannel, str] = field(factory=dict)
 

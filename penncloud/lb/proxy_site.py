@@ -45,7 +45,8 @@ class ProxySite(ClientSite):
     def create_request(self, channel: ClientChannel, head: Head) -> ClientRequest:
         if self._is_last_request() and not asks_for_websocket(head.fields):
             channel.persistent = False
-        mark_relayed(head, Client(channel.address, channel.isSecure()), self.proxy.trusted_proxies)
+        peer = Client(channel.address, channel.isSecure())
+        mark_relayed(head, peer, self.proxy.trusted_proxies, is_private=self.proxy.is_private)
         frontend = self._choose(head)
         neighbour = None if frontend is None else self._neighbour(frontend)
         if frontend is None or neighbour is None or neighbour.is_for_other_worker(head):

@@ -12,9 +12,10 @@ from penncloud.lb.proxy import Proxy
 from penncloud.lb.proxy_site import ProxySite
 from penncloud.lb.rotation import Frontends
 from penncloud.lb.site import Balancer
-from penncloud.platform.config import Lb
+from penncloud.platform.config import Cluster, Lb
 from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
+from penncloud.platform.exposure import is_private
 from penncloud.platform.http.http_server import ClientChannel
 from penncloud.platform.monitoring.saturation import report_connections
 from penncloud.store.client.directory import NodeInfo
@@ -29,14 +30,15 @@ class WebFront:
     def __init__(
         self,
         environment: Environment,
-        machine: str,
+        cluster: Cluster,
         registry: CollectorRegistry,
         *,
         max_clients: int,
         redirects: bool = False,
     ) -> None:
         self._environment = environment
-        self._machine = machine
+        self._cluster = cluster
+        self._machine = machine = cluster.machine
         self.frontends = Frontends(environment.reactor, machine)
         self.clients = ConnectionTable[ClientChannel](min(max_clients, MAX_CONNECTIONS))
         report_connections(registry, "web", self.clients.usage)
@@ -56,6 +58,7 @@ class WebFront:
             trusted_proxies=TrustedProxies(role.trusted_proxies),
             connections=self._connections,
             clients=self.clients,
+            is_private=is_private(self._cluster, role),
             websockets=self._websockets,
         )
         return ProxySite(proxy, self.clients, is_last_request)

@@ -117,9 +117,7 @@ class WorkerFront:
         self._directory = directory
         self._read_certificate = read_certificate
         self._on_ready = on_ready
-        self._front = WebFront(
-            environment, cluster.machine, registry, max_clients=environment.max_clients
-        )
+        self._front = WebFront(environment, cluster, registry, max_clients=environment.max_clients)
         self._receiver = ConnectionReceiver(reactor, inbox, self._serve)
         self._lost_machines = LostMachines(reactor, cluster.machine, self._front.disconnect_machine)
         self._isolation = IsolationGuard(reactor, cluster, directory, self._set_refusing)

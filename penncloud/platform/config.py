@@ -178,7 +178,7 @@ class Http(Role, frozen=True, kw_only=True):
     max_upload_bytes: int = 20 * 1024**3
     max_recipients_per_day: int = 500
     host_names: list[str] = msgspec.field(default_factory=list)
-    sign_up: Literal["open", "invitation", "closed"] = "open"
+    sign_up: Literal["auto", "open", "invitation", "closed"] = "auto"
     private_push_networks: list[str] = msgspec.field(default_factory=list)
     private_calendar_networks: list[str] = msgspec.field(default_factory=list)
     admin_name: str = "admin"

@@ -23,6 +23,7 @@ from penncloud.platform.config import (
     section,
 )
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.exposure import is_private
 from penncloud.platform.legacy import OLD_KEYS, include_mail_config
 from penncloud.platform.process import choose_reactor
 from penncloud.platform.text.toml_files import warn
@@ -90,6 +91,11 @@ class RoleOptions(usage.Options):
     def other_section(self, name: str) -> Any:
         """Return another server type's section of the configuration file, with defaults filled in."""
         return section(SECTIONS[name], self._document().get(name, {}), f"[{name}]")
+
+    def is_private(self) -> bool:
+        """Return whether the cloud is private according to this server and the web servers in its file."""
+        roles = (self.role, self.other_section("http"), self.other_section("lb"))
+        return all(is_private(self.cluster, each) for each in roles)
 
     def _document(self) -> dict[str, Any]:
         """Return the configuration file's sections, overridden by the command-line options."""

@@ -110,6 +110,7 @@ def _standby_mail_server(
         registry,
         waits_for_port=True,
     )
+    node.cloud.authenticator.is_private = options.is_private()
     return [node]
 
 

@@ -22,6 +22,7 @@ def create_server(options: RoleOptions) -> RoleServer:
         directory = connect_directory(environment, cluster, table)
         role = cast(Imap, options.role)
         node = ImapNode(environment, cluster, role, table, server.registry, directory=directory)
+        node.cloud.authenticator.is_private = options.is_private()
         return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail)]
 
     return RoleServer(options, build)

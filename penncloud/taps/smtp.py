@@ -28,6 +28,7 @@ def create_server(options: RoleOptions) -> RoleServer:
             directory=connect_directory(environment, cluster, table),
             waits_for_port=options.other_section("http").smtp_standby,
         )
+        node.cloud.authenticator.is_private = options.is_private()
         return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail)]
 
     return RoleServer(options, build)

@@ -16,12 +16,12 @@ from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
-from penncloud.platform.addresses import is_loopback
 from penncloud.platform.children.scratch import remove_abandoned
-from penncloud.platform.config import Cluster, Http, Role, parse_address
+from penncloud.platform.config import Cluster, Http, Role
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.exposure import is_loopback_only, is_private
 from penncloud.platform.http.outside_http import Outside
 from penncloud.platform.monitoring.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
@@ -30,6 +30,7 @@ from penncloud.services.cluster.certificates import LocalCertificateReader
 from penncloud.services.health.machines import MachinePoll
 from penncloud.services.health.watch import WATCH
 from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
+from penncloud.services.identity.logins.published_passwords import mark_demo_users
 from penncloud.services.identity.passwords import DEFAULT_PASSWORD, BadPassword
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.client.directory import ServerRegistration
@@ -174,6 +175,8 @@ class HttpNode:
             await _when_available(self._environment, self.cloud.finalization.notice_rollback)
         await _when_available(self._environment, self.cloud.set_up_if_new)
         await ensure_admin(self.cloud.accounts, self._environment, self._cluster, self._role)
+        if not self.cloud.is_private:
+            await _when_available(self._environment, lambda: mark_demo_users(self.cloud.accounts))
         # Jobs have to know which features are off.
         self.cloud.settings.follow()
         await self.cloud.settings.refresh()
@@ -201,12 +204,6 @@ class HttpNode:
         self._server.use_coordinators(addresses)
 
 
-def is_loopback_only(cluster: Cluster, role: Http) -> bool:
-    """Return whether other machines cannot reach this cluster."""
-    hosts = [parse_address(address)[0] for address in cluster.coordinators]
-    return all(map(is_loopback, [*hosts, role.host, role.advertise or role.host]))
-
-
 async def ensure_admin(
     accounts: Accounts, environment: Environment, cluster: Cluster, role: Http
 ) -> None:
@@ -223,9 +220,8 @@ async def ensure_admin(
         if await accounts.needs_first_administrator(role.admin_name):
             await _create_admin(accounts, cluster, role)
         elif role.admin_password and await accounts.has_default_password(role.admin_name):
-            is_local = is_loopback_only(cluster, role)
             await accounts.set_password(
-                role.admin_name, role.admin_password, may_be_common=is_local
+                role.admin_name, role.admin_password, may_be_common=is_private(cluster, role)
             )
 
     try:
@@ -262,7 +258,7 @@ async def _create_admin(accounts: Accounts, cluster: Cluster, role: Http) -> Non
             role.admin_password or DEFAULT_PASSWORD,
             reserved_names=True,
             default_password=not role.admin_password,
-            may_be_common=is_loopback_only(cluster, role),
+            may_be_common=is_private(cluster, role),
             administrator=role.admin_name != ADMIN,  # `admin` always is one
         )
     except NameTaken:

@@ -229,6 +229,7 @@ class SiteServer:
             ),
             registry,
             public_address=public,
+            is_private=cloud.is_private,
             slow_s=role.slow_s,
             proxy_token=proxy_token,
         )

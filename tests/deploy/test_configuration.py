@@ -89,7 +89,7 @@ class ConfigurationTests(SynchronousTestCase):
         self.assertEqual(http["submission_url"], "submission://localhost:8587")
 
     def test_invalid_choice(self) -> None:
-        with self.assertRaisesRegex(ConfigurationError, "one of: open, invitation, closed"):
+        with self.assertRaisesRegex(ConfigurationError, "one of: auto, open, invitation, closed"):
             parse_setting("http.sign_up=invite")
 
     def test_single_with_the_data_of_a_cluster(self) -> None:

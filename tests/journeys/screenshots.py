@@ -314,8 +314,7 @@ def main() -> None:
         root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penncloud-")))
         name_server = Bind(SimpleNamespace(mktemp=lambda: root / "dns", addCleanup=stack.callback))
         resolver = f"--set=smtp.resolver={name_server.provider.server}"
-        names = f"--domain={_DOMAIN}", f'--set=http.host_names=["{_DOMAIN}"]'
-        cluster = VisitedCluster(str(root / "data"), ("--demo", *names, resolver))
+        cluster = VisitedCluster(str(root / "data"), ("--demo", f"--domain={_DOMAIN}", resolver))
         stack.callback(cluster.kill_all)
         cluster.start()
         # Otherwise, a banner asks to change the default password.
@@ -329,6 +328,8 @@ def main() -> None:
             review.take_components()
         else:
             ManualPictures(_log_in(cluster, browser, PEOPLE[0]), target).take_user_pages()
+            # With a public name, the demo's users can no longer log in.
+            cluster.penncloud("settings", f"--set=http.host_names={_DOMAIN}")
             console = ManualPictures(_log_in(cluster, browser, "admin"), target)
             console.take_admin_pages(name_server, root / "backups")
 

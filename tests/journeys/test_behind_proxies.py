@@ -45,7 +45,11 @@ class ProxyJourney(DocumentJourney, ChatCase):
         require("nginx", "caddy", "nextcloudcmd")
         self.port = free_ports(1)
         self.url = f"https://localhost:{self.port}"
-        settings = f"--set=http.lb_url={self.url.upper()}", "--set=lb.trusted_proxies=127.0.0.1"
+        settings = (
+            f"--set=http.lb_url={self.url.upper()}",
+            "--set=lb.trusted_proxies=127.0.0.1",
+            "--set=http.sign_up=open",
+        )
         self.cloud = RunningCluster(self.mktemp(), ["--single", *settings])
         self.addCleanup(self.cloud.kill_all)
         self.cloud.start()

@@ -12,7 +12,7 @@ from penncloud.lb.headers import (
 )
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.http.http_head import Head
-from penncloud.platform.http.public_address import FROM_OUTSIDE, RELAY_HEADER
+from penncloud.platform.http.public_address import RELAY_HEADER, RELAYED
 
 
 class HeaderTests(SynchronousTestCase):
@@ -50,19 +50,16 @@ class HeaderTests(SynchronousTestCase):
             sent = self.forwarded(("10.0.0.0/8",), x_forwarded_for=field)
             self.assertEqual(sent["x-forwarded-for"], [client], field)
 
-    def test_each_field_can_tell_that_a_request_is_from_outside(self) -> None:
-        for name, value, is_outside in (
-            (b"X-Forwarded-For", b"127.0.0.1:4711, [::1]:80", False),
-            (b"X-Real-Ip", b"192.0.2.1:4711", True),
-            (b"Forwarded", b'for="[::1]:4711";by=192.0.2.9', False),
-            (b"Forwarded", b'for=127.0.0.1, proto=https;For="192.0.2.1:4711"', True),
-            (b"Forwarded", b"for=_hidden", True),
+    def test_each_field_can_tell_that_a_request_is_relayed(self) -> None:
+        for name, value in (
+            (b"X-Forwarded-For", b"127.0.0.1:4711, [::1]:80"),
+            (b"X-Real-Ip", b"192.0.2.1:4711"),
+            (b"Forwarded", b"for=_hidden"),
+            (b"Via", b"1.1 proxy"),
         ):
             head = Head(b"GET", b"/", b"HTTP/1.1", {name: [value]})
             mark_relayed(head, Client("127.0.0.1", False), TrustedProxies())
-            self.assertEqual(
-                FROM_OUTSIDE in head.fields[RELAY_HEADER][0].split(), is_outside, value
-            )
+            self.assertIn(RELAYED, head.fields[RELAY_HEADER][0].split(), value)
 
     def test_hop_by_hop(self) -> None:
         """Hop-by-hop headers and those named by `Connection` are removed, except cookies."""

@@ -42,6 +42,7 @@ class ProxyTests(SynchronousTestCase):
             [
                 *("--coordinators=1", "--storage=1", "--http=2", "--lb=2"),
                 *("--set=http.workers=2", "--set=lb.trusted_proxies=127.0.0.1"),
+                "--set=http.sign_up=open",
             ],
         )
         self.addCleanup(self.cluster.kill_all)

@@ -17,6 +17,7 @@ from penncloud.lb.rotation import Frontends
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import LocalServers
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.exposure import is_private
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.cluster.certificates import (
     CERTIFICATE_ROW,
@@ -27,7 +28,7 @@ from penncloud.services.cluster.certificates import (
 from penncloud.services.identity.accounts import Accounts
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.web.job_metrics import JobMetrics
-from penncloud.web.node import HttpNode, ensure_admin, is_loopback_only
+from penncloud.web.node import HttpNode, ensure_admin
 from penncloud.web.server import Backend, SiteServer
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_raw_cells import MemoryRawCells
@@ -62,7 +63,7 @@ class FirstAdminTests(TestCase):
             (LOCAL, Http(id="http-1", host="0.0.0.0")),
             (LOCAL, Http(id="http-1", advertise="cloud.example")),
         ):
-            self.assertFalse(is_loopback_only(cluster, config))
+            self.assertFalse(is_private(cluster, config))
             with self.assertRaisesRegex(ConfigurationError, "admin_password"):
                 await self.ensure(cluster, config)
         self.assertFalse(await self.accounts.exists("admin"))

@@ -24,7 +24,9 @@ BALANCER = NodeInfo("lb", "lb-1", "127.0.0.1", 1, 1, "live")
 
 class PublicAddressTests(TestCase):
     async def start(self, url="HTTPS://Cloud.Test:8443"):
-        self.config = Http(id="http-1", port=0, lb_url=url, host_names=["other.test"])
+        self.config = Http(
+            id="http-1", port=0, lb_url=url, host_names=["other.test"], sign_up="open"
+        )
         self.frontend = start_frontend(reactor, config=self.config, proxy_token="secret")
         directory = self.frontend.directory
         self.node = LbNode(
@@ -72,13 +74,13 @@ class PublicAddressTests(TestCase):
         await accounts.create("admin", "password", reserved_names=True, default_password=True)
         basic = {"Authorization": "Basic " + b64encode(b"admin:password").decode()}
         await self.browser.get("/login")
-        for clients, works in (("127.0.0.1, 192.0.2.1", False), ("::1", True)):
+        for clients in ("127.0.0.1, 192.0.2.1", "::1"):
             headers = {"X-Forwarded-For": clients}
             app = await self.browser.send("GET", "/api/v1/account", None, basic | headers)
             page = await self.browser.post(
                 "/login", {"name": "admin", "password": "password"}, **headers
             )
-            self.assertEqual((app.status == 200, page.status == 303), (works, works))
+            self.assertEqual((app.status, page.status), (401, 403))
 
     async def test_the_balancers_own_address_does_not_replace_that_of_a_proxy(self):
         await self.start("http://cloud.test:8080/")

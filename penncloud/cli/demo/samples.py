@@ -18,7 +18,6 @@ from penncloud.cli.demo.chat import add_chat
 from penncloud.cli.demo.forms import add_form
 from penncloud.cli.demo.team import add_teams, set_back
 from penncloud.deploy.local_cluster import LocalCluster
-from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
@@ -32,6 +31,7 @@ from penncloud.services.contacts.fields import Fields, Labelled, PostalAddress
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.media_types import media_type
+from penncloud.services.identity.logins.published_passwords import DEMO_PASSWORD, DEMO_USERS
 from penncloud.services.identity.profiles import ProfileChange
 from penncloud.services.mail.junk.reasons import FORGED_SENDER
 from penncloud.services.mail.mailbox.additions import NewEntry
@@ -68,7 +68,7 @@ _CONTACTS: Final = (
     ("Samir", "Haddad", "", "", "Friends", "1990-07-14"),
 )
 
-PEOPLE: Final = ("ada", "grace", "linus", "margaret")
+PEOPLE: Final = DEMO_USERS
 # Full name, time zone, and the number of the picture that is the photo. Ada sees the times of the browser.
 _PROFILES: Final = (
     ("Ada Lovelace", "", None),
@@ -76,7 +76,7 @@ _PROFILES: Final = (
     ("Linus Åkerström", "Europe/Helsinki", None),
     ("Margaret Hamilton", "America/New_York", 4),
 )
-PASSWORD: Final = "sample-cloud"
+PASSWORD: Final = DEMO_PASSWORD
 
 
 def _picture(number: int) -> bytes:
@@ -168,17 +168,17 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
     Return how to log in, or "" if one exists. Raises ConfigurationError, Unavailable.
     """
     topology = cluster.agent.topology
-    if not (is_loopback(topology.host) and is_loopback(topology.public_host)):
-        raise ConfigurationError(
-            "--demo: everyone knows the passwords of the sample people, so other machines must not be able"
-            " to connect"
-        )
     async with cluster.open_table() as table:
         cloud = Cloud(table, environment, Cluster(domain=topology.domain))
         accounts = cloud.accounts
         for name in PEOPLE:
             if await accounts.exists(name):
                 return ""
+        if not cluster.is_private:
+            raise ConfigurationError(
+                "--demo: everyone knows the passwords of the sample people, so other machines must not be"
+                " able to connect"
+            )
         for name in PEOPLE:
             await accounts.create(name, PASSWORD)
         await _add_profiles(cloud)

@@ -89,7 +89,17 @@ def run(arguments: argparse.Namespace) -> int:
         return FAILED if status.level == "bad" else DONE
 
     # Findings depend on these keys. With the whole section, the command would have a frontend's id.
-    keys = Http(sign_up=http.sign_up, lb_url=http.lb_url) if http else None
+    keys = (
+        None
+        if http is None
+        else Http(
+            host=http.host,
+            advertise=http.advertise,
+            lb_url=http.lb_url,
+            host_names=http.host_names,
+            sign_up=http.sign_up,
+        )
+    )
     return with_cloud(arguments, examine, needs_directory=True, checks_version=False, http=keys)
 
 

@@ -12,17 +12,28 @@ from attrs import frozen
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.http.http_head import Head
 
-# The load balancer adds this header to a request that seems to come through another proxy, trusted or not.
-# A client can cause it, so it must not give a right.
+# The load balancer adds this header to a request that seems to come through another proxy, trusted or not,
+# and to all requests if it is not private. A client can cause it, so it must not give a right.
 RELAY_HEADER: Final = b"X-Penncloud-Relay"
 # The words in it. The last one is missing if the client has the proxy's address.
+EXPOSED: Final = b"exposed"
 RELAYED: Final = b"relayed"
 UNENCRYPTED_HOP: Final = b"unencrypted-hop"
-FROM_OUTSIDE: Final = b"from-outside"
 SAYS_HTTPS: Final = b"says-https"
 NAMES_CLIENT: Final = b"names-client"
 
+_SIGNS_OF_PROXY: Final = frozenset(
+    (
+        b"Forwarded",
+        b"Via",
+        b"X-Forwarded-For",
+        b"X-Forwarded-Host",
+        b"X-Forwarded-Proto",
+        b"X-Real-Ip",
+    )
+)
 _PORTS: Final = {"http": 80, "https": 443}
 _NAME: Final = re.compile(r"[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*")
 
@@ -72,6 +83,12 @@ class PublicAddress:
         # By default, nginx and Apache send the address of their upstream. nginx's `$host` lacks the port.
         is_replaced = asked.is_local and (self.is_https or not self.is_local)
         return is_replaced or (self.is_https and asked == PublicAddress("https", self.host, 443))
+
+
+def shows_proxy(head: Head) -> bool:
+    """Return whether a request seems to come through a proxy."""
+    # By default, nginx adds no header, but speaks HTTP/1.0.
+    return head.version == b"HTTP/1.0" or not _SIGNS_OF_PROXY.isdisjoint(head.fields)
 
 
 def typed_url(text: str, context: str) -> str:

@@ -13,6 +13,7 @@ import msgspec
 from attrs import Factory, frozen
 
 from penncloud.platform.config import Http
+from penncloud.platform.exposure import is_private
 from penncloud.platform.http.public_address import PublicAddress
 from penncloud.platform.i18n import Listed, tr, trc
 from penncloud.services.applications.rows import Client
@@ -20,7 +21,7 @@ from penncloud.services.base.findings import Finding
 from penncloud.services.base.records import Identity, name_of
 from penncloud.services.common import Common
 from penncloud.services.cooperation import DirectoryScope, DirectoryScopes
-from penncloud.services.identity.cloud_settings import GuestMode, SignUp
+from penncloud.services.identity.cloud_settings import GuestMode, SignUp, configured_sign_up
 from penncloud.services.identity.oidc.claims import Rules
 from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.identity.rows import Group
@@ -95,11 +96,14 @@ async def read_settings(
     if isinstance(common.role, Http):
         http = common.role
     stored = await common.settings.stored()
+    sign_up = stored.sign_up
+    if sign_up is None and http is not None:
+        sign_up = configured_sign_up(http, is_private=is_private(common.cluster, http))
     names = sorted({name_of(group) for each in clients for group in each.groups})
     groups = await common.groups.find_all(names) if names else []
     return AdmissionSettings(
         http=http,
-        sign_up=stored.sign_up or (http.sign_up if http else None),
+        sign_up=sign_up,
         guests=stored.guests,
         directory=await common.offered(DirectoryScopes).read(),
         groups={each.identity: each for each in groups},

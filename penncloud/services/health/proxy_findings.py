@@ -11,7 +11,7 @@ from typing import Any, Final
 from penncloud.platform.addresses import ip_version
 from penncloud.platform.config import Http
 from penncloud.platform.dns.lookups import LookupFailed, host_addresses
-from penncloud.platform.http.public_address import NAMES_CLIENT, PublicAddress
+from penncloud.platform.http.public_address import NAMES_CLIENT, RELAYED, PublicAddress
 from penncloud.platform.i18n import tr
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.base.concurrency import both, gather
@@ -116,7 +116,7 @@ def _check_headers(address: PublicAddress, arrival: Arrival) -> list[Finding]:
         text = tr("the proxy replaces the host name with {host}", host=arrival.host[:100])
         advice = tr("forward the Host header; in nginx: `proxy_set_header Host $http_host`")
         found.append(_warning("host", text, advice))
-    has_proxy = arrival.relay or (address.is_https and not arrival.is_encrypted)
+    has_proxy = RELAYED in arrival.relay or (address.is_https and not arrival.is_encrypted)
     if has_proxy and NAMES_CLIENT not in arrival.relay:
         client = arrival.client[:100]
         text = tr(

@@ -13,6 +13,7 @@ import hashlib
 import hmac
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -846,6 +847,13 @@ class Accounts:
             if account.is_admin:
                 return False
         return True
+
+    async def mark_default_password(self, account: Account) -> None:
+        """Record that everybody knows an account's password, and end its sessions, unless it has changed."""
+        with suppress(AccountChanged, AccountLeaving, NoSuchAccount, Conflict):
+            await self._change(
+                account.name, account.version, end_sessions=True, default_password=True
+            )
 
     async def has_default_password(self, name: str) -> bool:
         """Return whether the account exists and still has the well-known default password."""

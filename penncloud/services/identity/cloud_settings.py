@@ -9,6 +9,7 @@ from typing import Final, Literal, TypedDict, Unpack, get_args
 
 import msgspec
 
+from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
 from penncloud.platform.stored import Stored, keep_unknown
 from penncloud.platform.text.sizes import quota_text, size_text
@@ -104,6 +105,13 @@ class SettingChanges(TypedDict, total=False):
     guests: GuestMode
 
 
+def configured_sign_up(http: Http, *, is_private: bool) -> SignUp:
+    """Return who can sign up according to the configuration."""
+    if http.sign_up != "auto":
+        return http.sign_up
+    return "open" if is_private else "invitation"
+
+
 def _guest_mode(stored: str | None) -> GuestMode:
     return next((each for each in GUEST_MODES if each == stored), "off")
 
@@ -125,7 +133,7 @@ async def find_renamed(table: Table, name: str) -> str:
 class CloudSettings:
     """Reads, caches and changes the cloud's run-time settings.
 
-    `configured` has the values of this server's configuration. Methods raise Unavailable.
+    `cluster` and `http` are this server's configuration. Methods raise Unavailable.
     """
 
     def __init__(
@@ -133,8 +141,9 @@ class CloudSettings:
         table: Table,
         environment: Environment,
         audit: AuditLog,
-        configured: tuple[SignUp, int],
         *,
+        cluster: Cluster,
+        http: Http,
         end_guest_logins: Callable[[], Awaitable[None]],
         renamed: RenamedUsers,
     ) -> None:
@@ -142,7 +151,8 @@ class CloudSettings:
         self._now = environment.now
         self._audit = audit
         self._end_guest_logins = end_guest_logins
-        self.configured_sign_up, self.configured_quota_bytes = configured
+        self._http = http
+        self.configured_quota_bytes = cluster.quota_bytes
         self.appearance = STANDARD  # according to the last `refresh`
         self.switched_parts: Mapping[str, bool] = {}  # likewise
         self.seems_to_have_applications = False  # likewise
@@ -159,19 +169,22 @@ class CloudSettings:
     async def stored(self) -> Settings:
         return (await self._read())[0]
 
-    async def sign_up(self) -> SignUp:
-        """Return the current sign-up policy, which says who may create an account."""
-        return (await self.stored()).sign_up or self.configured_sign_up
+    def configured_sign_up(self, *, is_private: bool) -> SignUp:
+        return configured_sign_up(self._http, is_private=is_private)
+
+    async def sign_up(self, *, is_private: bool) -> SignUp:
+        """Return who may create an account. `is_private`: the client is local, and the cloud private."""
+        return (await self.stored()).sign_up or self.configured_sign_up(is_private=is_private)
 
     @property
     def are_known(self) -> bool:
         """Whether this process has ever read the settings."""
         return self._kept is not None
 
-    @property
-    def seems_open(self) -> bool:
-        """Whether sign-up is open to everybody, according to the cached settings."""
-        return ((self._kept and self._kept.sign_up) or self.configured_sign_up) == "open"
+    def seems_open(self, *, is_private: bool) -> bool:
+        """Return whether `sign_up` is "open", according to the cached settings."""
+        chosen = self._kept and self._kept.sign_up
+        return (chosen or self.configured_sign_up(is_private=is_private)) == "open"
 
     @property
     def seems_to_have_meetings(self) -> bool:

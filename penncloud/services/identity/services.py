@@ -10,6 +10,7 @@ from argon2 import PasswordHasher
 
 from penncloud.platform.config import Cluster, Http, Role
 from penncloud.platform.environment import Environment
+from penncloud.platform.exposure import is_private
 from penncloud.platform.http.outside_http import Outside
 from penncloud.rpc.registration import new_incarnation
 from penncloud.services.base.audit.log import AuditLog
@@ -64,6 +65,7 @@ class IdentityServices:
         self.outside = outside or Outside(environment.reactor)
         self.role = role or Role()
         self.http = role if isinstance(role, Http) else Http()
+        self.is_private = is_private(cluster, self.role)
         self.incarnation = new_incarnation(environment)
         self.features: list[Feature] = []
         self._hasher = hasher
@@ -90,12 +92,12 @@ class IdentityServices:
 
     @cached_property
     def settings(self) -> CloudSettings:
-        configured = self.http.sign_up, self.cluster.quota_bytes
         return CloudSettings(
             self.table,
             self.environment,
             self.audit,
-            configured,
+            cluster=self.cluster,
+            http=self.http,
             end_guest_logins=self._end_guest_logins,
             renamed=self.renamed,
         )
@@ -145,7 +147,11 @@ class IdentityServices:
     @cached_property
     def authenticator(self) -> Authenticator:
         return Authenticator(
-            self.table, self.environment, self.accounts, lambda: self.all_offered(LoginMethod)
+            self.table,
+            self.environment,
+            self.accounts,
+            lambda: self.all_offered(LoginMethod),
+            is_private=self.is_private,
         )
 
     @cached_property
@@ -201,7 +207,7 @@ class IdentityServices:
         Return False if that depends on `sign_up` in [http], and this process does not know it.
         """
         if isinstance(self.role, Http):
-            return await self.settings.sign_up() == "open"
+            return await self.settings.sign_up(is_private=self.is_private) == "open"
         return (await self.settings.stored()).sign_up == "open"
 
     def has_feature(self, name: str) -> bool:

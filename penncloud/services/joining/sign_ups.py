@@ -18,14 +18,15 @@ from penncloud.services.identity.profiles import BadProfile
 class SignUps:
     """Creates accounts for visitors who sign up.
 
-    `client_address` is a network address. Every method raises Unavailable.
+    `client_address` is a network address. For `is_private`, see `CloudSettings.sign_up`.
+    Every method raises Unavailable.
     """
 
     _common: Common
 
-    async def is_possible(self, invitation: str) -> bool:
+    async def is_possible(self, invitation: str, *, is_private: bool) -> bool:
         """Return whether a visitor can create an account, possibly with an invitation."""
-        if (mode := await self._common.settings.sign_up()) != "invitation":
+        if (mode := await self._common.settings.sign_up(is_private=is_private)) != "invitation":
             return mode == "open"
         try:
             await self._common.invitations.check(invitation)
@@ -34,7 +35,14 @@ class SignUps:
         return True
 
     async def with_password(
-        self, name: str, password: str, invitation: str, client_address: str, creator_token: str
+        self,
+        name: str,
+        password: str,
+        invitation: str,
+        client_address: str,
+        creator_token: str,
+        *,
+        is_private: bool,
     ) -> Account:
         """Create an account with a password, consuming the invitation if one is required.
 
@@ -43,7 +51,7 @@ class SignUps:
         Raises InvalidInvitation, and the errors of `Authenticator.sign_up`.
         """
         common = self._common
-        needs_invitation = await common.settings.sign_up() != "open"
+        needs_invitation = await common.settings.sign_up(is_private=is_private) != "open"
         if needs_invitation:
             await common.accounts.check_new(name, password)
             await common.invitations.reserve(invitation, name)

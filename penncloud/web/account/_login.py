@@ -54,7 +54,7 @@ class LoginSteps(Pages):
             target=target,
             provider=self._provider_name,
             name=name,
-            can_sign_up=self._cloud.settings.seems_open,
+            can_sign_up=self._cloud.settings.seems_open(is_private=request.is_private),
             has_guests=self._cloud.settings.seems_to_have_guests,
         )
 

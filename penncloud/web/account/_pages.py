@@ -91,7 +91,7 @@ class AccountPages(LoginSteps):
         name = self._cloud.renamed.parse_new(form.text("name", ""))
         # After a lost response, the invitation is used up, and `_sign_up_again` logs the visitor in.
         was_created = await self._cloud.accounts.was_created_with(name, request.visitor_token)
-        if not was_created and not await self._joining.sign_ups.is_possible(invitation):
+        if not was_created and not await self._can_sign_up(request, invitation):
             request.setResponseCode(403)
             return await self._sign_up_page(request, invitation)
         password = form.text("password", "")
@@ -101,7 +101,12 @@ class AccountPages(LoginSteps):
             )
         try:
             account = await self._joining.sign_ups.with_password(
-                name, password, invitation, request.client_address, request.visitor_token
+                name,
+                password,
+                invitation,
+                request.client_address,
+                request.visitor_token,
+                is_private=request.is_private,
             )
         except NameTaken as error:
             return await self._sign_up_again(request, invitation, name, password, error)
@@ -113,6 +118,9 @@ class AccountPages(LoginSteps):
             ) from error
         await self._begin_session(request, account)
         return see_other(request, _sign_up_target(request))
+
+    async def _can_sign_up(self, request: WebRequest, invitation: str) -> bool:
+        return await self._joining.sign_ups.is_possible(invitation, is_private=request.is_private)
 
     async def _sign_up_again(
         self,
@@ -141,7 +149,7 @@ class AccountPages(LoginSteps):
         self, request: WebRequest, invitation: str, name: str = "", problem: str = ""
     ) -> bytes:
         target = _sign_up_target(request)
-        if not await self._joining.sign_ups.is_possible(invitation):
+        if not await self._can_sign_up(request, invitation):
             return self._context.page(
                 request,
                 "account/signup_closed.html",

@@ -68,6 +68,7 @@ class SettingsPages(AdminPages):
             settings=settings,
             report=report,
             modes=_MODES,
+            configured_sign_up=settings.configured_sign_up(is_private=request.is_private),
             base_for=partial(base_to_show, values_of(stored, _FIELDS), request.form()),
             asks_for_configuration=request.query.text("section", "") == "configuration",
             parts=self._cloud.parts.all,

@@ -103,7 +103,7 @@ class UserPages(AdminPages):
             full_name=request.form().text("full_name", ""),
             link=link,
             invitations=await self._cloud.invitations.all(),
-            sign_up=await self._cloud.settings.sign_up(),
+            sign_up=await self._cloud.settings.sign_up(is_private=request.is_private),
             min_characters=MIN_CHARACTERS,
         )
 

@@ -332,7 +332,8 @@ class Application(Klein):
         session = await sessions.find(cookie) if cookie else None
         if request.is_gone:
             raise ClientGone("the client closed the connection")
-        if session is None:
+        # Anybody could have begun a session with a published password.
+        if session is None or (session.default_password and not request.is_private):
             self._set_visitor_token(request)
             return
         request.session = session

@@ -34,10 +34,10 @@ from penncloud.platform.http.direct_http import Client, Forwarding
 from penncloud.platform.http.http_head import Fields, Head, field_name
 from penncloud.platform.http.http_server import CONTINUE, ClientChannel, ClientRequest
 from penncloud.platform.http.public_address import (
-    FROM_OUTSIDE,
     RELAY_HEADER,
     SAYS_HTTPS,
     PublicAddress,
+    shows_proxy,
 )
 from penncloud.platform.i18n import Number, tr
 from penncloud.platform.monitoring import tracing
@@ -87,6 +87,7 @@ class RequestSite(Protocol):
     environment: Environment
     resource: Any
     public_address: PublicAddress | None
+    is_private: bool
 
     def check_head(self, request: WebRequest) -> None: ...
 
@@ -471,13 +472,23 @@ class WebRequest(ClientRequest):
         return str(getattr(self.getClientAddress(), "host", ""))
 
     @property
+    def is_private(self) -> bool:
+        """Whether the cloud is private, and nothing shows that this request comes from another machine."""
+        if not self._frontend.is_private or self.relay:
+            return False
+        if not self.is_proxied and shows_proxy(self.head):
+            return False
+        host = host_name(self.head.first(b"Host")) or ""
+        return is_loopback(self.client_address) and is_loopback(host)
+
+    @property
     def login_address(self) -> str:
         """The client's IP address for login checks, normally `client_address`.
 
-        An outside request through a local proxy gets a prefix, so that it cannot use the default password.
+        In a private cloud, a loopback address gets a prefix if it hides a client that may be elsewhere.
         """
-        address, public = self.client_address, self._frontend.public_address
-        if public and FROM_OUTSIDE in self.relay and not public.is_local and is_loopback(address):
+        address = self.client_address
+        if self._frontend.is_private and is_loopback(address) and not self.is_private:
             return f"proxy-{address}"
         return address
 

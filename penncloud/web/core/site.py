@@ -21,7 +21,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.http.direct_http import Client, DirectFrontend, Forwarding
 from penncloud.platform.http.http_head import Head, field_name
 from penncloud.platform.http.http_server import ClientChannel, ClientRequest, ClientSite
-from penncloud.platform.http.public_address import PublicAddress
+from penncloud.platform.http.public_address import RELAYED, PublicAddress
 from penncloud.platform.http.websockets import affinity_key
 from penncloud.platform.monitoring import tracing
 from penncloud.platform.monitoring.metrics import WAIT_BOUNDS_MS
@@ -101,6 +101,7 @@ class WebSite(ClientSite, DirectFrontend):
 
     host_names: allowed names in requests.
     public_address: `lb_url`, if it is set.
+    is_private: whether the configuration is, see `exposure`.
     slow_s: requests that take longer are logged.
     proxy_token: secret in requests from load balancers, see `registration.Identity`.
     """
@@ -115,6 +116,7 @@ class WebSite(ClientSite, DirectFrontend):
         registry: CollectorRegistry,
         *,
         public_address: PublicAddress | None = None,
+        is_private: bool = False,
         slow_s: float = math.inf,
         proxy_token: str = "",
     ) -> None:
@@ -130,6 +132,7 @@ class WebSite(ClientSite, DirectFrontend):
         self.environment = environment
         self._host_names = host_names
         self.public_address = public_address
+        self.is_private = is_private
         self.slow_s = slow_s
         self._proxy_token = proxy_token
         self.handover: Handover | None = None  # of a worker
@@ -228,7 +231,7 @@ class WebSite(ClientSite, DirectFrontend):
             return
         method = request.method if request.method in _METHODS else b"other"
         self._requests(method.decode(), int(request.code)).inc()
-        if request.relay:
+        if RELAYED in request.relay:
             self._relayed.inc()
         self._sent.inc(max(0, request.sentLength))
         duration_s = max(0.0, self.reactor.seconds() - request.started_at_s)

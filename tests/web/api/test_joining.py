@@ -264,7 +264,7 @@ class SettingsTests(JoiningCase):
         await self.admin.call(
             "PATCH", "/settings", {"default_quota_bytes": 5, "sign_up": "invitation"}
         )
-        self.assertEqual(await other.settings.sign_up(), "invitation")
+        self.assertEqual(await other.settings.sign_up(is_private=True), "invitation")
         await self.admin.call("PATCH", "/settings", {"default_quota_bytes": 7})
         self.now += KEPT_S
         self.assertEqual((await other.quotas.usage("ada")).quota, 7)

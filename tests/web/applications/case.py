@@ -70,7 +70,7 @@ def query_of(answer):
 
 
 class ProviderCase(ApiCase):
-    config = Http(id="http-1", port=0, lb_url=f"{ISSUER}/")
+    config = Http(id="http-1", port=0, lb_url=f"{ISSUER}/", sign_up="open")
 
     def setUp(self):
         self.outside = Receiver()

@@ -13,6 +13,7 @@ class DiscoveryTests(HomeCase):
         id="http-1",
         port=0,
         lb_url="https://cloud.lab.test/",
+        sign_up="open",
         imap_url="imaps://cloud.lab.test",
         submission_url="submission://cloud.lab.test",
     )

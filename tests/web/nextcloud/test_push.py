@@ -592,7 +592,9 @@ class SocketTests(PushCase):
 
 
 class CapabilityTests(ClientCase):
-    config = Http(id="http-1", port=0, lb_url="https://cloud.test/", host_names=["other.test"])
+    config = Http(
+        id="http-1", port=0, lb_url="https://cloud.test/", host_names=["other.test"], sign_up="open"
+    )
 
     async def setUp(self):
         await super().setUp(proxy_token="secret")

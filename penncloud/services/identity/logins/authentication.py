@@ -37,6 +37,7 @@ from attrs import evolve, field, frozen
 from twisted.internet.defer import DeferredLock
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 
+from penncloud.platform.addresses import is_loopback
 from penncloud.platform.cache import ENTRY_BYTES
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.platform.environment import Environment
@@ -53,6 +54,7 @@ from penncloud.services.identity.logins.app_passwords import AppPasswords, Verif
 from penncloud.services.identity.logins.known_clients import RENEWAL_S, KnownClients, Recognition
 from penncloud.services.identity.logins.login_log import LoginLog
 from penncloud.services.identity.logins.login_watches import LoginWatches
+from penncloud.services.identity.logins.published_passwords import refusal
 from penncloud.services.identity.logins.two_factor import TwoFactor
 from penncloud.services.identity.logins.typed_passwords import TypedPassword, TypedPasswords
 from penncloud.services.identity.logins.ways import (
@@ -152,7 +154,10 @@ class Authenticator:
         environment: Environment,
         accounts: Accounts,
         offered: Callable[[], Iterable[LoginMethod]] = tuple,
+        *,
+        is_private: bool = True,
     ) -> None:
+        self.is_private = is_private  # whether the cloud is, see `exposure`
         self._offered = offered
         self.login_watches = LoginWatches(table)
         self._table = table
@@ -218,19 +223,28 @@ class Authenticator:
         proof = await way.check(credentials, client)
         if proof is None or proof.account.disabled:
             return None
+        if self._is_unprotected(proof.account, client.address):
+            error = refusal(proof.account.name, client.address)
+            if way.is_for_programs:
+                return None
+            raise error
         if way.is_for_programs and proof.account.has_lapsed(self._now()):
             return None
         if way.survives_revocation or way.notices_revocation:
             return proof
         return proof if await find_unrevoked(self._table, proof.account.name) else None
 
+    def _is_unprotected(self, account: Account, address: str) -> bool:
+        """Return whether an account has a published password, and the client may be a stranger."""
+        return account.default_password and not (self.is_private and is_loopback(address))
+
     async def log_in(
         self, name: str, password: str, address: str, device: str = ""
     ) -> Account | None:
         """Return the account if it is enabled and this is its password, else None.
 
-        If `Account.two_factor` is true, the client must prove a second factor too. The default password is
-        accepted only from this machine.
+        If `Account.two_factor` is true, the client must prove a second factor too. A published password is
+        accepted only from the machine of a private cloud.
 
         `address` is the client's network address, `device` its token from `device_token` or "".
         Raises TooManyAttempts, and QueueFull when the client has too many logins in progress.
@@ -460,6 +474,8 @@ class Authenticator:
             account = await self.log_in(name, password, address)
             return None if account is None else ConnectionLogin(account, "", revoked)
         if account.has_lapsed(self._now()):
+            return None
+        if is_app_password and self._is_unprotected(account, address):
             return None
         if not is_app_password:
             account = await self._opened_by(account, password, address)

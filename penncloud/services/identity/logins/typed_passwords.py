@@ -11,13 +11,13 @@ from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from functools import cached_property, partial
 
 from attrs import field, frozen
-from twisted.logger import Logger
+from msgspec.structs import replace
 
-from penncloud.platform.addresses import is_loopback
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.identity.accounts import Account, Accounts
+from penncloud.services.identity.logins.published_passwords import is_demo_login
 from penncloud.services.identity.logins.two_factor import TwoFactor
 from penncloud.services.identity.logins.ways import (
     Checker,
@@ -49,8 +49,6 @@ class TypedPasswords(Checker[TypedPassword]):
     credentials = TypedPassword
     logged_as = "password"
     survives_revocation = True
-
-    _log = Logger()
 
     def __init__(
         self, accounts: Accounts, two_factor: TwoFactor, ways: Callable[[], Iterable[LoginMethod]]
@@ -90,15 +88,8 @@ class TypedPasswords(Checker[TypedPassword]):
         )
         if account is None or not is_right:
             return None
-        if account.default_password and not is_loopback(client.address):
-            # The load balancer may have a public address although the frontend has none.
-            self._log.warn(
-                "refused the default password of {name} from {address}; set another password with"
-                " `penncloud user passwd {name}`",
-                name=name,
-                address=client.address,
-            )
-            return None
+        if is_demo_login(name, password):
+            account = replace(account, default_password=True)
         return Proof(account)
 
     def secrets(self, theft: Theft) -> Sequence[Secret]:
