@@ -162,8 +162,10 @@ class EventAudiences(AudienceSource):
     async def members(self, key: str) -> Collection[str]:
         people = await self._people(key)
         if await self._common.accounts.exists(people.owner):
-            return {people.owner, *people.attendees}
-        return {*await group_members(self._common.table, people.owner), *people.attendees}
+            hosts: Collection[str] = [people.owner]
+        else:
+            hosts = await group_members(self._common.table, people.owner)
+        return [*hosts, *sorted(people.attendees.difference(hosts))]
 
     async def stamp(self, key: str) -> AccessStamp:
         people = await self._people(key)

@@ -36,7 +36,10 @@ class ChannelAudiences(AudienceSource):
 
     async def members(self, key: str) -> Collection[str]:
         access = await find_access(self._table, SYSTEM, key)
-        return [each async for each in self._channels.members(access.channel)] if access else []
+        if access is None:
+            return []
+        members = [each async for each in self._channels.members(access.channel)]
+        return sorted(members, key=lambda each: each not in access.channel.managers)
 
     async def stamp(self, key: str) -> AccessStamp:
         access = await find_access(self._table, SYSTEM, key)
@@ -79,7 +82,6 @@ class ChannelDocuments:
             label,
             translate(tr("Documents of {channel}", channel=label)),
             team=channel.group,
-            needs_owner=True,
         )
         token = hashlib.sha256(repr((channel.id, user, request_id, title)).encode()).hexdigest()
         document = await self._documents.create(user, folder, title, token)

@@ -20,6 +20,7 @@ from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.home.addresses import Address, heirs_of
 from penncloud.services.files.service import Files
+from penncloud.services.files.shares.audience_index import find_moved
 from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.entries import if_exists
 from penncloud.services.files.tree.rows import FILES
@@ -51,6 +52,8 @@ class AccessRequests:
         await self._common.throttle.take(REQUEST_LIMIT, user)
         if await if_exists(self._files.home(user).find_address(address)):
             return
+        if moved := await find_moved(self._common.table, address.entry_id):
+            address = Address(*moved)
         for owner in (address.owner, *await heirs_of(self._common.table, address.owner)):
             await self._ask_owner(user, Address(owner, address.entry_id))
 

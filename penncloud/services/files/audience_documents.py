@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from attrs import frozen
@@ -23,10 +24,11 @@ from penncloud.services.cooperation import (
     DocumentFolder,
     SharedDocuments,
 )
+from penncloud.services.files.audience_folders import AudienceFolders
 from penncloud.services.files.home.addresses import Address, parse_address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX, FOLDERS
+from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX, FOLDERS, find_moved
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
@@ -79,6 +81,8 @@ class AudienceDocuments(SharedDocuments):
         for url in urls:
             if (address := parse_address(url.partition(DOCUMENT_PATH)[2])) is None:
                 continue
+            if moved := await find_moved(self._trees.table, address.entry_id):
+                address = Address(*moved)
             folders = await AUDIENCE_INDEX.open(self._trees.table).get(FOLDERS[audience], [])
             for owner, folder_id in folders:
                 found = await if_exists(self._trees.tree(owner).find_id(address.entry_id))
@@ -107,6 +111,7 @@ class AudienceDocuments(SharedDocuments):
             found = await index.values(FOLDERS.starting_with(prefix))
             for owner, folder_id in dict(x for folders in found for x in folders).items():
                 await self._trees.grants.wake_watchers(FILES, owner, folder_id)
+                await AudienceFolders(self._trees).request_run(owner, prefix)
 
     def _document(self, owner: str, file: Entry) -> Document:
         origin = self._trees.storage.common.http.lb_url.rstrip("/")
@@ -120,11 +125,12 @@ class AudienceDocuments(SharedDocuments):
         team = wanted.team, team_folder_id(wanted.team)
         if wanted.team and (await grants.access(FILES, *team, user)).inherent >= Right.EDIT:
             return team
+        includes = partial(grants.audiences.includes, wanted.audience)
         slot = await index.read(FOLDERS[wanted.audience])
         for owner, folder_id in reversed(slot.value or ()):
-            if await self._is_open(owner, folder_id) and (
-                not wanted.needs_owner or await grants.audiences.includes(wanted.audience, owner)
-            ):
+            # An event has no audience until its first document is attached.
+            has_left = not await includes(owner) and await includes(user)
+            if not has_left and await self._is_open(owner, folder_id):
                 return owner, folder_id
         tree = self._trees.as_owner(user)
         folder = await _create_folder(tree, await self._parent(tree, wanted), wanted.name)

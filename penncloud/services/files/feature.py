@@ -23,6 +23,7 @@ from penncloud.services.common import Common
 from penncloud.services.files import word_search
 from penncloud.services.files.access_requests import REQUEST_LIMIT, AccessRequests
 from penncloud.services.files.audience_documents import AudienceDocuments
+from penncloud.services.files.audience_folders import PASSING_ON, AudienceFolders
 from penncloud.services.files.consequences import file_consequences
 from penncloud.services.files.contents import photo_sizes
 from penncloud.services.files.contents.photo_sizes import PHOTO_SIZE_ROWS
@@ -41,7 +42,7 @@ from penncloud.services.files.notifications import FileNotifications
 from penncloud.services.files.search.word_index import WORD_ROWS
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.access_rules import ACCESS_RULES
-from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX
+from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX, MOVED_ROW
 from penncloud.services.files.shares.links import LINK_INDEX
 from penncloud.services.files.sharing import NOTICE_LIMIT
 from penncloud.services.files.sheets.room import SheetRoom
@@ -89,6 +90,7 @@ class FilesFeature(Feature):
         POINTER_ROWS,
         LINK_INDEX,
         AUDIENCE_INDEX,
+        MOVED_ROW,
         HEIR_ROW,
         BLOB_PREVIEWS,
         DOCUMENT_ROWS,
@@ -107,6 +109,7 @@ class FilesFeature(Feature):
         self._trees = Trees.create(common)
         self.files = Files(self._trees)
         self._links = FileLinks(common, self._trees)
+        self._audience_folders = AudienceFolders(self._trees)
         self.documents = Documents(self._trees)
         self.sheets = Sheets(self.documents, Spreadsheets(Renderer(common.environment.reactor)))
         self.sheet_room = partial(SheetRoom, self.sheets)
@@ -131,6 +134,7 @@ class FilesFeature(Feature):
         return {
             CLEANUP: self._clean_up,
             INDEXING: self._index,
+            PASSING_ON: self._audience_folders.run,
             SAVING: self.documents.look_after,
             SHEET_SAVING: self.sheets.look_after,
         }
@@ -156,6 +160,8 @@ class FilesFeature(Feature):
             await (shares.mount_for_member if is_member else shares.unmount_if_ended)(
                 grant.item, user
             )
+        if not is_member:
+            await self._audience_folders.request_run(user)
 
     async def reached(self, guest: str) -> Sequence[GuestItem]:
         return [
@@ -209,8 +215,10 @@ class FilesFeature(Feature):
             await add_heir(self._table, owner, heir)
             await self._photo_sizes(heir).scan_again()
             await self.files.words(heir).scan_again()
+            await self._audience_folders.request_run(heir)
 
     async def delete(self, owner: str) -> None:
+        await self._audience_folders.pass_on(owner)
         await inheritance.delete_owner(self._trees, owner)
         await remove_heir(self._table, owner)
         await self.files.words(owner).delete()

@@ -27,7 +27,10 @@ class AudienceSource(Protocol):
     async def includes(self, key: str, user: str) -> bool: ...
 
     async def members(self, key: str) -> Collection[str]:
-        """Return the probable members of a set of people, such as a channel. Check access with `includes`."""
+        """Return the probable members of a set of people, such as a channel. Check access with `includes`.
+
+        Those who are most responsible for it come first, such as the managers.
+        """
 
     async def stamp(self, key: str) -> AccessStamp:
         """Return a stamp that changes whenever somebody may have left the set of people `key`."""

@@ -12,8 +12,9 @@ The *makers* of a grant are the members who created or saved it on behalf of a g
 nothing, not even through another group; otherwise they would keep access after leaving. It stays valid for
 everybody else.
 
-An item can have one grant to an audience (see `audiences`), which has no index cell. An expired grant gives
-no access, even if its cell has not been deleted yet.
+An item can have one grant to an audience (see `audiences`), which has no index cell. It counts only while
+the owner belongs to the audience, who would otherwise read what the others write after leaving. An expired
+grant gives no access, even if its cell has not been deleted yet.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ import hashlib
 import math
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import compress
 from typing import Any, Final, TypeVar
 
@@ -318,7 +320,7 @@ class Grants:
         grants = [grant for each in await gather(map(read, items)) for grant in each]
         asked = [each for each in grants if each.audience]
         answers = await gather_limited(_AT_ONCE, (self._is_member(each, user) for each in asked))
-        included = {each.audience for each in compress(asked, answers)}
+        included = list(compress(asked, answers))
         decisive = {x.grantee for x in grants if x.is_group and not x.audience} | without_account
         found = {each.name: each for each in await self._groups.find_all(sorted(decisive))}
         joined = {name: each for name, each in found.items() if user in each.members}
@@ -327,7 +329,7 @@ class Grants:
             right = Right.MANAGE if owner == user else member_right(joined.get(owner), user)
             rights |= {(owner, item): Access(right) for item in items[owner]}
         for grant in grants:
-            applies = not grant.is_group or grant.grantee in joined or grant.audience in included
+            applies = not grant.is_group or grant.grantee in joined or grant in included
             if applies and await self._counts(grant, user):
                 key = grant.owner, grant.item
                 rights[key] = Access(rights[key].inherent, (*rights[key].grants, grant))
@@ -364,7 +366,8 @@ class Grants:
     async def _is_member(self, grant: Grant, user: str) -> bool:
         """Return whether a user belongs to the group or audience of a grant."""
         if grant.audience:
-            return await self.audiences.includes(grant.audience, user)
+            includes = partial(self.audiences.includes, grant.audience)
+            return await includes(user) and await includes(grant.owner)
         return user in await group_members(self._table, grant.grantee)
 
     async def is_made_by(self, grant: Grant, name: str) -> bool:

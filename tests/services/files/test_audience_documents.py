@@ -11,6 +11,7 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.chat.model import MEMBERS, channel_row
 from penncloud.services.cooperation import DOCUMENT_PATH
+from penncloud.services.files.audience_folders import AudienceFolders
 from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.tree.entries import ROOT, if_exists
 from penncloud.store.table import Unavailable
@@ -71,6 +72,21 @@ class AudienceTests(TestCase):
             self.assertEqual(document.name, "Budget.md")
             self.assertTrue(await self.can_open("bob", document))
             self.assertEqual(len((await self.plans.history.latest(limit=5)).messages), 1)
+
+    async def test_an_interrupted_move_to_a_member_can_be_repeated(self):
+        for writes in range(20):
+            await self.setUp()
+            document = await self.chat.documents.create(self.plans, "Budget", "1")
+            await self.chat.channels.remove(self.plans, "ann")
+            folders = AudienceFolders(self.cloud.files.trees)
+            self.table.mutations_left = writes
+            with contextlib.suppress(Unavailable):
+                await folders.run("")
+            self.table.mutations_left = None
+            await folders.run("")
+            opens = [await self.can_open(user, document) for user in ("ann", "bob")]
+            self.assertEqual(opens, [False, True], writes)
+            self.assertFalse((await self.cloud.files.home("ann").trashed()).entries, writes)
 
     async def test_a_large_channel_takes_no_more_writes(self):
         left = []

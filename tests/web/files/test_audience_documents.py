@@ -3,7 +3,9 @@
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import Alarm, EventFields
+from penncloud.services.chat.model import MEMBERS, channel_row
 from penncloud.services.cooperation import DOCUMENT_PATH
+from penncloud.services.files.audience_folders import PASSING_ON
 from penncloud.services.files.documents.access import read_file_state
 from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.home.upload_rights import find_destination
@@ -43,6 +45,9 @@ class DocumentsCase(TeamCase):
         for _ in range(5):
             self.now += 600
             await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+
+    async def run_jobs(self):
+        await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
 
     async def replace(self, user, heir=""):
         """Delete a user, and give the name to somebody else."""
@@ -118,6 +123,63 @@ class ChannelTests(DocumentsCase):
         await self.channels.remove(self.plans, "bob")
         self.assertEqual(await self.editors(await self.create()), "ann")
 
+    async def test_the_owner_loses_the_documents_with_the_membership(self):
+        document, path = await self.create("bob"), "Documents%20of%20%23plans/Budget.md"
+        for text in (b"first", b"second"):
+            self.now += 600
+            await self.dav("bob", 204, "PUT", path, text)
+        await self.api("bob").call("POST", "/links", {"path": "/Documents of #plans"})
+        await self.channels.add(self.plans, ["sam"])
+        self.assertEqual(await self.editors(document), "ann bob sam")
+        await self.channels.remove(self.plans, "bob")
+        self.assertEqual(await self.editors(document, ["ann", "sam"]), "")
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document), "ann sam")
+        self.assertEqual((await self.dav("sam", 200, "GET", path)).body, b"second")
+        _, file = await self.cloud.files.home("ann").find_address(document)
+        self.assertTrue(await self.cloud.files.tree("ann").versions(file))
+        self.assertEqual(await self.names("bob"), ["lab"])
+        self.assertFalse((await self.cloud.files.home("bob").trashed()).entries)
+        self.assertEqual(await self.names("sam"), ["Documents of #plans"])
+
+    async def test_links_follow_documents_that_move_twice(self):
+        document = await self.create("bob")
+        await self.channels.add(self.plans, ["sam", "rita"])
+        for user in ("bob", "ann"):
+            await self.channels.remove(self.plans, user)
+            await self.run_jobs()
+        self.assertEqual(await self.editors(document), "rita sam")
+
+    async def test_the_folder_of_an_owner_who_left_before_an_upgrade_moves_too(self):
+        document = await self.create("bob")
+        await channel_row(self.cloud.table, self.plans.channel.id).delete(MEMBERS["bob"])
+        self.assertEqual(await self.editors(document, ["ann"]), "")
+        await self.cloud.jobs.schedule(PASSING_ON)
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document), "ann")
+
+    async def test_the_documents_go_to_a_member_who_has_space(self):
+        document = await self.create("bob")
+        await self.dav("bob", 204, "PUT", "Documents%20of%20%23plans/Budget.md", b"x" * 100)
+        await self.channels.add(self.plans, ["sam"])
+        await self.cloud.accounts.set_quota("ann", 10)
+        await self.channels.remove(self.plans, "bob")
+        await self.run_jobs()
+        self.assertEqual(await self.names("ann"), ["lab"])
+        self.assertEqual(await self.editors(document), "ann sam")
+
+    async def test_the_documents_outlive_the_account_of_their_owner(self):
+        document = await self.create("bob")
+        await self.replace("bob")
+        self.assertEqual(await self.editors(document), "ann")
+
+    async def test_the_documents_of_a_groups_channel_end_with_the_group_membership(self):
+        await self.cloud.groups.update("lab", has_channel=True)
+        document = await self.create("rita", channel="lab")
+        await self.cloud.groups.remove("lab", "rita")
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document), "ann bob")
+
     async def test_a_removed_share_is_not_given_again(self):
         old, folder = await self.create(), {"folder": "root", "name": "Documents of #plans"}
         self.assertIn("People in “#plans” can edit", await self.words("ann", "/file/shared"))
@@ -145,7 +207,7 @@ class ChannelTests(DocumentsCase):
         document = await self.create("bob")
         await self.delete("bob", "sam")
         self.assertFalse(await self.cloud.files.tree("bob").exists())
-        self.assertEqual(await self.editors(document, ["ann", "rita", "sam"]), "ann sam")
+        self.assertEqual(await self.editors(document, ["ann", "rita", "sam"]), "ann")
 
     async def test_a_later_member_follows_a_link_to_the_heir_of_an_heir(self):
         document = await self.create("bob")
@@ -157,7 +219,7 @@ class ChannelTests(DocumentsCase):
     async def test_links_work_after_the_name_of_the_owner_is_used_again(self):
         document = await self.create("bob")
         await self.replace("bob", "sam")
-        self.assertEqual(await self.editors(document), "ann sam")
+        self.assertEqual(await self.editors(document), "ann")
 
     async def requests(self, user):
         news = await self.cloud.notifications.news(user)
@@ -165,6 +227,7 @@ class ChannelTests(DocumentsCase):
 
     async def test_the_heir_is_asked_for_access(self):
         document = await self.create("bob")
+        await self.channels.add(self.plans, ["sam"])
         await self.delete("bob", "sam")
         await self.post("rita", "/file/ask", id=document.key)
         self.assertEqual(await self.requests("sam"), ["rita"])
@@ -333,6 +396,21 @@ class EventTests(DocumentsCase):
         await self.cloud.feature(CalendarsFeature).hand_over("lab", "rita")
         await self.delete("lab", "rita")
         self.assertEqual(await self.editors(document), "ann rita sam")
+
+    async def test_their_creator_loses_them_with_the_share_of_the_calendar(self):
+        sharing, own = self.cloud.feature(CalendarsFeature).sharing, self.cloud.calendars.open
+        await sharing.share(await own("ann"), ["bob"], "write")
+        body = {"title": "Review", "start": "2023-12-04T10:00:00Z", **self.inviting("sam")}
+        await self.api("ann").call("POST", "/calendars/default/events", body)
+        [self.item] = [each async for each in (await own("ann")).items()]
+        document = await self.notes("bob", "ann~default")
+        await sharing.share(await own("ann"), ["bob"], "read")
+        self.assertEqual(await self.editors(document, ["ann", "sam"]), "")
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document), "ann sam")
+        notes = await self.notes("ann")
+        self.assertEqual((notes.owner, await self.editors(notes)), ("ann", "ann sam"))
+        self.assertEqual(await self.names("ann", "2023-12-04%20Review"), ["Notes - Review.md"])
 
     async def test_an_invited_group_is_watched(self):
         await self.cloud.groups.create("choir", members=["bob", "rita"])

@@ -18,6 +18,7 @@ from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Places
+from penncloud.services.files.shares.audience_index import find_moved
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import Entry, Folder, NoSuchEntry, share_of, stored_id
@@ -86,6 +87,9 @@ async def find_address(places: Places, address: Address) -> tuple[Folder, Entry]
     for heir in await heirs_of(table, address.owner):
         for found in await _find_in(places, heir, address.entry_id):
             return found
+    # The documents of a channel or event move when their owner leaves it. They get new ids each time.
+    if moved := await find_moved(table, address.entry_id):
+        return await find_address(places, Address(*moved))
     # Not every deleted owner has a recorded heir. Finding one reads each sharer's tree.
     if not any(await both(find_account(table, address.owner), find_group(table, address.owner))):
         for found in await find_ids(places, [address.entry_id]):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -16,6 +17,34 @@ FOLDERS: Final = AUDIENCE_INDEX.columns(
     json_of(list[tuple[str, str]]),
     "the owner and id of each folder that was made for it, the newest last",
 )
+MOVED_ROW: Final = RowKind(
+    "moved-documents", "Where the documents of channels and events are after their owner has left."
+)
+_MOVED: Final = MOVED_ROW.columns(
+    "ID", json_of(tuple[str, str]), "the present owner and id of the file that had this id"
+)
+
+
+async def add_folder(table: Table, audience: str, folder: tuple[str, str]) -> None:
+    """Add a folder, an (owner, id) pair, to those that are shared with an audience."""
+    await AUDIENCE_INDEX.open(table).update(FOLDERS[audience], lambda old: [*(old or ()), folder])
+
+
+async def record_moves(table: Table, owner: str, new_ids: Mapping[str, str]) -> None:
+    """Record that files have moved to an owner. `new_ids` has their new ids by their old ones."""
+    row = MOVED_ROW.open(table)
+    earlier = {
+        each.key: new_ids[each.value[1]]
+        async for each in row.scan(_MOVED)
+        if each.value[1] in new_ids
+    }
+    for old_id, new_id in {**earlier, **new_ids}.items():
+        await row.put(_MOVED[old_id], (owner, new_id))
+
+
+async def find_moved(table: Table, entry_id: str) -> tuple[str, str] | None:
+    """Return the present owner and id of a file that `record_moves` has recorded."""
+    return await MOVED_ROW.open(table).get(_MOVED[entry_id])
 
 
 @retry_on_conflict
