@@ -14,7 +14,7 @@ import msgspec
 from penncloud.platform.resources import version
 from penncloud.platform.stored import Stored, structs_of
 from penncloud.platform.text.msgspec_texts import portable
-from penncloud.web.core.api import ANY_SCOPE, CODES, ROOT, UPGRADE_PENDING, Error
+from penncloud.web.core.api import ANY_SCOPE, CODES, KEY_REUSED, ROOT, UPGRADE_PENDING, Error
 from penncloud.web.core.endpoints import Download, Endpoint, FileResponse
 
 _INTRODUCTION: Final = """\
@@ -147,7 +147,8 @@ def _errors(endpoint: Endpoint, schema: Any) -> dict[str, Any]:
     codes = {status: [CODES[status]] for status in statuses}
     codes[403] += "insufficient_scope", "switched_off"
     common = () if endpoint.method == "GET" else (UPGRADE_PENDING,)
-    for refusal in (*endpoint.refusals, *common):
+    of_key = (KEY_REUSED,) if "idempotency_key" in endpoint.types else ()
+    for refusal in (*endpoint.refusals, *common, *of_key):
         codes.setdefault(refusal.status, []).append(refusal.code)
     described = {
         str(status): {

@@ -15,6 +15,7 @@ from penncloud.services.chat.model import (
     Channel,
     NoSuchMessage,
 )
+from penncloud.services.chat.posting.expiry import KEPT_DAYS
 from penncloud.services.chat.posting.messages import MAX_CHARACTERS
 from penncloud.services.cooperation import BadPoll, Poll
 from penncloud.services.formats.times import utc_time
@@ -160,7 +161,7 @@ async def list_chat_messages(
     return Page([_public(access.channel, each) for each in messages], position)
 
 
-@api.route("POST", _CHANNEL + "/messages", *_REFUSALS, status=201)
+@api.route("POST", _CHANNEL + "/messages", *_REFUSALS, status=201, key_days=KEPT_DAYS)
 async def post_chat_message(
     call: Call, name: str, body: NewChatMessage, idempotency_key: _Key = ""
 ) -> ChatMessage:
@@ -189,6 +190,7 @@ async def post_chat_message(
     *_REFUSALS,
     Refusal(409, "bad_poll", BadPoll),
     status=201,
+    key_days=KEPT_DAYS,
 )
 async def post_chat_poll(
     call: Call, name: str, body: NewChatPoll, idempotency_key: _Key = ""

@@ -27,6 +27,7 @@ from penncloud.platform.stored import convert_input
 from penncloud.platform.text.msgspec_texts import in_words
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cloud import Cloud
+from penncloud.services.identity.idempotency_keys import IdempotencyKeys, KeyReused
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, BearerToken, Rights
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.web.core.application import FORM_BYTES, Application, json_response, send_download
@@ -56,6 +57,7 @@ CODES: Final = {
     507: "storage_full",
 }
 UPGRADE_PENDING: Final = Refusal(409, "upgrade_pending", UpgradePending)
+KEY_REUSED: Final = Refusal(409, "idempotency_key_reused", KeyReused)
 _CHALLENGE: Final = {
     "www-authenticate": 'Basic realm="PennCloud", charset="UTF-8", Bearer realm="PennCloud"'
 }
@@ -127,6 +129,7 @@ class Endpoints:
         status: int = 200,
         items: str = "",
         max_body_bytes: Callable[[Cluster], int] | None = None,
+        key_days: int | None = None,
     ) -> Callable[[_Function], _Function]:
         """Declare the decorated function as the endpoint for a path below `ROOT`.
 
@@ -134,6 +137,7 @@ class Endpoints:
         status: of a response with a body.
         items: the key of a page's list, if that is not the last word of the path.
         max_body_bytes: returns the limit, if that is not 1 MiB.
+        key_days: how long the function recognizes an `idempotency_key`, if not forever.
         """
         items = items or path.rpartition("/")[2]
 
@@ -148,6 +152,7 @@ class Endpoints:
                     status=status,
                     items=items,
                     max_body_bytes=max_body_bytes,
+                    key_days=key_days,
                 )
             )
             return function
@@ -203,7 +208,7 @@ def _responder(context: WebContext, endpoint: Endpoint) -> Callable[..., Awaitab
         assert isinstance(request.session, _Login)
         arguments = _arguments(endpoint, request, variables)
         try:
-            result = await endpoint.function(Call(context, request.session.rights), **arguments)
+            result = await _call(endpoint, Call(context, request.session.rights), arguments)
             if isinstance(result, Download):
                 await send_download(request, result.name, "application/zip", result.pieces)
                 return None
@@ -211,7 +216,7 @@ def _responder(context: WebContext, endpoint: Endpoint) -> Callable[..., Awaitab
                 await result.send(request)
                 return None
         except PennCloudError as error:
-            for refusal in (*endpoint.refusals, UPGRADE_PENDING):
+            for refusal in (*endpoint.refusals, UPGRADE_PENDING, KEY_REUSED):
                 if isinstance(error, refusal.errors):
                     raise _Refused(refusal.status, refusal.code, sentence(error)) from error
             raise
@@ -224,6 +229,30 @@ def _responder(context: WebContext, endpoint: Endpoint) -> Callable[..., Awaitab
         )
 
     return respond
+
+
+async def _call(endpoint: Endpoint, call: Call, arguments: Mapping[str, Any]) -> Any:
+    """Run an endpoint's function, unless a different request has used its idempotency key."""
+    if not (key := arguments.get("idempotency_key")):
+        return await endpoint.function(call, **arguments)
+    keys = IdempotencyKeys(call.cloud.table, call.context.environment, call.user)
+    targets = [arguments[name] for name in endpoint.targets]
+    reserved = await keys.reserve(
+        (endpoint.scope, targets, key), (endpoint.path, arguments), endpoint.key_days
+    )
+    try:
+        return await endpoint.function(call, **arguments)
+    except PennCloudError as error:
+        if reserved is not None and _is_refusal(endpoint, error):
+            await keys.release(reserved)
+        raise
+
+
+def _is_refusal(endpoint: Endpoint, error: PennCloudError) -> bool:
+    """Return whether an error shows that a request has had no effect."""
+    if isinstance(error, WebError):
+        return error.status < 500
+    return any(isinstance(error, each.errors) for each in endpoint.refusals)
 
 
 def _arguments(

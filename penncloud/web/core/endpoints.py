@@ -6,7 +6,7 @@ Parameters
     body              a `Body`, decoded from JSON
     file              `FileBody`: the body as it is, while it arrives
     paging            `Paging`, from the query parameters `cursor` and `limit`
-    idempotency_key   the `Idempotency-Key` header
+    idempotency_key   the `Idempotency-Key` header. A different request with a used key is refused
     any other         a query parameter
 
 Results
@@ -160,6 +160,7 @@ class Endpoint:
     status: int
     items: str
     max_body_bytes: Callable[[Cluster], int] | None
+    key_days: int | None
 
     @property
     def subject(self) -> str:
@@ -174,6 +175,12 @@ class Endpoint:
     @cached_property
     def variables(self) -> Sequence[str]:
         return re.findall(r"\{(\w+)\}", self.path)
+
+    @cached_property
+    def targets(self) -> Sequence[str]:
+        """The required parameters of the path and the query, which name what a request acts on."""
+        required = (x.name for x in msgspec.structs.fields(self.query_type) if x.required)
+        return [*self.variables, *required]
 
     @cached_property
     def query_type(self) -> type[msgspec.Struct]:

@@ -11,6 +11,7 @@ from attrs import evolve, frozen
 from msgspec import Meta
 
 from penncloud.platform.scheduling.long_bytes import stream_of
+from penncloud.services.base.idempotency import KEPT_DAYS
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.addresses.destinations import ListsAreOff, MembersOnly
@@ -110,6 +111,7 @@ class _Attachments:
     Refusal(409, "too_many_recipients", TooManyRecipients),
     Refusal(413, "too_large", outbox.TooLarge),
     max_body_bytes=lambda cluster: cluster.max_message_bytes,
+    key_days=KEPT_DAYS,
 )
 async def send_mail(call: Call, body: NewMessage, idempotency_key: IdempotencyKey = "") -> Sent:
     """Send a message, and keep a copy in your Sent folder, or in the group's if it is from a group mailbox.

@@ -7,6 +7,7 @@ from typing import Annotated, Final, cast
 import msgspec
 from msgspec import Meta
 
+from penncloud.services.base.idempotency import KEPT_DAYS
 from penncloud.services.base.rights import Edit, Level, Read
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.access import User
@@ -84,7 +85,9 @@ async def set_cells(call: Call, path: _Path, range: _Range, body: CellValues) ->
     return WrittenCells(await cells.write(Place.parse(range), body.values, appends=False))
 
 
-@api.route("POST", "/cells", *_WRITING, max_body_bytes=lambda _: _MAX_BODY_BYTES)
+@api.route(
+    "POST", "/cells", *_WRITING, max_body_bytes=lambda _: _MAX_BODY_BYTES, key_days=KEPT_DAYS
+)
 async def append_rows(
     call: Call,
     path: _Path,

@@ -63,6 +63,11 @@ class CellTests(SheetCase):
         self.assertEqual([each["range"][-5:] for each in answers], ["A4:B4", "A4:B4", "A5:B5"])
         self.assertEqual(self.content().decode(), TABLE + "Cy,1\nCy,1\n")
 
+    def test_other_rows_with_a_used_key_are_refused(self):
+        first, second = (self.cells("POST", "", [[x]], **{"idempotency-key": "a"}) for x in "AB")
+        self.assertEqual((first.status, second.status), (200, 409))
+        self.assertEqual(second.json["error"]["code"], "idempotency_key_reused")
+
     def test_requests_that_two_frontends_get_at_once_fill_one_row_each(self):
         chance, clock = Random(1), self.servers.clock
         self.table.before(WRITES, lambda _: deferLater(clock, chance.uniform(0, 0.01)))
