@@ -138,6 +138,7 @@ class SmtpNode:
             relay=self._relay,
             notifier=inbound.notifier,
             registry=registry,
+            retention=cloud.jobs.retention,
             config=config,
             old_server=self._old_server,
             send_through_account=self._send_through_account,

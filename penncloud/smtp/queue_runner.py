@@ -32,6 +32,7 @@ from penncloud.platform.monitoring import tracing
 from penncloud.platform.scheduling.wall_clock import ClockWatch
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.blobs import BlobDamaged
+from penncloud.services.base.jobs.retention import Retention
 from penncloud.services.mail.message.summary import HEAD_BYTES
 from penncloud.services.mail.queue.items import (
     LIST_LANE,
@@ -95,6 +96,7 @@ class QueueRunner:
     _relay: Relay
     _notifier: StatusNotifier
     _registry: CollectorRegistry
+    _retention: Retention
     config: Smtp
     _old_server: OldServer | None = None
     # Sends a user's message through their account at another provider.
@@ -240,9 +242,10 @@ class QueueRunner:
         trace = self._outbox.trace
         head = await self._read_head(item)
         traced = Traced.from_head(item.message_id, head or b"", item.sender)
+        timeline = await self._retention.timeline()
         replies = await self._attempt(claimed, item, is_stored=head is not None)
         now = self._environment.now()
-        age_s = now - item.created
+        age_s = timeline.age_s(item.created)
         failed: list[Recipient] = []
         delayed: list[Recipient] = []
         for recipient in item.recipients:

@@ -173,11 +173,12 @@ class Servers:
         self.clock.advance(snapshot.time_s)
         self.table = _CopyingTable(snapshot)
         # With the same seed, the ids of the snapshot would be chosen again.
+        self.clock_error_s = 0
         self._generation, self._seeds = snapshot.generation + 1, Counter()
         chance = Random(self._generation)
         self._environment = Environment(
             reactor=self.clock,
-            now=lambda: _START + self.clock.seconds(),
+            now=lambda: _START + self.clock.seconds() + self.clock_error_s,
             random=chance,
             entropy=chance.randbytes,
             run_in_thread=run_here,

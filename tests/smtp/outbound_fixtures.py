@@ -138,6 +138,7 @@ class RunnerCase(TestCase):
             used,
             StatusNotifier(world.environment, world.local_delivery, world.outbox, "mx.penncloud"),
             CollectorRegistry(),
+            world.cloud.jobs.retention,
             Smtp(),
         )
         runner.start()

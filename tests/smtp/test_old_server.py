@@ -70,8 +70,9 @@ class OldServerCase(ForwardingCase):
         world, self.old.messages = self.world, {}
         parts = world.environment, world.queue, world.bodies, world.outbox
         signer, notifier = Signer(world.environment, [self.keys]), self.delivery.notifier
+        retention = world.cloud.jobs.retention
         runner = QueueRunner(
-            *parts, signer, self.relay, notifier, CollectorRegistry(), Smtp(), self.old
+            *parts, signer, self.relay, notifier, CollectorRegistry(), retention, Smtp(), self.old
         )
         runner.start()
         self.pass_time(20)

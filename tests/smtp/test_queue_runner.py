@@ -164,6 +164,19 @@ class OutcomeTests(RunnerCase):
         self.pass_time(40)
         self.assertEqual(len(self.relay.attempts), 2)
 
+    async def test_correcting_a_clock_that_was_behind_bounces_nothing(self) -> None:
+        self.relay.replies["b@x.org"] = LATER
+        self.world.offset_s -= 365 * 86400
+        self.runner()
+        await self.send("b@x.org")
+        self.pass_time(1)
+        self.world.offset_s += 365 * 86400
+        self.pass_time(40)
+        self.assertEqual(len(self.relay.attempts), 2)
+        self.assertEqual(self.inbox(), [])
+        self.pass_time(5 * 86400, 1800)
+        self.assertIn(b"Action: failed\r\nStatus: 4.4.7\r\n", self.raw(self.inbox()[0]))
+
     async def test_only_delayed_recipients_are_retried(self) -> None:
         self.relay.replies["b@x.org"] = LATER
         self.runner()

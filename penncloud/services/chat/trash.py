@@ -211,12 +211,14 @@ class ChannelTrash(TrashBin):
             await self._settle_restored(info.value)
         if (trashed := slot.value) is None:
             return None
-        if trashed.deleted_at + KEPT_S <= self._common.environment.now():
+        timeline = await self._common.jobs.retention.timeline()
+        ends = timeline.end(trashed.deleted_at, KEPT_S)
+        if ends <= timeline.now:
             await self._discard(trashed)
             return None
         await self._deletion.release_all_names(trashed.channel)
         await self._attachments.set_counted(channel_id, is_counted=False)
-        return trashed.deleted_at + KEPT_S
+        return ends
 
     async def purge(self, channel_id: str) -> None:
         """Begin to delete a channel forever, if it is in the trash."""

@@ -285,7 +285,7 @@ class Collections:
         """Remove old items of the trash and the cells of removed collections, and forget old deletions."""
         row = self._row(owner)
         trash = self.trash(owner)
-        expiry = await trash.expire()
+        expiry = await trash.expire(await self.jobs.retention.timeline())
         async for mark in row.scan(GONE):
             await trash.empty(mark.key)
             for columns in (OBJECTS, NAMES, INDEX, LOG):

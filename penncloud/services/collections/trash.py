@@ -15,6 +15,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
+from penncloud.services.base.jobs.retention import Timeline
 from penncloud.services.base.records import Row, Span
 from penncloud.services.base.trash import KEPT_S, NotInTrash
 from penncloud.services.collections.cells import (
@@ -157,7 +158,7 @@ class Trash:
     async def get(self, place: str, stamp: str) -> Trashed:
         """Return the deleted item with this collection id (`place`) and id (`stamp`). Raises NotInTrash."""
         slot = await self._row.read(TRASH[place, stamp])
-        if slot.value is None or not self._kept(place).has(slot.column.name):
+        if slot.value is None:
             raise NotInTrash
         return Trashed(self._owner, place, stamp, slot.value, slot.version)
 
@@ -187,7 +188,7 @@ class Trash:
 
     async def latest(self, place: str, limit: int, before: Position | None = None) -> list[Trashed]:
         """Return the items deleted from one collection, newest first, continuing from the cursor `before`."""
-        span = self._kept(place)
+        span = TRASH.under(place)
         if before is not None:
             time = _time_text(before[0])
             # The position can be that of an item in another feature.
@@ -247,19 +248,19 @@ class Trash:
         async for page in self.pages(place):
             await self.remove(page)
 
-    async def expire(self) -> float | None:
+    async def expire(self, timeline: Timeline) -> float | None:
         """Remove what is too old, and the oldest items of a full trash. Return when the next one is due."""
         places = await self.places()
         while oldest := await self._oldest(places):
             excess = await self._row.get(TRASH_SIZE, 0) - MAX_TRASH_BYTES
             ended = []
             for each in oldest:
-                if excess > 0 or each.deleted_at + KEPT_S <= self._now:
+                if excess > 0 or timeline.end(each.deleted_at, KEPT_S) <= timeline.now:
                     ended.append(each)
                     excess -= each.entry.size
             await self.remove(ended)
             if len(ended) < len(oldest):
-                return oldest[len(ended)].deleted_at + KEPT_S
+                return timeline.end(oldest[len(ended)].deleted_at, KEPT_S)
         return None
 
     async def _oldest(self, places: Sequence[str]) -> list[Trashed]:
@@ -270,9 +271,6 @@ class Trash:
     async def _first(self, place: str, span: Span[str, TrashEntry], limit: int) -> list[Trashed]:
         page = await self._row.take(span, limit)
         return [Trashed(self._owner, place, x.key, x.value, x.version) for x in page]
-
-    def _kept(self, place: str) -> Span[str, TrashEntry]:
-        return TRASH.under(place).since(_time_text(self._now - KEPT_S))
 
 
 def _time_text(unix_s: float) -> str:

@@ -197,8 +197,9 @@ class FormTrash(TrashBin):
         trashed = await self._forms.row(form_id).get(TRASHED)
         if trashed is None:
             return None
-        ends = trashed.deleted_ms / 1000 + KEPT_S
-        if ends <= self._common.environment.now():
+        timeline = await self._common.jobs.retention.timeline()
+        ends = timeline.end(trashed.deleted_ms / 1000, KEPT_S)
+        if ends <= timeline.now:
             await self._erase(trashed)
             return None
         await self._forms.count(trashed.form)

@@ -28,6 +28,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.wall_clock import is_ahead, is_pending
 from penncloud.platform.stored import Stored, decode_json
+from penncloud.services.base.jobs.retention import ClockRecord, Retention
 from penncloud.services.base.records import (
     TEXT,
     Column,
@@ -141,6 +142,11 @@ _DUE: Final = JOB_ROWS.columns(
 _FAILING: Final = JOB_ROWS.columns(
     "failing/MS/KEY", _STATE, "like `due`, only if the last run has failed", key=_POSITION
 )
+_CLOCK: Final = JOB_ROWS.column(
+    "clock",
+    json_of(ClockRecord),
+    "only in `jobs/clock`: the gaps in the wall clock, which count toward no retention period",
+)
 
 
 @frozen
@@ -178,6 +184,7 @@ class Jobs:
         self._table = table
         self._now = environment.now
         self._declarations = declarations
+        self.retention = Retention(JOB_ROWS.open(table, "clock"), _CLOCK, environment)
         # The time of a stored request by kind and key.
         self._requested: Cache[tuple[str, str], float] = Cache(
             "requested_jobs", _MAX_REMEMBERED * ENTRY_BYTES

@@ -298,9 +298,10 @@ class Trash(Generic[Checked]):
 
     async def delete_expired(self: Trash[Manage]) -> float | None:
         """Permanently delete entries older than `KEPT_S`. Return the Unix time when the next one expires."""
-        await self._delete_until(self._tree.now() - KEPT_S)
+        timeline = await self._tree.storage.common.jobs.retention.timeline()
+        await self._delete_until(timeline.cutoff(KEPT_S))
         oldest = await self._tree.row.first(TRASHED)
-        return None if oldest is None else oldest.value.deleted + KEPT_S
+        return None if oldest is None else timeline.end(oldest.value.deleted, KEPT_S)
 
     async def has_detached(self) -> bool:
         """Return whether permanently deleted folders still have contents for `delete_detached` to remove."""

@@ -199,9 +199,9 @@ class MessageTrace:
 
     async def expire(self, key: str) -> float | None:
         """Delete old steps, and return the time of the next run (the `TRACE_EXPIRY` job)."""
-        now = self._now()
-        times = [time for each in self.rows if (time := await each.expire(now)) is not None]
-        return max(min(times), now + HOUR_S) if times else None
+        timeline = await self._common.jobs.retention.timeline()
+        times = [time for each in self.rows if (time := await each.expire(timeline)) is not None]
+        return max(min(times), timeline.now + HOUR_S) if times else None
 
     async def forget(self, owner: str) -> None:
         """Delete the steps that name a user or group, under any of its names. Raises Unavailable."""

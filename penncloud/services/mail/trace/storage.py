@@ -19,6 +19,7 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.base.jobs.retention import Timeline
 from penncloud.services.base.records import (
     COUNTER,
     INTEGER,
@@ -159,12 +160,13 @@ class StepRow:
         async for each in self.row.scan(BATCHES, max_value=0):
             await self._rewrite(each.key, select, "purged")
 
-    async def expire(self, now: float) -> float | None:
+    async def expire(self, timeline: Timeline) -> float | None:
         """Delete what is older than `KEPT_DAYS`. Return when the next batch is, if there is one."""
-        await self._delete_batches(BATCHES.before(position_at(now - KEPT_S)))
-        await self.row.delete_all(GAPS.to_start_of(GAPS.under(hour_of(now - KEPT_S))))
+        cutoff = timeline.cutoff(KEPT_S)
+        await self._delete_batches(BATCHES.before(position_at(cutoff)))
+        await self.row.delete_all(GAPS.to_start_of(GAPS.under(hour_of(cutoff))))
         oldest = await self.oldest()
-        return None if oldest is None else oldest + KEPT_S
+        return None if oldest is None else timeline.end(oldest, KEPT_S)
 
     async def oldest(self) -> float | None:
         first = await self.row.first(BATCHES, max_value=0)

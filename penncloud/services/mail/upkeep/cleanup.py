@@ -86,7 +86,8 @@ async def _empty_removed_folders(mailbox: Mailbox[Edit]) -> None:
 async def _delete_expired(mailbox: Mailbox[Edit], folder_id: str) -> None:
     """Delete the messages that were added to a folder too long ago."""
     messages, last = MESSAGES.under(folder_id), None
-    cutoff = mailbox.row.now() - EXPIRE_DAYS * 86400
+    timeline = await mailbox.row.jobs.retention.timeline()
+    cutoff = timeline.cutoff(EXPIRE_DAYS * 86400)
     while True:
         expired: list[int] = []
         limit = ENTRIES_PER_MUTATION if last else _FIRST_PAGE

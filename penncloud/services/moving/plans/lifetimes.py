@@ -83,7 +83,9 @@ class Lifetimes:
         if move is None or move.has_ended:
             return None
         authority = await self.authority(name_of(move.maker), is_own=move.is_own)
-        is_in_time = is_pending(move.ends, self._common.environment.now(), LIFETIME_S)
+        timeline = await self._common.jobs.retention.timeline()
+        # A move that seems to begin in the future goes on, because this clock may be behind.
+        is_in_time = timeline.age_s(move.ends - LIFETIME_S) < LIFETIME_S
         if authority == move.authority and is_in_time:
             return move
         await self.end(move, "cancelled", CLOUD)
@@ -191,7 +193,8 @@ class Lifetimes:
     async def _expire_move(self, move_id: str) -> float | None:
         now = self._common.environment.now()
         if move := await self.running(move_id):
-            return min(move.ends, now + _CHECK_S)
+            timeline = await self._common.jobs.retention.timeline()
+            return min(timeline.end(move.ends - LIFETIME_S, LIFETIME_S), now + _CHECK_S)
         move = await self._moves.get(MOVES[move_id])
         if move is not None and is_pending(move.ends + REPORT_KEPT_S, now, REPORT_KEPT_S):
             await self.release(move_id)
