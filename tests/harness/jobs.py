@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
+from attrs import evolve
+
 from penncloud.platform.environment import Environment
 from penncloud.services.base.jobs.queue import Jobs
 from penncloud.services.base.jobs.runner import JobRunner
@@ -9,6 +13,12 @@ from penncloud.store.table import Table
 from tests.harness import documents  # noqa: F401 - for its effect
 
 _MAX_RUNS = 10_000
+
+
+def count_jumps_as_time(jobs: Jobs, table: Table, environment: Environment) -> None:
+    """Let data expire in a test that skips time by setting the wall clock, without running the timers."""
+    following = evolve(environment, reactor=SimpleNamespace(seconds=environment.now))
+    jobs.retention = Jobs(table, following).retention
 
 
 async def run_due_jobs(jobs: Jobs, table: Table, environment: Environment) -> list[tuple[str, str]]:

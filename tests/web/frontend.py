@@ -32,6 +32,7 @@ from penncloud.web.core.site import WebSite
 from penncloud.web.core.statics import Statics
 from penncloud.web.core.werkzeug_internals import omit_url_builders
 from penncloud.web.server import Backend, SiteServer
+from tests.harness.jobs import count_jumps_as_time
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_raw_cells import MemoryRawCells
 from tests.harness.memory_table import MemoryTable
@@ -230,6 +231,8 @@ def start_frontend(
         dns=dns,
         statics=statics or web_server.Statics(static_dir(), may_join=False),
     )
+    if environment is None:
+        count_jumps_as_time(server.context.cloud.jobs, table, server.context.environment)
     listening = reactor.listenTCP(port, server.site, interface="127.0.0.1")
     return Frontend(
         server.site, server.context, table, directory, control, listening, reactor, registry

@@ -26,7 +26,7 @@ class Machine:
 
     def restart(self):
         self._retention = Jobs(self._case.table, self._environment).retention
-        self.timeline()
+        self._case.successResultOf(self._retention.note_time())
 
     def timeline(self):
         return self._case.successResultOf(self._retention.timeline())

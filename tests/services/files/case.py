@@ -19,6 +19,7 @@ from penncloud.services.files.tree.index import index_columns
 from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.rows import USER_ROWS
 from tests.harness.clouds import cloud_on
+from tests.harness.jobs import count_jumps_as_time
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import environment_for
 
@@ -35,6 +36,7 @@ class FilesWorld:
         self.time = 1_000_000.0
         self.environment = environment_for(Clock(), lambda: self.time)
         self.cloud = cloud_on(self.table, self.environment)
+        count_jumps_as_time(self.cloud.jobs, self.table, self.environment)
         self.files = self.cloud.files
         self.home = self.files.home("ann")
 

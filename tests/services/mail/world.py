@@ -20,7 +20,7 @@ from penncloud.services.mail.mailbox.row import UPKEEP
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.queue.items import Queue
 from penncloud.services.mail.sending.outbox import Outbox, Submission
-from tests.harness.jobs import run_due_jobs
+from tests.harness.jobs import count_jumps_as_time, run_due_jobs
 from tests.harness.memory_directory import MemoryDirectory
 from tests.services.unreliable_table import UnreliableTable
 
@@ -100,6 +100,7 @@ class MailWorld:
 
     async def run_jobs(self, after_s: float = UPKEEP.delay_s) -> list[tuple[str, str]]:
         """Let time pass, and run the jobs that are due then."""
+        count_jumps_as_time(self.cloud.jobs, self.table, self.environment)
         self.offset_s += after_s
         return await run_due_jobs(self.cloud.jobs, self.table, self.environment)
 

@@ -112,6 +112,11 @@ class Retention:
             self._notice_jump()
         return Timeline.of(self._now(), (*self._gaps, *self._unstored))
 
+    async def note_time(self) -> None:
+        """Let other servers, and the next start, compare their clocks with this one. Raises Unavailable."""
+        self._notice_jump()
+        await self._compare(may_create=True)
+
     def _notice_jump(self) -> None:
         now, seconds = self._now(), self._clock.seconds()
         self._add(seconds + self._offset_s, now)
@@ -123,10 +128,12 @@ class Retention:
             gap = Gap(min(one, other), max(one, other))
             self._unstored = list(_with_gaps(self._unstored, [gap]))
 
-    async def _compare(self) -> None:
+    async def _compare(self, *, may_create: bool = False) -> None:
         now = self._now()
 
-        def note(old: ClockRecord | None) -> ClockRecord:
+        def note(old: ClockRecord | None) -> ClockRecord | None:
+            if old is None and not (may_create or self._unstored):
+                return None
             record = old or ClockRecord(now)
             # A time between this process's last look and now is simply that of another server.
             earliest = min(self._seen, now)
@@ -138,8 +145,8 @@ class Retention:
         # With full disks, the trash must still expire.
         with suppress(StorageFailed):
             stored = await self._row.update(self._column, note)
-            assert stored is not None
-            self._unstored = [x for x in self._unstored if not any(map(x.resembles, stored.gaps))]
+            gaps = stored.gaps if stored else ()
+            self._unstored = [x for x in self._unstored if not any(map(x.resembles, gaps))]
             self._seen = now
         self._read_at = self._clock.seconds()
 

@@ -201,7 +201,7 @@ class JobRunner:
         while True:
             pause_s = _RETRY_S
             with contextlib.suppress(PennCloudError):
-                await self._jobs.retention.timeline()  # It records the gaps of this clock.
+                await self._jobs.retention.note_time()
                 await self._reschedule_if_set_back()
                 pause_s = _CLOCK_CHECK_S
             if self._is_stopped:
