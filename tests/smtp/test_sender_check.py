@@ -71,7 +71,7 @@ class SenderCheckTests(TestCase):
             def offers(self):
                 return [self]
 
-            async def receive_mail(self, owner, text, sender, author, is_named):
+            async def receive_mail(self, owner, text, sender, author, is_named, *, recipient):
                 authors.append(author)
 
         self.world.cloud.features.insert(0, Calendars(self.world.table))

@@ -59,7 +59,8 @@ class InvitationPages(MessagePages):
                 raise WebError(400, tr("Accept or decline the proposed time."))
             await events.decide(user, text, _sender(parsed), proposal, accepts=decision == "accept")
         else:
-            await events.confirm(user, text, _sender(parsed), answer)
+            recipient = parsed.message.entry.delivered_to
+            await events.confirm(user, text, _sender(parsed), answer, recipient=recipient)
         return see_other(request, f"{place.url}/{folder_id}/{uid}")
 
 

@@ -423,7 +423,10 @@ async def _pass_to_calendars(common: Common, bodies: Bodies, owner: str, entry: 
             sender = senders[0].address if senders else ""
             is_named = entry.named is None or owner in entry.named
             receiver = common.offered(CalendarReceiver)
-            await receiver.receive_mail(owner, text, sender, entry.author, is_named)
+            recipient = entry.delivered_to.get(owner, "")
+            await receiver.receive_mail(
+                owner, text, sender, entry.author, is_named, recipient=recipient
+            )
     except NoSuchMessage:
         pass  # The user has deleted it already.
     except Unavailable:
