@@ -215,7 +215,7 @@ def deletion(subject: Subject) -> Rows:
     accounts = subject.organisation.accounts
     for title, account in (("the smallest", accounts[-1]), ("an ordinary", accounts[1])):
         with measured(subject.site.pids) as cost:
-            subject.site.first.run("user", "delete", account.name, "--yes")
+            subject.site.first.run("user", "delete", account.name, "--yes", "--erase-now")
         yield f"deleting {title} account", cost
     with measured(subject.site.pids) as cost:
         subject.site.first.finish_jobs()

@@ -93,7 +93,7 @@ class LoginTests(SessionTestCase):
         other = await self.world.client("alice")
         waiting.sendLine(b"x IDLE")
         await waiting.line()
-        await self.world.mail.cloud.deletions.start("bob", actor="admin")
+        await self.world.mail.cloud.deletions.start("bob", actor="admin", erase_now=True)
         await self.world.mail.cloud.deletions.complete("bob")
         silent.sendLine(b"x NOOP")
         for client in (silent, waiting):

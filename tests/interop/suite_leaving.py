@@ -46,7 +46,7 @@ class LeavingTests(SynchronousTestCase):
         imap.login("ada", PASSWORD)
         imap.select_folder("INBOX")
         imap.idle()
-        delete = ["user", "delete", "ada", "--yes", "--transfer-to=grace"]
+        delete = ["user", "delete", "ada", "--yes", "--erase-now", "--transfer-to=grace"]
         command = subprocess.Popen(
             [sys.executable, "-m", "penncloud.cli", *delete, f"--data={cluster.layout.root}"],
             env=program_environment(),
@@ -86,7 +86,7 @@ class LeavingTests(SynchronousTestCase):
                 cloud.start("--single", "--tls=off")
                 cloud.run("user", "quota", "bob", "--set=none")
                 alice, bob = self.export(cloud.run, "alice"), self.export(cloud.run, "bob")
-                cloud.run("user", "delete", "alice", "--yes", "--transfer-to=bob")
+                cloud.run("user", "delete", "alice", "--yes", "--erase-now", "--transfer-to=bob")
                 after = self.export(cloud.run, "bob")
             files = {path: alice[path] for path in alice if path.startswith("files/home/")}
             self.assertTrue(any(files.values()), list(alice))

@@ -55,7 +55,7 @@ class PurgeTests(SynchronousTestCase):
         self.assertEqual(self.found(cluster), set(_MARKERS))
 
         cluster.penncloud("channel", "delete", "plans", "--yes", _TIMEOUT)
-        cluster.penncloud("user", "delete", "ann", "--yes")
+        cluster.penncloud("user", "delete", "ann", "--yes", "--erase-now")
         self.assertIn(b"is gone", cluster.penncloud("purge", _TIMEOUT).stdout)
         self.assertEqual(self.found(cluster), set())
         self.assertTrue(bob.download("kept") == noise)

@@ -85,6 +85,7 @@ class RenamedUserTests(RenamingCase):
             "mail reindex rob",
             "token list rob",
             "user delete rob --transfer-to charles --yes",
+            "user erase rob --yes",
             "user release rob",
         ):
             self.assertNotRegex(self.call(line), r"\b(bob|carl)\b(?!@)", line)

@@ -42,7 +42,7 @@ class NameTests(RenamingCase):
     def test_a_name_in_use_is_refused(self):
         self.run_now(self.cloud.mail.aliases.put("info", ["ann"]))
         self.rename("carl", "charles")
-        self.run_now(self.cloud.deletions.start("dora", "", actor="ann"))
+        self.run_now(self.cloud.deletions.start("dora", "", actor="ann", erase_now=True))
         for name in ("ann", "lab", "info", "carl", "charles", "postmaster", "dora"):
             self.refused(NameTaken, self.cloud.renaming.rename("ann", "bob", name))
         for name in ("", "b b", "room+a", "bob@elsewhere.test"):
@@ -94,7 +94,7 @@ class NameTests(RenamingCase):
     def test_the_release_frees_all_names(self):
         self.rename("bob", "rob")
         self.rename("rob", "robert")
-        self.run_now(self.cloud.deletions.start("bob", "", actor="ann"))
+        self.run_now(self.cloud.deletions.start("bob", "", actor="ann", erase_now=True))
         self.run_now(self.cloud.deletions.complete("bob"))
         self.run_now(self.cloud.deletions.release("bob", actor="ann"))
         for name in ("bob", "rob", "robert"):
@@ -111,7 +111,7 @@ class NameTests(RenamingCase):
 
     def test_a_deletion_reserves_all_names_until_the_release(self):
         self.rename("bob", "rob")
-        self.run_now(self.cloud.deletions.start("bob", "carl", actor="ann"))
+        self.run_now(self.cloud.deletions.start("bob", "carl", actor="ann", erase_now=True))
         self.run_now(self.cloud.deletions.complete("bob"))
         self.assertEqual(self.owners_of("rob"), ["carl"])
         self.refused(NameTaken, self.cloud.accounts.create("rob", "a good password"))

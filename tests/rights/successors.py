@@ -147,6 +147,8 @@ def _delete(servers: Servers, name: str, request: str) -> None:
     world().send(ADMIN, request, servers=servers)
     servers.wait(deletions.complete(name))
     if servers.wait(deletions.get(name)):
+        world().send(ADMIN, f"POST /api/v1/deletions/{name}/erase", servers=servers)
+        servers.wait(deletions.complete(name))
         world().send(ADMIN, f"POST /api/v1/deletions/{name}/release", servers=servers)
     if "transfer_to" in request:  # The heir has got the address.
         world().send(ADMIN, f"DELETE /api/v1/aliases/{name}", servers=servers)

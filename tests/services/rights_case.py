@@ -38,7 +38,7 @@ class RightsCase(TestCase):
         return account
 
     async def delete_user(self, name, heir):
-        await self.cloud.deletions.start(name, heir, actor="admin")
+        await self.cloud.deletions.start(name, heir, actor="admin", erase_now=True)
         ended = []
         Deferred.fromCoroutine(self.cloud.deletions.complete(name)).addBoth(ended.append)
         while not ended:

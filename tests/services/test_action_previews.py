@@ -247,7 +247,7 @@ class RandomWorld(LeavingWorld):
         cloud = self.cloud
         if action.verb == "delete":
             start = cloud.deletions.start_group if action.is_group else cloud.deletions.start
-            await start(action.name, action.heir, actor="admin")
+            await start(action.name, action.heir, actor="admin", erase_now=True)
             await cloud.deletions.complete(action.name)
         elif action.verb == "disable":
             await cloud.mail.disabled_users.disable("admin", action)

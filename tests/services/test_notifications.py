@@ -68,7 +68,7 @@ class ListTests(NotificationCase):
             return {x.path: b"".join([piece async for piece in x.content]) async for x in files}
 
         self.assertIn(b'"text": "one"', self.do(export())["notifications.json"])
-        self.do(self.cloud.deletions.start("berta", actor="admin"))
+        self.do(self.cloud.deletions.start("berta", actor="admin", erase_now=True))
         self.do(self.cloud.deletions.complete("berta"))
         self.assertEqual(self.world.rows(b"notifications/"), [])
         self.add("late")

@@ -209,7 +209,7 @@ class LeaverTests(ForwardingCase):
     async def test_mail_on_its_way_goes_to_the_heir(self):
         submission = self.world.submission("bob@penncloud")
         await self.world.outbox.send("t", evolve(submission, delay_s=1.0))
-        await self.world.cloud.deletions.start("bob", "carol", actor="admin")
+        await self.world.cloud.deletions.start("bob", "carol", actor="admin", erase_now=True)
         await self.world.mail.hand_over("bob", "carol")
         await self.world.outbox.process(await self.world.outbox.claim_unsent("alice", "t"))
         self.assertEqual(await self.sent(), [])
@@ -218,7 +218,7 @@ class LeaverTests(ForwardingCase):
     async def test_mail_on_its_way_is_returned_without_an_heir(self):
         submission = self.world.submission("bob@penncloud")
         await self.world.outbox.send("t", evolve(submission, delay_s=1.0))
-        await self.world.cloud.deletions.start("bob", actor="admin")
+        await self.world.cloud.deletions.start("bob", actor="admin", erase_now=True)
         await self.world.mail.mailbox("bob").row.close()
         await self.world.outbox.process(await self.world.outbox.claim_unsent("alice", "t"))
         self.assertEqual(await self.sent(), [])

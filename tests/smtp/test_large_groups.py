@@ -150,7 +150,7 @@ class LargeGroupTests(ForwardingCase):
         self.assertEqual(await self.holders(), MEMBERS[1:])
 
     async def delete(self, user, heir=""):
-        await self.cloud.deletions.start(user, heir, actor="admin")
+        await self.cloud.deletions.start(user, heir, actor="admin", erase_now=True)
         await self.cloud.deletions.complete(user)
 
     async def test_mail_of_a_deleted_member_goes_to_the_heir_and_not_to_a_namesake(self):

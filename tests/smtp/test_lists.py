@@ -437,7 +437,7 @@ class SubscriberTests(ListCase):
         await self.write("carol")
         await self.distribute()
         self.assertEqual(await self.counts("bob", "carol"), [0, 1])
-        await self.world.cloud.deletions.start("carol", actor="admin")
+        await self.world.cloud.deletions.start("carol", actor="admin", erase_now=True)
         await self.world.cloud.deletions.complete("carol")
         self.assertEqual((await self.list.overview()).subscribers, 3)
 
@@ -458,7 +458,7 @@ class DataTests(ListCase):
         )
         self.assertIn(KIM.encode(), files.read("lists/subscribers.csv"))
         self.assertTrue(any(each.startswith("lists/held/") for each in files.namelist()))
-        await cloud.deletions.start_group("team", "", actor="admin")
+        await cloud.deletions.start_group("team", "", actor="admin", erase_now=True)
         await cloud.deletions.complete("team")
         self.assertEqual(self.world.rows(b"mail-list/") + self.world.rows(b"message/"), [])
 

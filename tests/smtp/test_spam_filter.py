@@ -246,7 +246,7 @@ class AdviserTests(SpamCase):
     async def test_nothing_remains_of_a_deleted_user(self):
         await self.teach()
         self.assertEqual([each.owner for each in await read_advisers(self.world.table)], ["bob"])
-        await self.world.cloud.deletions.start("bob", actor="admin")
+        await self.world.cloud.deletions.start("bob", actor="admin", erase_now=True)
         await self.world.cloud.deletions.complete("bob")
         await self.train("bob")
         self.assertEqual(await read_advisers(self.world.table), [])

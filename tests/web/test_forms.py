@@ -67,7 +67,7 @@ class FormsTests(ApiCase):
         await self.visitor.log_in("grace")
         await self.visitor.post(self.path, {"q-s": "b", "q-n": "Vegan"})
         await self.cloud.migrations.advance(DataVersion(*[self.cloud.migrations.latest] * 3))
-        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.deletions.start("grace", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("grace")
         for end in ("answers", "answers.csv"):
             self.assertIn(

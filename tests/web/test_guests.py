@@ -319,7 +319,7 @@ class EndTests(GuestCase):
         boss = self.frontend.browser()
         await boss.log_in("boss")
         await self.cloud.migrations.advance(DataVersion(*[self.cloud.migrations.latest] * 3))
-        await self.cloud.deletions.start("ada", actor="boss")
+        await self.cloud.deletions.start("ada", actor="boss", erase_now=True)
         await self.cloud.deletions.complete("ada")
         self.assertIn("ada (former member)", (await boss.get("/admin/guests")).text)
         await self.cloud.deletions.release("ada", actor="boss")

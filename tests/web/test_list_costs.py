@@ -312,7 +312,7 @@ class AdministrationTests(CostCase):
         for numbers in (range(4), range(4, 12)):
             for name in (f"user{number:02}" for number in numbers):
                 await self.cloud.accounts.create(name, PASSWORD)
-                await deletions.start(name, actor="admin")
+                await deletions.start(name, actor="admin", erase_now=True)
                 await deletions.complete(name)
                 self.now += LATE_ROUND_S + 1
                 await deletions.complete(name)
@@ -322,7 +322,7 @@ class AdministrationTests(CostCase):
             costs.append((self.table.cost["requests"], self.table.cost["cells"]))
         self.assertEqual(costs[0], costs[1])
         self.assertIn("/admin/deletions?after=user01", page)
-        await deletions.start("zoe", actor="admin")
+        await deletions.start("zoe", actor="admin", erase_now=True)
         for query, names in (("", "zoe user00 user01"), ("?after=user01", "user02 user03")):
             page = await self.send("GET", "/admin/deletions" + query)
             self.assertEqual(re.findall(r"<p><strong>(\w+)</strong><br>", page), names.split())

@@ -147,7 +147,7 @@ class ProfileTests(ApiCase):
         account = json.loads(archive.read("identity/account.json"))
         self.assertEqual((account["full_name"], account["time_zone"]), (JUERGEN, "Europe/Berlin"))
         self.assertEqual(archive.read("identity/photo.jpg"), b"l")
-        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.start("ada", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ada")
         cells = (await self.frontend.table.scan(DIRECTORY_ROW.row())).cells
         names = {each.col.rpartition(b"/")[2] for each in cells if each.value}

@@ -245,7 +245,7 @@ class DeviceTests(PushCase):
         [exported] = json.loads(ZipFile(BytesIO(b"".join(pieces))).read("push/devices.json"))
         self.assertEqual(set(exported), {"id", "name", "service", "added", "problem"})
         self.assertEqual(exported["id"], phone.id)
-        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.start("ada", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ada")
         self.assertFalse((await self.frontend.table.scan(b"push/ada")).cells)
 

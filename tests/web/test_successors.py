@@ -15,7 +15,7 @@ FORMER = "bob (former member)"
 
 class SuccessorCase(TeamCase):
     async def release(self):
-        await self.cloud.deletions.start("bob", actor="admin")
+        await self.cloud.deletions.start("bob", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("bob")
         await self.cloud.deletions.release("bob", actor="admin")
 
@@ -105,7 +105,7 @@ class TaskTests(GroupCase):
         await self.put(*alarm(";VALUE=DATE-TIME:20231120T140000Z"))
         await self.assign("grace")
         await self.cloud.groups.remove("lab", "grace")
-        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.deletions.start("grace", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("grace")
         for path in (LIST, "/calendar/lab~default/tasks/one"):
             self.assertIn(">grace (former member)<", (await self.browser.get(path)).text)

@@ -190,13 +190,15 @@ def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         if arguments.json:
             users = await cloud.user_admin.users([name async for name in cloud.accounts.names()])
+            users = [each for each in users if not each.account.is_leaving]
             print(format_json(users=[await cloud.mail.disabled_users.public(x) for x in users]))
         elif arguments.csv:
             async for piece in users_as_csv(cloud):
                 sys.stdout.buffer.write(piece)
         else:
             async for account in cloud.accounts.all():
-                print(format_account(account, cloud.renamed.username(account.name)))
+                if not account.is_leaving:
+                    print(format_account(account, cloud.renamed.username(account.name)))
 
     return with_cloud(arguments, show)
 

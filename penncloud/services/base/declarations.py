@@ -10,7 +10,9 @@ Deleting an owner
     2. The name is reserved and the account is locked: it is disabled, and its mail goes to `Account.heir`.
     3. `check_transfer` again. Until it succeeds, an administrator can cancel the deletion.
     4. `hand_over`. Nothing is copied earlier, so cancelling has nothing to undo.
-    5. `delete`, in the reverse order of the features, so that the account goes last.
+    5. After 14 days, or at once on request: `delete`, in the reverse order of the features, so that the
+       account goes last. Until then, nobody must have access: an account is disabled, and a group has no
+       members and everything turned off. Exports and backups still read the data.
 
     Requests that were in flight can write to the rows of the owner afterwards. So steps 4 and 5 are repeated
     an hour later, and before the name is released. They then find no account, and no data or a part of a row.

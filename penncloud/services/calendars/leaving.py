@@ -46,6 +46,7 @@ from penncloud.services.collections.collections import (
 )
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
+from penncloud.services.identity.rows import read_all_groups
 
 _AT_ONCE: Final = 200
 
@@ -155,7 +156,7 @@ async def end_assignments(common: Common, calendars: Calendars, user: str) -> No
     It reads the tasks of all groups, because the user can have left a group earlier.
     """
     domain, key = common.cluster.domain, common.renamed.key
-    for group in await common.groups.all():
+    for group in await read_all_groups(common.table):
         views = await _with_own_objects(calendars, group.name)
         for view in views + await calendars.deleted_of(group.name):
             with suppress(NoSuchCollection):

@@ -262,7 +262,8 @@ async def users_as_csv(common: Common) -> AsyncGenerator[bytes, None]:
     names = await common.accounts.find_names("", _USERS_AT_ONCE)
     yield write_rows([_HEADER])
     while names:
-        yield write_rows(map(_row, await common.user_admin.users(names)), is_start=False)
+        users = [x for x in await common.user_admin.users(names) if not x.account.is_leaving]
+        yield write_rows(map(_row, users), is_start=False)
         names = await common.accounts.find_names("", _USERS_AT_ONCE, names[-1])
 
 

@@ -16,6 +16,7 @@ from penncloud.services.base.parts import Part
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import SYSTEM, Actor, NotAllowed
 from penncloud.services.common import Common
+from penncloud.services.identity.rows import read_all_groups
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.lists.access_rules import ACCESS_RULES
 from penncloud.services.mail.lists.consequences import list_consequences
@@ -128,7 +129,7 @@ class ListsFeature(Feature):
     async def delete(self, owner: str) -> None:
         await self._delete_list(owner)
         # A later user with this name must not get the posts.
-        for group in await self._common.groups.all():
+        for group in await read_all_groups(self._table):
             roster = self.subscriptions.roster(MailingList(self._common, group))
             await roster.remove(f"{owner}@{self._common.cluster.domain}")
 

@@ -99,7 +99,7 @@ async def list_users(call: Call, paging: Paging) -> Page[User]:
     """List the users in the order of their names."""
     names = await call.cloud.accounts.find_names("", paging.limit + 1, paging.after)
     page = paging.cut(names, str)
-    users = await call.cloud.user_admin.users(page.items)
+    users = [x for x in await call.cloud.user_admin.users(page.items) if not x.account.is_leaving]
     return Page([await call.cloud.mail.disabled_users.public(each) for each in users], page.after)
 
 
@@ -124,6 +124,8 @@ async def create_user(call: Call, body: NewUser) -> User:
 async def get_user(call: Call, name: Name) -> User:
     """Return a user, by name or mail address."""
     details = await call.cloud.user_admin.user(call.name(name))
+    if details.account.is_leaving:
+        raise NoSuchAccount(f"The account {name} has been deleted.")
     return await call.cloud.mail.disabled_users.public(details)
 
 
@@ -142,6 +144,7 @@ async def change_user(call: Call, name: Name, body: UserChange) -> User:
 
     Disabling ends the user's sessions and tokens, and a change of the rights ends the sessions.
     """
+    await call.cloud.accounts.check_changeable(call.name(name))
     admin, user = call.cloud.user_admin, await get_user(call, name)
     disabling = Action(
         "disable", user.name, mail=body.mail or None, forward_to=call.name(body.forward_to or "")
@@ -211,18 +214,18 @@ async def revoke_user_token(call: Call, name: Name, id: Name) -> None:
 @api.route("GET", "/users/{name}/export", NO_SUCH_USER)
 async def export_user(call: Call, name: Name) -> Download:
     """Download all data of a user as a zip file."""
-    name = (await get_user(call, name)).name
+    name = (await call.cloud.user_admin.user(call.name(name))).account.name
     return Download(f"penncloud-{name}.zip", call.cloud.exports.zip(name, actor=call.user))
 
 
 @api.route("DELETE", "/users/{name}", NO_SUCH_USER, DELETION_REFUSED, _OWN_ACCOUNT, status=202)
 async def delete_user(
-    call: Call, name: Name, transfer_to: Name | UnsetType = UNSET
+    call: Call, name: Name, transfer_to: Name | UnsetType = UNSET, *, erase_now: bool = False
 ) -> DeletionStatus:
     """Lock a user and begin to delete all data, after giving files and mail to `transfer_to`.
 
     That is a user, or a group with a team folder. The deletion continues in the background, until its
-    stage is `deleted`.
+    stage is `deleted`. Deleted data is kept for 14 days, unless `erase_now` is true.
     """
     if call.name(name) == call.user:
         raise OwnAccount
@@ -230,7 +233,7 @@ async def delete_user(
     if transfer_to is not UNSET and not heir:
         # Otherwise a script with a blank variable would delete the data instead of handing it over.
         raise NoSuchAccount("The parameter transfer_to has no name.")
-    await call.cloud.deletions.start(call.name(name), heir, actor=call.user)
+    await call.cloud.deletions.start(call.name(name), heir, actor=call.user, erase_now=erase_now)
     return await get_deletion(call, name)
 
 
@@ -293,8 +296,15 @@ async def get_deletion(call: Call, name: Name) -> DeletionStatus:
 
 @api.route("POST", "/deletions/{name}/cancel", DELETION_REFUSED)
 async def cancel_deletion(call: Call, name: Name) -> None:
-    """Cancel the deletion of a user or group, if nothing has been deleted yet."""
+    """Restore a deleted user or group, unless the data has been transferred or erased."""
     await call.cloud.deletions.cancel(call.name(name), actor=call.user)
+
+
+@api.route("POST", "/deletions/{name}/erase", DELETION_REFUSED, status=202)
+async def erase_deleted(call: Call, name: Name) -> DeletionStatus:
+    """Begin to erase the kept data of a deleted user or group. It is gone when the stage is `deleted`."""
+    await call.cloud.deletions.erase(call.name(name), actor=call.user)
+    return await get_deletion(call, name)
 
 
 @api.route("POST", "/deletions/{name}/release", DELETION_REFUSED)

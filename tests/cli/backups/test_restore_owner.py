@@ -73,7 +73,7 @@ class WholeOwnerTests(ChatCase):
         self.do(self.cloud.deletions.release(name, actor="admin"))
 
     def replace_anna(self):
-        self.do(self.cloud.deletions.start("anna", actor="admin"))
+        self.do(self.cloud.deletions.start("anna", actor="admin", erase_now=True))
         self.release("anna")
         self.do(self.cloud.accounts.create("anna", PASSWORD))
 
@@ -83,7 +83,7 @@ class WholeOwnerTests(ChatCase):
         self.do(self.cloud.groups.update("lab", has_channel=True))
 
     def replace_lab(self, *members):
-        self.do(self.cloud.deletions.start_group("lab", actor="admin"))
+        self.do(self.cloud.deletions.start_group("lab", actor="admin", erase_now=True))
         self.release("lab")
         self.create_lab(*members)
 

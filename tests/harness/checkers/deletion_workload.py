@@ -77,7 +77,9 @@ class Deletions(Workload):
             leaver.items_to_add -= 1
             await self._add_item(user, leaver)
         else:
-            starting = self._services(user).deletions.start(leaver.name, leaver.heir, actor="admin")
+            starting = self._services(user).deletions.start(
+                leaver.name, leaver.heir, actor="admin", erase_now=True
+            )
             deleting = await self.invoke(user, leaver.name, "delete", (leaver.heir,), starting)
             leaver.is_leaving = deleting.outcome is Outcome.DONE
 

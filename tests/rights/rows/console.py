@@ -96,6 +96,7 @@ PEOPLE_API = [
     only(f'PUT {V1}/users/newcomer/password {{"password": "$password-2"}}'),
     only(f"POST {V1}/users/newcomer/(reset-link|reset-two-factor|revoke)"),
     only(f"DELETE {V1}/(users/owner/tokens/$token|users/newcomer|groups/empty)"),
+    only(f"POST {V1}/deletions/newcomer/erase", given=DELETION),
     only(f"GET {V1}/deletions/newcomer", given=DELETION),
     only(f"POST {V1}/deletions/gone/release"),
     only(LINKING),

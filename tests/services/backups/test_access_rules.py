@@ -148,7 +148,7 @@ class ShareTests(RuleCase):
     def test_a_deleted_group_returns_empty_with_what_was_shared_with_it(self):
         self.share("lab")
         self.back_up()
-        self.wait(self.cloud.deletions.start_group("lab", actor="root"))
+        self.wait(self.cloud.deletions.start_group("lab", actor="root", erase_now=True))
         self.wait(self.cloud.deletions.complete("lab"))
         self.assertEqual(self.shared(), [False, False])
         (group,) = self.restore()
@@ -202,7 +202,7 @@ class NameTests(RuleCase):
 
     def test_a_name_returns_to_its_owner_in_the_backup(self):
         self.back_up()
-        self.wait(self.cloud.deletions.start("ada", actor="root"))
+        self.wait(self.cloud.deletions.start("ada", actor="root", erase_now=True))
         self.wait(self.cloud.deletions.complete("ada"))
         self.wait(self.cloud.deletions.release("ada", actor="root"))
         self.rename("bob", "ada")

@@ -48,7 +48,7 @@ class ChangeCase(RuleCase):
         self.wait(self.cloud.user_admin.set_enabled("root", "ada", True))
 
     def delete(self, name):
-        self.wait(self.cloud.deletions.start(name, actor="root"))
+        self.wait(self.cloud.deletions.start(name, actor="root", erase_now=True))
         self.wait(self.cloud.deletions.complete(name))
 
     def release(self, name):
@@ -114,8 +114,8 @@ class DeletionTests(ChangeCase):
         super().setUp()
         self.deletions = self.cloud.deletions
         self.wait(self.cloud.groups.create("lab"))
-        self.wait(self.deletions.start("ada", "bob", actor="root"))
-        self.wait(self.deletions.start_group("lab", "bob", actor="root"))
+        self.wait(self.deletions.start("ada", "bob", actor="root", erase_now=True))
+        self.wait(self.deletions.start_group("lab", "bob", actor="root", erase_now=True))
         self.back_up()
 
     def cancel(self):

@@ -130,7 +130,7 @@ class RevocationTests(SynchronousTestCase):
         self.wait(self.cloud.groups.create("lab"))
         self.wait(self.cloud.groups.add("lab", "ada"))
         self.back_up()
-        self.wait(self.cloud.deletions.start("ada", actor="admin"))
+        self.wait(self.cloud.deletions.start("ada", actor="admin", erase_now=True))
         self.wait(self.cloud.deletions.complete("ada"))
         self.wait(self.accounts.create("eve", PASSWORD))
         self.wait(self.cloud.groups.add("lab", "eve"))

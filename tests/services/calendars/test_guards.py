@@ -169,7 +169,7 @@ class LeavingOrganizerTest(InvitationCase):
     async def delete_owner(self, name, heir=""):
         deletions = self.cloud.deletions
         start = deletions.start_group if name == "lab" else deletions.start
-        await start(name, heir, actor="root")
+        await start(name, heir, actor="root", erase_now=True)
         await deletions.run(name)
 
     async def mailed(self):

@@ -285,7 +285,7 @@ class PeopleTests(TrashCase):
         await self.delete_work()
         await self.discard("b", *ALARM, user="bob", key=LAB)
         await self.discard("c", "CLASS:PRIVATE", user="bob", key=LAB)
-        await self.cloud.deletions.start("bob", actor="ada")
+        await self.cloud.deletions.start("bob", actor="ada", erase_now=True)
         await self.wait(400)
         await self.wait(400)
         await self.restore("b")

@@ -81,7 +81,7 @@ class CalendarAccessTests(TrashCase):
 
     async def test_namesake_gets_nothing(self):
         await self.delete_work()
-        await self.cloud.deletions.start("bob", actor="ada")
+        await self.cloud.deletions.start("bob", actor="ada", erase_now=True)
         for _ in range(3):
             await self.wait(4000)
         await self.cloud.deletions.release("bob", actor="ada")

@@ -164,7 +164,7 @@ class AttachmentTests(ChatCase):
         ids = sent, _, own = self.attach(), self.attach(), self.attach(channel=notes)
         self.send(sent)
         self.send(own, channel=notes)
-        self.do(self.cloud.deletions.start("anna", actor="admin"))
+        self.do(self.cloud.deletions.start("anna", actor="admin", erase_now=True))
         self.do(self.cloud.deletions.complete("anna"))
         self.wait(DAY_S)
         self.assertEqual(list(map(self.is_stored, ids)), [True, False, False])

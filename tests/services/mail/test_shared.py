@@ -36,7 +36,7 @@ class SharedMailboxTests(TestCase):
         self.assertEqual((await self.cloud.quotas.usage("bob")).total, 0)
 
     async def test_mail_outlives_its_members_and_is_exported(self):
-        await self.cloud.deletions.start("alice", actor="admin")
+        await self.cloud.deletions.start("alice", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("alice")
         pieces = [piece async for piece in self.cloud.exports.zip("info", actor="admin")]
         self.assertIn(b"hello", ZipFile(BytesIO(b"".join(pieces))).read("mail/INBOX.mbox"))
@@ -46,13 +46,13 @@ class SharedMailboxTests(TestCase):
         with self.assertRaises(NotConfirmed):
             await self.cloud.deletions.delete_group("info", actor="admin")
         await self.world.mail.mailbox("alice").editor.delete("sent", [1])
-        await self.cloud.deletions.start_group("info", actor="admin")
+        await self.cloud.deletions.start_group("info", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("info")
         self.assertEqual(self.world.rows(b"mail/info") + self.world.rows(b"message/"), [])
         self.assertEqual((await self.world.mail.mailbox("bob").overview()).groups, [])
 
     async def test_heir_gets_the_mail_and_the_address(self):
-        await self.cloud.deletions.start_group("info", "carol", actor="admin")
+        await self.cloud.deletions.start_group("info", "carol", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("info")
         await self.world.outbox.send("second", self.world.submission("info@penncloud"))
         folders = await self.world.mail.mailbox("carol").folders()

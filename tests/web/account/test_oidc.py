@@ -266,7 +266,7 @@ class LinkTests(OidcCase):
         pieces = [piece async for piece in self.cloud.exports.zip("ada", actor="admin")]
         account = json.loads(ZipFile(BytesIO(b"".join(pieces))).read("identity/account.json"))
         self.assertEqual(account["oidc_link"]["subject"], "id-lovelace")
-        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.start("ada", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ada")
         self.assertEqual([cell async for cell in scan_all(self.frontend.table, b"oidc-links")], [])
 

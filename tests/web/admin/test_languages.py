@@ -74,7 +74,7 @@ class PageTests(OverviewCase):
     async def test_questions_name_their_effects(self):
         self.assertIn("⟦No mail is received", await self.translated("/admin/servers/smtp-1/stop"))
         page = await self.translated("/admin/deletions/ada")
-        for text in ("⟦email addresses", "⟦contacts", "⟦private events", "Guests and others"):
+        for text in ("⟦email addresses", "⟦contacts", "⟦private events", "All members of a group"):
             self.assertIn(text, page)
 
     async def test_the_console_sets_the_default_language(self):

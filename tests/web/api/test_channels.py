@@ -216,7 +216,9 @@ class GroupChannelTests(ChannelCase):
         self.assertEqual(await self.admin.refusal("DELETE", "/groups/lab"), (409, "group_has_data"))
         preview = await self.admin.call("GET", "/preview?action=delete_group&name=lab")
         self.assertIn("channel of lab is always deleted", str(preview))
-        await self.admin.call("POST", "/groups/lab/deletion", {"transfer_to": None})
+        await self.admin.call(
+            "POST", "/groups/lab/deletion", {"transfer_to": None, "erase_now": True}
+        )
         await self.cloud.deletions.complete("lab")
         self.assertEqual(await self.cells(channel.id), [])
         self.assertFalse((await self.cloud.table.scan(DIRECTORY.row())).cells)
@@ -225,6 +227,6 @@ class GroupChannelTests(ChannelCase):
     async def test_a_deleted_member_leaves_no_list(self):
         await self.cloud.groups.create("lab", members=["ada", "grace"])
         await self.switch(True)
-        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.deletions.start("grace", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("grace")
         self.assertFalse((await self.cloud.table.scan(b"chat-lists/grace")).cells)

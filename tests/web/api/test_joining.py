@@ -141,7 +141,7 @@ class ImportTests(JoiningCase):
 
     async def test_address_is_forgotten_with_the_account(self):
         await self.run_import("username,email\nlee,kim@uni.example")
-        await self.cloud.deletions.start("lee", actor="admin")
+        await self.cloud.deletions.start("lee", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("lee")
         self.assertEqual(await self.actions("kim@uni.example"), [("create", "kim")])
 

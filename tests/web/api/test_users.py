@@ -148,8 +148,12 @@ class UserTests(ApiCase):
         self.assertEqual((started["name"], started["transfer_to"]), ("ada", "grace"))
         await self.cloud.deletions.complete("ada")
         deletions = (await self.admin.call("GET", "/deletions"))["deletions"]
-        self.assertEqual(deletions, [started | {"stage": "deleted"}])
+        self.assertEqual(deletions, [started | {"stage": "deleted", "can_restore": False}])
         self.assertEqual(await self.admin.refusal("GET", "/users/ada"), (404, "no_such_user"))
+        users = (await self.admin.call("GET", "/users"))["users"]
+        self.assertNotIn("ada", [each["name"] for each in users])
+        await self.admin.call("POST", "/deletions/ada/erase")
+        await self.cloud.deletions.complete("ada")
         await self.admin.call("POST", "/deletions/ada/release")
         self.assertEqual(
             await self.admin.refusal("GET", "/deletions/ada"), (404, "no_such_deletion")

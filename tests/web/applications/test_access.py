@@ -89,7 +89,7 @@ class AdmissionTests(ProviderCase):
         await self.change_wiki(groups=(), allows_all_users=True)
         tokens = await self.log_in(scope=OFFLINE)
         old = await self.user_info(tokens)
-        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.start("ada", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ada")
         await self.assert_told(tokens)
         await self.cloud.deletions.release("ada", actor="admin")
@@ -104,7 +104,7 @@ class AdmissionTests(ProviderCase):
     async def test_unknown_fields_about_a_deleted_user_are_erased(self):
         await self.log_in()
         await add_unknown_fields(self.cloud.table)
-        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.start("ada", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ada")
         self.assertEqual(len(structs_without_unknown(self.cloud.table, KnownUser)), 1)
 
@@ -291,7 +291,7 @@ class EndTests(ProviderCase):
 
     async def test_the_start_of_a_deletion_ends_access_although_it_is_canceled(self):
         tokens = await self.log_in(scope=OFFLINE)
-        await self.cloud.deletions.start("ada", "grace", actor="admin")
+        await self.cloud.deletions.start("ada", "grace", actor="admin", erase_now=True)
         await self.assert_told(tokens)
         await self.cloud.deletions.cancel("ada", actor="admin")
         await self.assert_ended(tokens)

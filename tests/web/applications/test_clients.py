@@ -214,7 +214,7 @@ class RequestTests(ProviderCase):
         clients = self.provider.clients
         await clients.remove("admin", self.wiki.id)
         await self.run_jobs()
-        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.start("ada", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ada")
         await self.cloud.deletions.release("ada", actor="admin")
         await self.cloud.accounts.create("ada", PASSWORD)
@@ -233,7 +233,7 @@ class RequestTests(ProviderCase):
         self.assertIn("id_token", await self.log_in())
 
     async def replace_ada(self):
-        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.start("ada", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ada")
         await self.cloud.deletions.release("ada", actor="admin")
         await self.change_wiki(groups=(), allows_all_users=True)

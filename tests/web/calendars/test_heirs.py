@@ -18,7 +18,7 @@ class HeirTests(TeamCase):
         await self.cloud.groups.update("lab", has_calendar=True)
 
     async def leave(self, heir):
-        await self.cloud.deletions.start("ann", heir, actor="admin")
+        await self.cloud.deletions.start("ann", heir, actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ann")
 
     async def test_a_group_gets_no_birthdays(self):

@@ -47,7 +47,7 @@ class PageTests(SearchCase):
 
     async def test_former_members_are_translated_outside_their_messages(self):
         await say(self.cloud, "grace", "farewell")
-        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.deletions.start("grace", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("grace")
         self.assertIn("grace (ehemaliges Mitglied)", await self.read("/search?q=farewell", "de"))
         self.assertIn("grace (former member)", await self.read("/search?q=farewell", "en"))

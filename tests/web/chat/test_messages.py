@@ -129,7 +129,7 @@ class ReadingTests(MessagesCase):
         access = await self.cloud.chat.channels.open("ada", "general")
         await self.cloud.chat.messages.post(access, "a", "12345678", shown_as="<b>grace")
         await self.fill(1)
-        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.deletions.start("grace", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("grace")
         bot, former = await rendered(self.frontend.context, GENERAL, await latest(self.cloud))
         self.assertIn("<bdi>&lt;b&gt;grace</bdi>", bot)

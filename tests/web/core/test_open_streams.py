@@ -45,7 +45,7 @@ class StreamTests(SynchronousTestCase):
             "new password": lambda _: accounts.set_password("bob", "another password"),
             "demoted": lambda _: accounts.set_administrator("bob", False),
             "disabled": lambda _: accounts.set_enabled("bob", False),
-            "deleted": lambda _: self.cloud.deletions.start("bob", actor="admin"),
+            "deleted": lambda _: self.cloud.deletions.start("bob", actor="admin", erase_now=True),
         }
         for way, end in ways.items():
             self.do(accounts.set_enabled("bob", True))

@@ -57,7 +57,7 @@ class AddressTests(AddressCase):
 
     async def test_address_survives_the_deletion_of_its_owner_with_an_heir(self):
         await self.share("/work/plans", "sam")
-        await self.cloud.deletions.start("ann", "bob", actor="admin")
+        await self.cloud.deletions.start("ann", "bob", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ann")
         self.assertEqual(
             [await self.follow(name, f"/f/{self.key}") for name in ("bob", "sam", "rita")],
@@ -120,7 +120,7 @@ class RequestTests(AddressCase):
 
     async def test_request_does_not_pass_to_a_successor_of_the_asker(self):
         await self.post("sam", "/file/ask", id=self.key)
-        await self.cloud.deletions.start("sam", actor="admin")
+        await self.cloud.deletions.start("sam", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("sam")
         await self.cloud.deletions.release("sam", actor="admin")
         await self.cloud.accounts.create_without_password("sam")

@@ -41,7 +41,7 @@ class DocumentsCase(TeamCase):
     async def delete(self, user, heir=""):
         deletions = self.cloud.deletions
         start = deletions.start if await self.cloud.accounts.exists(user) else deletions.start_group
-        await start(user, heir, actor="admin")
+        await start(user, heir, actor="admin", erase_now=True)
         for _ in range(5):
             self.now += 600
             await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)

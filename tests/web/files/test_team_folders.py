@@ -363,12 +363,14 @@ class LifetimeTests(TeamCase):
         self.client = await self.admin()
 
     async def delete_lab(self, heir=None):
-        await self.client.call("POST", "/groups/lab/deletion", {"transfer_to": heir})
+        await self.client.call(
+            "POST", "/groups/lab/deletion", {"transfer_to": heir, "erase_now": True}
+        )
         await self.cloud.deletions.complete("lab")
 
     async def test_link_of_a_deleted_member_does_not_return_with_the_name(self):
         token = await self.link("bob", "/lab/data")
-        await self.client.call("DELETE", "/users/bob")
+        await self.client.call("DELETE", "/users/bob?erase_now=true")
         await self.cloud.deletions.complete("bob")
         await self.cloud.deletions.release("bob", actor="admin")
         self.now += 1
@@ -411,7 +413,7 @@ class LifetimeTests(TeamCase):
         await self.dav("ann", 204, "PUT", "thesis", b"new")
         await self.api("ann").call("POST", "/shares", {"path": "/thesis", "recipient": "sam"})
         token = await self.link("ann", "/thesis")
-        await self.client.call("DELETE", "/users/ann?transfer_to=lab")
+        await self.client.call("DELETE", "/users/ann?transfer_to=lab&erase_now=true")
         await self.cloud.deletions.complete("ann")
         self.assertEqual(await self.names("rita", "lab"), ["ann", "data"])
         self.assertEqual(await self.property("rita", "lab", "oc:size"), "6")

@@ -71,7 +71,7 @@ class ThreadTests(CommentCase):
 
     def test_later_account_of_the_name_is_somebody_else(self):
         self.write("bob", "mine")
-        self.do(self.cloud.deletions.start("bob", actor="ann"))
+        self.do(self.cloud.deletions.start("bob", actor="ann", erase_now=True))
         self.run_jobs_after(3600)
         self.run_jobs_after(3600)
         self.do(self.cloud.deletions.release("bob", actor="ann"))

@@ -39,7 +39,7 @@ class StateTests(HistoryCase):
     def test_a_new_user_with_the_name_of_an_author_is_another_one(self):
         self.editor("bob").type("1", after="one")
         self.settle()
-        self.do(self.cloud.deletions.start("bob", actor="ann"))
+        self.do(self.cloud.deletions.start("bob", actor="ann", erase_now=True))
         self.do(self.cloud.deletions.complete("bob"))
         self.do(self.cloud.deletions.release("bob", actor="ann"))
         account = self.do(self.cloud.accounts.create("bob", PASSWORD))
