@@ -256,7 +256,7 @@ class SmallFileTests(FilesCase):
         self.fails(home.create_file(ROOT, "f", bytes(11)), QuotaExceeded)
         self.run_now(home.create_file(ROOT, "f", bytes(10)))
         self.fails(home.create_file(ROOT, "empty", b""), QuotaExceeded)
-        self.run_now(home.create_file(ROOT, "f", bytes(9), overwrite=True))
+        self.fails(home.create_file(ROOT, "f", bytes(9), overwrite=True), QuotaExceeded)
 
     def test_repeated_upload(self) -> None:
         """Only one file is created, also if the first response was lost."""

@@ -4,6 +4,7 @@ import contextlib
 from random import Random
 
 from penncloud.services.files.history.trash import Trash
+from penncloud.services.files.history.versions import GUARDED_S
 from penncloud.services.files.tree.entries import ROOT, FilesError, Item
 from penncloud.services.identity.quotas import QuotaExceeded
 from tests.harness.clouds import cloud_on
@@ -33,7 +34,7 @@ class HistorySizeTests(FilesCase):
     def set_quota(self, size_bytes):
         self.run_now(self.world.cloud.accounts.set_quota("ann", size_bytes))
 
-    def check_costs(self, request):
+    def check_costs(self, request, pause_s=0):
         """Compare a request in a full account, which has changed since the last such request."""
         reads, costs = count_reads(self.world.table, ROW), []
         for added in (20, 1, 180, 1):
@@ -41,6 +42,7 @@ class HistorySizeTests(FilesCase):
             self.world.time += 3600 * (added > 1)
             for _ in range(added):
                 self.add()
+            self.world.time += pause_s * (added > 1)
             self.set_quota(self.run_now(self.other.space.usage()).total)
             reads.clear()
             request()
@@ -60,11 +62,14 @@ class HistorySizeTests(FilesCase):
         )
 
     def test_cost_of_an_upload_that_deletes_a_version(self):
-        self.check_costs(lambda: self.run_now(self.world.upload(ROOT, f"a{self.count}", bytes(9))))
+        self.check_costs(
+            lambda: self.run_now(self.world.upload(ROOT, f"a{self.count}", bytes(9))), GUARDED_S
+        )
 
     def test_versions_that_another_server_has_deleted_make_no_room(self):
         for _ in range(3):
             self.add()
+        self.world.time += GUARDED_S
         self.set_quota(60)
         for number, home in enumerate((self.home, self.other, self.other)):
             self.run_now(home.create_file(ROOT, f"a{number}", bytes(10)))

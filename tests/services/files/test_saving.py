@@ -220,7 +220,10 @@ class MoveBetweenOwnersTests(SavingCase):
         self.world.time += 100
         self.run_as("carl", "MOVE /mine mine")
         file = self.run_now(self.home.lookup(["docs", "mine", "f"]))
-        self.assertEqual((self.versions(file), file.created), ([b"1"], self.world.time - 100))
+        stored = self.run_now(self.world.files.tree("ann").versions(file))
+        self.assertEqual(
+            ([each.size for each in stored], file.created), ([1], self.world.time - 100)
+        )
         for user in ("ann", "carl"):
             self.check_counters(user)
         self.assertEqual(
@@ -228,11 +231,12 @@ class MoveBetweenOwnersTests(SavingCase):
         )
 
     def test_owner_can_restore_what_was_moved_out(self) -> None:
+        self.run_as("ann", "PUT a.doc")
         self.run_as("carl", "MOVE a.doc /a.doc")
         carl = self.world.files.home("carl")
         self.assertEqual(len(self.run_now(carl.versions(self.run_now(carl.lookup(["a.doc"]))))), 1)
         self.run_now(self.home.restore(self.run_now(self.home.trashed()).entries[0].id))
-        self.check_file(b"old", [b"first"])
+        self.check_file(b"new", [b"first", b"old"])
 
 
 class TemporaryNameTests(SynchronousTestCase):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.services.files.history.versions import GUARDED_S
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import EXPIRE_S
 from penncloud.services.files.home.upload_rights import find_destination
@@ -59,6 +60,7 @@ class GivingWayTests(SpaceCase):
     def setUp(self) -> None:
         super().setUp()
         self.save("a", b"1" * 30, b"2" * 30, b"3" * 30)
+        self.world.time += GUARDED_S
 
     def test_oldest_version_gives_way_to_each_kind_of_write(self) -> None:
         async def in_parts() -> None:
@@ -139,6 +141,34 @@ class GivingWayTests(SpaceCase):
         self.assertEqual((self.versions("a"), self.used()), (b"", 30))
 
 
+class WayBackTests(SpaceCase):
+    def test_save_without_room_for_the_replaced_content_is_refused(self) -> None:
+        self.run_now(self.home.create_file(self.ours.id, "a", bytes(60)))
+        for home, folder_id in ((self.home, self.ours.id), (self.bob, self.shared_id)):
+            self.fails(home.create_file(folder_id, "a", bytes(41), overwrite=True), QuotaExceeded)
+            self.fails(home.upload(folder_id, "a", size_bytes=41, overwrite=True), QuotaExceeded)
+        self.assertEqual(self.used(), 60)
+
+    def test_replaced_content_takes_the_place_of_the_previous_version(self) -> None:
+        self.save("a", b"1" * 40, b"2" * 40, b"3" * 40, b"4" * 40)
+        self.assertEqual((self.versions("a"), self.used()), (b"3", 80))
+
+    def test_latest_version_makes_no_room_while_it_is_recent(self) -> None:
+        self.save("a", b"1" * 40, b"2" * 40)
+        self.fails(self.home.create_file(ROOT, "b", bytes(30)), QuotaExceeded)
+        self.assertEqual(self.versions("a"), b"1")
+        self.world.time += GUARDED_S
+        self.save("b", bytes(30))
+
+    def test_overwrites_do_not_displace_the_last_version_of_another_author(self) -> None:
+        file = self.run_now(self.home.create_file(ROOT, "a", b"1" * 30))
+        self.run_now(self.files.shares("ann").share(file, "bob", can_edit=True))
+        for content in (b"2", b"3", b"4", b"5"):
+            self.run_now(self.bob.create_file(ROOT, "a", content * 30, overwrite=True))
+        self.fails(self.home.create_file(ROOT, "b", bytes(30)), QuotaExceeded)
+        self.assertEqual(self.versions("a"), b"14")
+
+
 class PartsTests(SpaceCase):
     def fill(self, home: Home, size: int) -> None:
         self.run_now(home.create_file(ROOT, "full", bytes(size)))
@@ -166,10 +196,10 @@ class PartsTests(SpaceCase):
         self.run_now(self.send_parts("bob", [5, 40]))
         self.fails(self.files.partial_uploads("bob").finish("up", ROOT, "f"), QuotaExceeded)
 
-    def test_parts_can_replace_a_file_that_fills_the_quota(self) -> None:
-        self.fill(self.home, 100)
+    def test_parts_can_replace_a_file_that_fills_the_quota_with_its_version(self) -> None:
+        self.save("full", bytes(50), bytes(50))
         destination = self.run_now(find_destination(self.home.places, ROOT, "full"))
-        self.run_now(self.send_parts("ann", [50, 50], destination))
+        self.run_now(self.send_parts("ann", [25, 25], destination))
         self.run_now(self.files.partial_uploads("ann").finish("up", ROOT, "full", overwrite=True))
         self.assertEqual(self.used(), 100)
 

@@ -5,7 +5,7 @@ A *visitor* is whoever opens the document: a logged-in `User`, or the `Guest` of
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from typing import Generic, NamedTuple, cast
 
 from attrs import field, frozen
@@ -21,6 +21,7 @@ from penncloud.services.base.rights import Checked, Edit, Level, Read, Right
 from penncloud.services.files.documents.following import follow
 from penncloud.services.files.documents.replica import NoSuchDocument
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, HEAD
+from penncloud.services.files.history import past
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
@@ -32,6 +33,7 @@ from penncloud.services.files.tree.entries import (
     Denied,
     Entry,
     Folder,
+    Moment,
     NoSuchEntry,
     ReadOnly,
 )
@@ -113,6 +115,18 @@ class Document(Generic[Checked]):
 
     def writable_row(self: Document[Edit]) -> Row:
         return self._row
+
+    async def may_see(self, trees: Trees, moments: Sequence[Moment]) -> list[bool]:
+        """Return for each moment whether the visitor may see what the file held then. A link has no past."""
+        if isinstance(self.visitor, Guest):
+            return [False] * len(moments)
+        tree = trees.tree(self.address.owner, self.visitor.name)
+        return await past.may_see(tree, self.address.entry_id, moments)
+
+    async def present_moment(self, trees: Trees) -> Moment:
+        tree = trees.tree(self.address.owner)
+        folder, file = await tree.find_id(self.address.entry_id)
+        return await past.present_moment(tree, folder, file.id)
 
     def require(self, level: type[Level]) -> Document[Level]:
         """Check the visitor's permission level, and return `self` typed with that level. Raises ReadOnly."""

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
 from penncloud.services.files.documents.rows import HEAD, Head
+from penncloud.services.files.history.past import with_owner
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.cells import TREE, if_unchanged
@@ -28,7 +29,8 @@ async def follow(trees: Trees, row: Row) -> Head | None:
         head = slot.value
         if head is None or (target := await _decide(trees, head.address)) is None:
             return head
-        await row.mutate(slot.replace(pointed_to(head, target)))
+        first_owner = await with_owner(trees.tree(head.owner), head.unknown_moment)
+        await row.mutate(slot.replace(replace(pointed_to(head, target), first_owner=first_owner)))
 
 
 def pointed_to(head: Head, file: Address) -> Head:

@@ -175,11 +175,13 @@ class Room(BaseRoom):
     async def _round(self) -> None:
         try:
             if self._loaded is None:
-                replica = await Replica.load(self._environment, self._row)
+                replica = await self._load()
                 self._loaded = replica, LateEdits(self._environment, replica)
                 self._needs_renewal = False
             if self.participants:
                 await self._serve(*self._loaded)
+        except NotEditable as error:
+            self._end_all(tr("the file has been replaced: {reason}", reason=error))
         except (Conflict, TextSpoiled):
             self._loaded = None
             for each in self.participants:
@@ -187,6 +189,13 @@ class Room(BaseRoom):
             self._follower.read_soon(ROUND_S)
         if not self.participants:
             self._ended.callback(None)
+
+    async def _load(self) -> Replica:
+        """Load the document with the text that its file has. An outdated one can have removed text."""
+        replica = await Replica.load(self._environment, self._row)
+        if any(x.hello and x.document.file.etag != replica.head.etag for x in self.participants):
+            return await self._documents.save(self._id)
+        return replica
 
     async def _serve(self, replica: Replica, late_edits: LateEdits) -> None:
         """Do one round: exchange updates with the editors, and save the document if that is due.

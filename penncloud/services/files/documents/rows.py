@@ -28,6 +28,7 @@ from penncloud.services.base.records import (
 from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.cells import new_id
+from penncloud.services.files.tree.entries import Moment
 from penncloud.store.table import Conflict, SubOperation
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
@@ -78,10 +79,16 @@ class Head(Stored, frozen=True, omit_defaults=True):
     stretch_began: float = 0.0  # when editing last made a version; 0 after a change from outside
     lacks_space: bool = False  # The owner's quota keeps the file from being written.
     retired: tuple[Retired, ...] = ()
+    first_owner: Moment | None = None  # stands for unknown moments, after a move to another owner
 
     @property
     def address(self) -> Address:
         return Address(self.owner, self.file_id)
+
+    @property
+    def unknown_moment(self) -> Moment:
+        """The moment of old text that has none. Only the file's first owner may see that."""
+        return self.first_owner or Moment.for_owner(self.file_id)
 
 
 class Change(Stored, frozen=True, array_like=True):

@@ -16,6 +16,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import chain
 from typing import Final, Protocol
 
@@ -42,12 +43,21 @@ from penncloud.services.files.documents.rows import (
     read_snapshot,
 )
 from penncloud.services.files.documents.shared_text import SharedText
+from penncloud.services.files.history.past import present_moment, with_owner
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES, check_size
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.aside import is_being_replaced
 from penncloud.services.files.tree.cells import if_unchanged
 from penncloud.services.files.tree.document_marks import MARKS, is_markdown
-from penncloud.services.files.tree.entries import VISITOR, Changed, Entry, NameTaken, numbered_name
+from penncloud.services.files.tree.entries import (
+    VISITOR,
+    Changed,
+    Entry,
+    Folder,
+    Moment,
+    NameTaken,
+    numbered_name,
+)
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.files.writing.uploads import Uploads
@@ -107,14 +117,19 @@ class Saver:
         """
         cut, head = self._cut, self._cut.head
         tree = self._trees.tree(head.owner)
-        _, file = await tree.find_id(head.file_id)
+        folder, file = await tree.find_id(head.file_id)
         mark = await tree.row.read(MARKS[file.id])
         if mark.value is None or DOCUMENT_ROWS.row(mark.value.document_id) != cut.row.name:
             raise NoSuchDocument
         # After these errors somebody else has made a step, and the caller needs a new cut.
         with suppress(Conflict, Changed, NameTaken):
             if mark.value.position > head.position:
-                await self._complete_save(mark.value.position)
+                # The file may have been moved into a share since the save, which has written the mark.
+                is_as_saved = file.version == mark.version
+                moment = (
+                    Moment.at(folder, file.id, mark.version) if is_as_saved else head.unknown_moment
+                )
+                await self._complete_save(mark.value.position, moment)
             elif file.etag != head.etag:
                 if not file.size and 0 <= tree.now() - (file.uploaded or 0) < EMPTIED_S:
                     return False
@@ -122,6 +137,7 @@ class Saver:
             elif cut.unsaved and not await is_being_replaced(tree, file):
                 await self._notify(file, mark.value.document_id)
                 return await self._save(
+                    folder,
                     file,
                     mark.replace(replace(mark.value, position=cut.position, awaited_until=0.0)),
                 )
@@ -140,7 +156,7 @@ class Saver:
             raise NoSuchDocument
         with suppress(Conflict, Changed, NameTaken):
             if mark.position > self._cut.head.position:
-                await self._complete_save(mark.position)
+                await self._complete_save(mark.position, Moment.for_owner(file.id))
             else:
                 await self._merge_file(tree, file)
 
@@ -154,22 +170,24 @@ class Saver:
             with suppress(Unavailable, StorageFailed):
                 await notify_mentioned(self._trees, document_id, self._cut)
 
-    async def _save(self, file: Entry, marking: Sequence[SubOperation]) -> bool:
-        cut = self._cut
+    async def _save(self, folder: Folder, file: Entry, marking: Sequence[SubOperation]) -> bool:
+        cut, tree = self._cut, self._tree_of_last_author()
+        moment = await present_moment(tree, folder, file.id)  # The file still has its old text.
         try:
-            head = await self._write_file(file, marking)
+            head = await self._write_file(tree, file, marking)
         except FileLocked:
             return False  # The edits wait in the log, and are merged with what the app saves.
         except QuotaExceeded:
             if not cut.head.lacks_space:
                 await cut.row.mutate(cut.replace_head(replace(cut.head, lacks_space=True)))
             return False
-        await self._advance(replace(head, position=cut.position), cut.state, cut.text)
+        await self._advance(replace(head, position=cut.position), cut.state, cut.text, moment)
         return True
 
-    async def _write_file(self, file: Entry, marking: Sequence[SubOperation]) -> Head:
+    async def _write_file(
+        self, tree: Tree[Edit], file: Entry, marking: Sequence[SubOperation]
+    ) -> Head:
         cut, head = self._cut, self._cut.head
-        tree = self._tree_of_last_author()
         old, now = await read_content(tree, file), tree.now()
         codec, content = await tree.environment.run_in_thread(
             lambda: encode_text(decode_content(head, old), cut.text)
@@ -178,23 +196,29 @@ class Saver:
             await tree.writable_row().mutate([if_unchanged(file), *marking])
             return head
         goes_on = continues_stretch(head.saved_at, head.stretch_began, now) and codec == head.codec
-        written = await Uploads(tree).write_file(
+        write = partial(
+            Uploads(tree).write_file,
             file.folder,
             file.name,
             content,
             replace=file.version,
             must_replace=True,
-            keeps_version=not goes_on,
             is_typed=True,
             operations=marking,
         )
+        try:
+            written = await write(keeps_version=not goes_on)
+        except QuotaExceeded:
+            if goes_on or codec != head.codec:
+                raise
+            written = await write(keeps_version=False)  # The history keeps the old text.
         began = head.stretch_began if goes_on else now
         return replace(head, etag=written.etag, codec=codec, stretch_began=began)
 
     def _tree_of_last_author(self) -> Tree[Edit]:
         return tree_of_author(self._trees, self._cut.head.owner, self._cut.unsaved[-1][-1].author)
 
-    async def _complete_save(self, position: int) -> None:
+    async def _complete_save(self, position: int, moment: Moment) -> None:
         """Finish a save that has already written the file, by updating the document's snapshot to match."""
         if position > self._cut.position:
             return
@@ -202,7 +226,8 @@ class Saver:
         async for change in paced(self._trees.environment, self._edits_through(position)):
             await text.apply_paced(change.update)
         head = replace(self._cut.head, position=position, etag="")
-        await self._advance(head, text.state(), str(text))
+        moment = await with_owner(self._trees.tree(head.owner), moment)
+        await self._advance(head, text.state(), str(text), moment)
 
     async def _merge_file(self, tree: Tree[Read], file: Entry) -> None:
         cut, text = self._cut, await self._snapshot()
@@ -228,10 +253,20 @@ class Saver:
         update = text.replace(await tree.environment.run_in_thread(compare, base, stored.text))
         change = Change(file.author, update, is_from_file=True)
         entry = LAST.add(1), LOG.append([change], LAST)
+        moment = await self._moment_of_snapshot(tree, file)
         history = await Recording.of_file(
-            tree.environment, cut, change, file.uploaded or tree.now()
+            tree.environment, cut, change, file.uploaded or tree.now(), moment
         )
         await self._store_snapshot(head, text.state(), stored.text, history, entry)
+
+    async def _moment_of_snapshot(self, tree: Tree[Read], file: Entry) -> Moment:
+        """Return when a file that was changed from outside last had the snapshot's text."""
+        head = self._cut.head
+        moment = Moment.for_owner(file.id) if head.etag else head.unknown_moment
+        for version in await tree.versions(file):
+            if version.blob.id == head.etag:
+                moment = version.moment_in(file.id)
+        return await with_owner(tree, moment)
 
     async def _save_copy(self, file: Entry) -> None:
         """Save the unsaved edits to a copy, because their file is no longer a text file."""
@@ -245,9 +280,11 @@ class Saver:
             keep_both=True,
             upload_id=f"{cut.head.generation}{cut.position}",
         )
-        await self._advance(replace(cut.head, position=cut.position, etag=""), cut.state, cut.text)
+        moment = await self._moment_of_snapshot(self._trees.tree(cut.head.owner), file)
+        head = replace(cut.head, position=cut.position, etag="")
+        await self._advance(head, cut.state, cut.text, moment)
 
-    async def _advance(self, head: Head, state: bytes, text: str) -> None:
+    async def _advance(self, head: Head, state: bytes, text: str, moment: Moment) -> None:
         """Store the document's snapshot for a later log position, and delete old log entries.
 
         The latest entries stay for replicas that lag.
@@ -256,7 +293,9 @@ class Saver:
         for positions in chunks(range(old.trimmed + 1, old.position + 1), PAGE_CELLS):
             await self._cut.row.mutate([LOG[each].delete() for each in positions])
         head = replace(head, trimmed=old.position, saved_at=now, lacks_space=False)
-        history = await Recording.of_edits(self._trees.environment, self._cut, head.position)
+        history = await Recording.of_edits(
+            self._trees.environment, self._cut, head.position, moment
+        )
         await self._store_snapshot(head, state, text, history)
 
     async def _store_snapshot(

@@ -21,7 +21,7 @@ from penncloud.services.files.contents.text_formats import NotEditable, StoredTe
 from penncloud.services.files.documents.access import Document, Visitor, open_by_id
 from penncloud.services.files.documents.comments.people import guests_of, readers_among
 from penncloud.services.files.documents.comments.rows import Author
-from penncloud.services.files.documents.comments.threads import Commenter
+from penncloud.services.files.documents.comments.threads import Commenter, Listing, list_threads
 from penncloud.services.files.documents.following import follow
 from penncloud.services.files.documents.legacy import correct_charset
 from penncloud.services.files.documents.renewal import KEPT_S, delete_unused, renew
@@ -93,6 +93,11 @@ class Documents:
             codec = await correct_charset(self.trees, self.row(document.id), head, stored)
             return (await self.trees.environment.run_in_thread(stored.read_as, codec))[1]
         return []
+
+    async def threads(
+        self, document: Document[Read], since: int = 0, reader: Author | None = None
+    ) -> Listing:
+        return await list_threads(self.trees, document, since, reader)
 
     def commenter(self, document: Document[Edit], author: Author) -> Commenter:
         return Commenter(self.trees, document, author)

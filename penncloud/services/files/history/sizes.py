@@ -10,11 +10,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from penncloud.platform.scheduling.long_work import chunks, paced_sorted
+from penncloud.platform.scheduling.long_work import chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.records import USED, ReadOnlyRow
 from penncloud.services.base.rights import Read
 from penncloud.services.files.history.trash import TRASHED, Trash
+from penncloud.services.files.history.versions import GUARDED_S
 from penncloud.services.files.tree.cells import VERSIONS
 from penncloud.services.files.tree.changes import KEPT_RECORDS, RECENT
 from penncloud.services.files.tree.entries import FileVersion
@@ -28,6 +29,7 @@ _MAX_REMEMBERED: Final = 5000
 _REMEMBERED_BYTES: Final = 200
 # A new version is younger than the remembered ones, unless it is a copy from another owner.
 _REMEMBERED_S: Final = 3600
+_SHORTFALL_S: Final = 60
 _VERSIONS_PER_READ: Final = 16
 _READS_AT_ONCE: Final = 8
 
@@ -49,7 +51,10 @@ async def history_sizes(tree: Tree[Read]) -> HistorySizes:
 
 
 async def oldest_versions(tree: Tree[Read], size_bytes: int) -> Versions | None:
-    """Return the oldest versions, in order, that total at least `size_bytes`; None if all fall short."""
+    """Return the oldest versions that total at least `size_bytes`, in order; None if all fall short.
+
+    It leaves out each author's latest version of a file while that is recent: it may be the only way back.
+    """
     if not size_bytes:
         return []
     row, kept, period = _row(tree), tree.storage.history.oldest, tree.now() // _REMEMBERED_S
@@ -66,13 +71,33 @@ async def oldest_versions(tree: Tree[Read], size_bytes: int) -> Versions | None:
         # An upload of an unknown size asks again when it has outgrown the result.
         if found_bytes >= 2 * size_bytes:
             break
-    if found_bytes < size_bytes <= (await history_sizes(tree)).versions:
-        cells = await row.take(VERSIONS, _MAX_COMPARED)
-        stored = ((each.key[0], each.value) for each in cells)
-        found = await paced_sorted(tree.environment, stored, lambda x: (x[1].replaced, x[1].number))
+    if found_bytes < size_bytes <= await _may_be_deletable(tree):
+        found = await _deletable(tree, row)
+        if (deletable_bytes := sum(each.size for _, each in found)) < size_bytes:
+            tree.storage.history.shortfalls.put(tree.user, (tree.now(), deletable_bytes))
         keys = {(file_id, each.number): each.size for file_id, each in found[:_MAX_REMEMBERED]}
         kept.put(tree.user, keys, period, size_bytes=_REMEMBERED_BYTES * len(keys))
     return found if sum(each.size for _, each in found) >= size_bytes else None
+
+
+async def _may_be_deletable(tree: Tree[Read]) -> int:
+    """Return how many bytes are worth looking for. A refused upload that is repeated causes no scan."""
+    shortfall = tree.storage.history.shortfalls.get(tree.user)
+    if shortfall and 0 <= tree.now() - shortfall[0] < _SHORTFALL_S:
+        return shortfall[1]
+    return (await history_sizes(tree)).versions
+
+
+async def _deletable(tree: Tree[Read], row: ReadOnlyRow) -> list[tuple[str, FileVersion]]:
+    """Return the versions that may make room, oldest first."""
+    cells = await row.take(VERSIONS, _MAX_COMPARED)
+    latest, recent_from = {}, tree.now() - GUARDED_S
+    async for cell in paced(tree.environment, cells):
+        if cell.value.replaced > recent_from:
+            latest[cell.key[0], cell.value.author] = cell.key
+    reserved = set(latest.values())
+    stored = ((each.key[0], each.value) for each in cells if each.key not in reserved)
+    return await paced_sorted(tree.environment, stored, lambda x: (x[1].replaced, x[1].number))
 
 
 async def _with_additions(

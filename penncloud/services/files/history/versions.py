@@ -5,6 +5,7 @@ mutation that replaced it.
 
 Versions stay with their file when it is renamed, moved, or in the trash. They count in the user's quota, so
 fewer are kept the older they become, see `_INTERVALS`, and the oldest make room for new files, see `space`.
+`past` decides who may see them.
 """
 
 from __future__ import annotations
@@ -19,10 +20,19 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import Identity
 from penncloud.services.base.rights import Edit, Manage, Read
+from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.tree.cells import TREE, VERSIONS, if_unchanged, put_entry
 from penncloud.services.files.tree.changes import Change, record
-from penncloud.services.files.tree.entries import Entry, FileVersion, Item, NoSuchEntry
+from penncloud.services.files.tree.entries import (
+    Entry,
+    FileVersion,
+    Folder,
+    Item,
+    Moment,
+    NoSuchEntry,
+)
 from penncloud.services.files.tree.folder_sizes import add_to_sizes
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.quotas import add_to_used
@@ -38,9 +48,10 @@ _DAY_S: Final = 24 * _HOUR_S
 _INTERVALS: Final = ((_HOUR_S, _MINUTE_S), (_DAY_S, _HOUR_S), (30 * _DAY_S, _DAY_S))
 _LONGEST_INTERVAL_S: Final = 7 * _DAY_S
 # What people have typed together is on none of their computers, and an outdated upload can replace it at any
-# moment. So the latest such versions are not thinned out for a while.
-TYPED_VERSIONS: Final = 50
-TYPED_KEPT_S: Final = 30 * _DAY_S
+# moment. So the latest such versions are not thinned out for a while. Neither are as many of those that
+# somebody other than their author has replaced.
+GUARDED_VERSIONS: Final = 50
+GUARDED_S: Final = 30 * _DAY_S
 # Versions that one mutation deletes. It may have 256 sub-operations.
 _DELETED_AT_ONCE: Final = 60
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
@@ -55,8 +66,13 @@ class DocumentHistories(Protocol):
     async def delete_all(self, tree: Tree[Manage]) -> None: ...
 
 
-def append_version(replaced: Entry, now: float) -> AppendCell:
-    """Return the operation that keeps the content of a file that is being replaced."""
+def append_version(
+    replaced: Entry, now: float, folder: Folder | None = None, moment: Moment | None = None
+) -> AppendCell:
+    """Return the operation that keeps the content of a file in `folder` that is being replaced.
+
+    `moment` is for a content that the file has lost earlier.
+    """
     version = FileVersion(
         replaced.modified,
         now,
@@ -65,6 +81,9 @@ def append_version(replaced: Entry, now: float) -> AppendCell:
         checksum=replaced.checksum,
         author=replaced.author,
         is_typed=replaced.is_typed,
+        is_restored=replaced.is_restored,
+        folders=folder.ids if folder and not moment else (),
+        moment=moment,
     )
     return VERSIONS.under(replaced.id).append(version)
 
@@ -75,20 +94,35 @@ async def all_versions(tree: Tree[Read]) -> AsyncIterator[tuple[str, FileVersion
         yield each.key[0], each.value
 
 
+async def superseded_version(tree: Tree[Read], replaced: Entry) -> FileVersion | None:
+    """Return the version that may give its space to a replaced content: the previous one of its author."""
+    own = [each for each in await tree.versions(replaced) if each.author == replaced.author]
+    return own[-1] if own else None
+
+
 async def retire_content(
-    tree: Tree[Read], replaced: Entry, keeps_version: bool
+    tree: Tree[Read],
+    folder: Folder,
+    replaced: Entry,
+    keeps_version: bool,
+    *,
+    moment: Moment | None = None,
+    displaced: FileVersion | None = None,
 ) -> list[SubOperation]:
     """Return operations that keep the content of a replaced file as a version, or delete it.
 
-    Old versions that are superfluous are deleted too.
+    Old versions that are superfluous are deleted too, and so is `displaced`.
     """
     now = tree.now()
     operations: list[SubOperation] = []
     versions = await tree.versions(replaced)
-    for version in superfluous_versions(versions, now)[:_MAX_DELETED_VERSIONS]:
+    deleted = superfluous_versions(versions, replaced.author, now)[:_MAX_DELETED_VERSIONS]
+    if displaced and displaced not in deleted:
+        deleted.append(displaced)
+    for version in deleted:
         operations += delete_version(replaced.id, version, tree.blobs)
     if keeps_version:
-        return [*operations, append_version(replaced, now)]
+        return [*operations, append_version(replaced, now, folder, moment)]
     return [
         *operations,
         *tree.blobs.delete_operations(replaced.blob),
@@ -101,19 +135,24 @@ async def restore_version(tree: Tree[Edit], item: Item, number: int) -> Entry:
     """Restore a file's version. The current content becomes a version. Raises NoSuchEntry, Changed."""
     tree_version = await tree.version()
     folder, entry = await tree.find_item(item)
-    for version in await tree.versions(entry):
+    for version in await visible_versions(tree, entry):
         if version.number == number:
             break
     else:
         raise NoSuchEntry(tr("this version has been deleted"))
     now = tree.now()
     new = msgspec.structs.replace(
-        version.of(entry), modified=now, uploaded=now, backup=None, author=await tree.author()
+        version.of(entry),
+        modified=now,
+        uploaded=now,
+        backup=None,
+        author=await tree.author(),
+        is_restored=True,
     )
     operations = [
         TREE.if_version(tree_version),
         *take_version(entry.id, version),
-        append_version(entry, now),
+        append_version(entry, now, folder),
         record([Change.of("changed", new, await tree.author(), now)]),
         if_unchanged(entry),
         *put_entry(new, entry),
@@ -165,12 +204,12 @@ async def _publish_version(
     more: Sequence[SubOperation] = (),
 ) -> None:
     tree_version = await tree.version()
-    _, file = await tree.find_id(file_id)
+    folder, file = await tree.find_id(file_id)
     old = msgspec.structs.replace(version.of(file), blob=content)
     operations = [
         TREE.if_version(tree_version),
         *writer.publish_operations(),
-        append_version(old, version.replaced),
+        append_version(old, version.replaced, folder, version.moment),
         if_unchanged(file),
         *put_entry(msgspec.structs.replace(file, has_versions=True), file),
         *add_to_used(version.size),
@@ -213,23 +252,37 @@ def take_version(file_id: str, version: FileVersion) -> list[SubOperation]:
     return [column.if_version(version.cell_version), column.delete()]
 
 
-def superfluous_versions(versions: Sequence[FileVersion], now: float) -> list[FileVersion]:
+def superfluous_versions(
+    versions: Sequence[FileVersion], next_author: Identity, now: float
+) -> list[FileVersion]:
     """Return the versions of a file, given oldest first, that no longer need to be kept.
 
-    Intervals begin at fixed times and keep their first version. If they were counted back from now, a file
-    that is saved every few seconds would lose each version before it gets old.
+    `next_author` wrote the content that followed them. An interval keeps its first version, and of each
+    author the last one that somebody else has replaced.
+
+    Intervals begin at fixed times. If they were counted back from now, a file that is saved every few
+    seconds would lose each version before it gets old.
     """
-    kept: set[tuple[float, float]] = set()
-    superfluous: list[FileVersion] = []
-    typed = [each for each in versions if each.is_typed][-TYPED_VERSIONS:]
-    for version in versions:
-        age_s = now - version.replaced
-        interval_s = next(
-            (interval_s for max_age_s, interval_s in _INTERVALS if age_s < max_age_s),
-            _LONGEST_INTERVAL_S,
-        )
-        interval = interval_s, version.replaced // interval_s
-        if interval in kept and not (age_s < TYPED_KEPT_S and version in typed):
-            superfluous.append(version)
-        kept.add(interval)
-    return superfluous
+    successors = [*(each.author for each in versions), next_author][1:]
+    overwritten = [
+        each
+        for each, successor in zip(versions, successors, strict=True)
+        if each.author != successor or each.is_restored
+    ]
+    typed = [each for each in versions if each.is_typed]
+    guarded = *typed[-GUARDED_VERSIONS:], *overwritten[-GUARDED_VERSIONS:]
+    firsts = {_interval(each, now): each.number for each in reversed(versions)}
+    lasts = {(_interval(each, now), each.author): each.number for each in overwritten}
+    kept = {*firsts.values(), *lasts.values()}
+    kept.update(each.number for each in guarded if now - each.replaced < GUARDED_S)
+    return [each for each in versions if each.number not in kept]
+
+
+def _interval(version: FileVersion, now: float) -> tuple[float, float]:
+    """Return the length in seconds and the number of the interval in which a version was replaced."""
+    age_s = now - version.replaced
+    interval_s = next(
+        (interval_s for max_age_s, interval_s in _INTERVALS if age_s < max_age_s),
+        _LONGEST_INTERVAL_S,
+    )
+    return interval_s, version.replaced // interval_s

@@ -16,10 +16,11 @@ from attrs import frozen
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import Identity
 from penncloud.services.base.rights import Read
+from penncloud.services.files.history.past import access_began
 from penncloud.services.files.history.recent import latest_saves
 from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.places import Place
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.cells import MAX_READ_DEPTH
 from penncloud.services.files.tree.changes import (
     CHANGES,
@@ -30,6 +31,7 @@ from penncloud.services.files.tree.changes import (
 )
 from penncloud.services.files.tree.entries import ROOT, Folder, Kind
 from penncloud.services.files.tree.lookups import Locator
+from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.temporary_names import is_temporary_folder, is_working_file
 from penncloud.services.files.tree.tree import Tree
 
@@ -62,14 +64,12 @@ async def read_activity(trees: Trees, user: str, folder_id: str) -> list[Activit
     """
     home = Home(trees, user)
     place, top = await home.places.place(folder_id), await home.folder(folder_id)
-    changes, complete_since = await _read_changes(place.tree)
+    changes, complete_since = await _read_changes(place.tree, await _access_began(place, user))
     ids = {folder for each in changes for folder in (each.folder, each.old_folder) if folder}
     folders = await Locator(place.tree).folders(ids)
     if place.shared and await home.teams.at(place) is None:
         # The names of what the owner has removed before sharing are private.
-        shared_since = await Shares(place.tree).shared_since(place.shared, user)
-        since = max(shared_since, complete_since)
-        changes = [each for each in changes if each.time >= since]
+        changes = [each for each in changes if each.time >= complete_since]
         changes = list(_while_inside(changes, folders.values(), place.shared))
     paths = {}
     for each, folder in folders.items():
@@ -80,8 +80,20 @@ async def read_activity(trees: Trees, user: str, folder_id: str) -> list[Activit
     return [_describe(each, paths) for each in found]
 
 
-async def _read_changes(tree: Tree[Read]) -> tuple[list[Change], float]:
-    """Return the recorded changes of an owner, newest first, and the time since which no move is missing."""
+async def _access_began(place: Place[Read], user: str) -> float:
+    if not place.shared:
+        return 0
+    owner = place.tree.user
+    # `place.access` can lack a group's share that is older than the user's own.
+    accesses = await place.tree.storage.grants.accesses(FILES, {owner: [place.shared]}, user)
+    return access_began(accesses[owner, place.shared])
+
+
+async def _read_changes(tree: Tree[Read], after: float) -> tuple[list[Change], float]:
+    """Return an owner's recorded changes after a version of the row, newest first.
+
+    Also return the time since which no move is missing.
+    """
     saves, others = await both(
         latest_saves(tree),
         tree.row.page(CHANGES, KEPT_RECORDS, reverse=True),
@@ -92,7 +104,7 @@ async def _read_changes(tree: Tree[Read]) -> tuple[list[Change], float]:
     found += [(other.version, each) for other in others for each in other.value]
     complete_since = found[-1][1].time if others.more or len(others) == KEPT_RECORDS else 0.0
     found.sort(key=lambda each: (each[1].time, each[0]), reverse=True)
-    return [change for _, change in found], complete_since
+    return [change for version, change in found if version > after], complete_since
 
 
 def _while_inside(

@@ -13,8 +13,10 @@ from typing import Unpack
 import msgspec
 from attrs import evolve, frozen
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Edit, Manage, Read
+from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.history.trash import Trash, TrashPage
 from penncloud.services.files.history.versions import delete_file_versions, restore_version
 from penncloud.services.files.home.addresses import Address, addresses_of, find_address
@@ -24,7 +26,15 @@ from penncloud.services.files.home.teams import Teams
 from penncloud.services.files.home.transfers import CompleteCopy, Transfers
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.home.upload_rights import start_upload, upload_content
-from penncloud.services.files.tree.entries import ROOT, SEPARATOR, Entry, FileVersion, Folder, Item
+from penncloud.services.files.tree.entries import (
+    ROOT,
+    SEPARATOR,
+    Entry,
+    FileVersion,
+    Folder,
+    Item,
+    NoSuchEntry,
+)
 from penncloud.services.files.tree.tree import Listing, Tree
 from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.files.writing.locked_files import check_unlocked
@@ -283,15 +293,18 @@ class Home:
             return await team.restore(own_id)
         place = (await self.places.shared(shared)).require(Edit, "add")
         trashed = await Trash(place.tree).find(own_id)
+        if trashed.actor != await self.own.author():
+            # The recipient of a share does not see the trash, and can only undo their own deletions.
+            raise NoSuchEntry(tr("this is no longer in the trash"))
         await self.places.place(place.seen_id(trashed.entry.folder))
         return place.seen(await Trash(place.tree).restore(own_id))
 
     # -- versions --------------------------------------------------------------------------------------
 
     async def versions(self, file: Entry) -> Sequence[FileVersion]:
-        """Return the earlier contents of a file, oldest first."""
+        """Return the earlier contents of a file that the user may see, oldest first."""
         place, _ = await self.places.locate(Item(file.folder, file.name))
-        return await place.tree.versions(file)
+        return await visible_versions(place.tree, file)
 
     async def restore_version(self, item: Item, number: int) -> Entry:
         place, original = await self.places.locate(item)

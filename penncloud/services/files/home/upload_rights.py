@@ -23,6 +23,7 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.files.tree.paths import UPLOAD
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.space import bytes_freed_by_replacing
 from penncloud.services.files.writing.uploads import (
     FileOptions,
     NewFile,
@@ -42,7 +43,7 @@ async def find_destination(places: Places, folder_id: str, name: str = "") -> De
     place.require(Edit)
     replaced = await place.tree.find(item.folder, item.name)
     place.check("add" if replaced is None else "change")
-    return Destination(place.tree.user, 0 if replaced is None else replaced.size)
+    return Destination(place.tree.user, await bytes_freed_by_replacing(place.tree, replaced))
 
 
 async def editable_trees(places: Places) -> dict[str, Tree[Edit]]:

@@ -13,7 +13,6 @@ See also `links`.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import date
@@ -141,13 +140,6 @@ class Shares(Generic[Checked]):
     async def right(self, entry_id: str, user: str) -> Right:
         """Return what a user may do with a shared file or folder, and with everything in it."""
         return await self._grants.right(FILES, self._owner, entry_id, user)
-
-    async def shared_since(self, entry_id: str, user: str) -> float:
-        """Return the Unix time of the oldest grant that gives a user an entry; infinity without one."""
-        grants = await self.grants(entry_id)
-        grants = [each for each in grants if not each.terms.has_expired(self._environment.now())]
-        times = [each.created for each in grants if await self._reaches(each, user)]
-        return min(times, default=math.inf)
 
     async def check_recipient(self, name: str, *, is_group: bool = False) -> None:
         """Raise CannotShare unless this is the name of another user, or of another group."""
@@ -511,11 +503,6 @@ class Shares(Generic[Checked]):
             *add_to_sizes((await recipient.folder(ROOT), 0), now=self._environment.now()),
         ]
         await recipient.writable_row().mutate(operations)
-
-    async def _reaches(self, share: Share, user: str) -> bool:
-        if share.audience:
-            return await self._grants.audiences.includes(share.audience, user)
-        return user in await self._users(share.user)
 
     async def _users(self, name: str, audience: str = "") -> Sequence[str]:
         """Return the users who receive a share: the named user, or the members of the group or audience."""

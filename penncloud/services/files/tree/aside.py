@@ -23,6 +23,7 @@ from penncloud.services.files.tree.entries import (
     Backup,
     Entry,
     Folder,
+    Moment,
     NoSuchEntry,
     with_unknown_of,
 )
@@ -51,8 +52,9 @@ class SetAsideFile:
         The caller stores the new file, and changes the ETag of `folder`.
         """
         old = self.entry
+        mark = Backup(old.id, now, Moment.at(self.folder, old.id, old.version))
         backup = msgspec.structs.replace(
-            old, id=backup_id, has_versions=False, backup=Backup(old.id, now), renamed=None
+            old, id=backup_id, has_versions=False, backup=mark, renamed=None
         )
         file = msgspec.structs.replace(new, id=old.id, created=old.created, has_versions=True)
         file = with_unknown_of(old, file)

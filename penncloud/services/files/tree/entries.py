@@ -54,11 +54,29 @@ _ONLY_TO_VIEW: Final = tr("this is shared with you as view-only")
 _ONLY_THE_OWNER: Final = tr("only the owner of this file can delete its versions")
 
 
+class Moment(Stored, frozen=True, array_like=True):
+    """Where a file was when it last had some content. That decides who may see it, see `history.past`."""
+
+    ids: tuple[str, ...]  # of the folders above the file, and then its own
+    version: int  # of the owner's row
+    owner: Identity = UNKNOWN  # "" in the owner's own row
+
+    @staticmethod
+    def at(folder: Folder, file_id: str, version: int) -> Moment:
+        return Moment((*folder.ids, file_id), version)
+
+    @staticmethod
+    def for_owner(file_id: str, owner: Identity = UNKNOWN) -> Moment:
+        """Return a moment that precedes all shares."""
+        return Moment((file_id,), 0, owner)
+
+
 class Backup(Stored, frozen=True):
     """Marks a file as the backup that a program made of the file `file_id` while saving it, see `aside`."""
 
     file_id: str
     replaced: float  # Unix seconds
+    moment: Moment | None = None
 
 
 class Renaming(Stored, frozen=True):
@@ -100,6 +118,7 @@ class Entry(Stored, frozen=True, omit_defaults=True, gc=False):
     note: str = ""  # of its share, if it has an `owner`
     hides_view: bool = False  # its download is denied, and the user's name for it has another type
     is_typed: bool = False  # The content was written by the file's document.
+    is_restored: bool = False  # The content was a version, which may have had another author.
     is_own_team: bool = False  # the team folder of a group to which the user who sees it belongs
 
     @property
@@ -160,9 +179,16 @@ class FileVersion(Stored, frozen=True, omit_defaults=True):
     checksum: str = ""
     author: Identity = UNKNOWN  # see `Entry`
     is_typed: bool = False  # likewise
+    is_restored: bool = False  # likewise
+    folders: tuple[str, ...] = ()  # the ids of those above the file when it was replaced
+    moment: Moment | None = None  # if the file had lost this content before it became a version
     # These are not stored. They are equal unless the cell has been restored from a backup.
     number: int = 0
     cell_version: int = 0
+
+    def moment_in(self, file_id: str) -> Moment:
+        """Return the last moment at which the file had this content."""
+        return self.moment or Moment((*self.folders, file_id), self.number)
 
     def of(self, entry: Entry) -> Entry:
         """Return the file's entry as it was with this version's content."""
@@ -174,11 +200,12 @@ class FileVersion(Stored, frozen=True, omit_defaults=True):
             checksum=self.checksum,
             author=self.author,
             is_typed=self.is_typed,
+            is_restored=self.is_restored,
         )
 
 
 class Destination(Stored, frozen=True, omit_defaults=True):
-    """The future owner of a file ("" if unknown), and the size of the content that it will replace."""
+    """The future owner of a file ("" if unknown), and the space that replacing a file can free."""
 
     owner: str = ""
     replaced_bytes: int = 0

@@ -117,7 +117,8 @@ class HistorySizes(NamedTuple):
 class KeptHistory:
     """Per-owner caches of the space that old file versions and the trash take, see `history.sizes`.
 
-    `oldest` has sizes by the keys of `VERSIONS`.
+    `oldest` has sizes by the keys of `VERSIONS`. `shortfalls` has the time at which too few bytes of
+    versions could make room, and their number.
     """
 
     sizes: Cache[str, HistorySizes] = field(
@@ -125,6 +126,9 @@ class KeptHistory:
     )
     oldest: Cache[str, dict[tuple[str, int], int]] = field(
         factory=lambda: Cache("oldest_versions", MAX_HISTORY_BYTES)
+    )
+    shortfalls: Cache[str, tuple[float, int]] = field(
+        factory=lambda: Cache("version_shortfalls", MAX_HISTORY_BYTES)
     )
 
 
@@ -430,7 +434,10 @@ class Tree(Generic[Checked]):
         return await Contents(self.blobs, self.environment).charset(text)
 
     async def versions(self, file: Entry) -> Sequence[FileVersion]:
-        """Return the earlier contents of a file, oldest first. Read one with `read(version.of(file))`."""
+        """Return all earlier contents of a file, oldest first. Users get `past.visible_versions`.
+
+        Read one with `read(version.of(file))`.
+        """
         return await self.row.values(VERSIONS.under(file.id)) if file.has_versions else []
 
     async def is_indexed(self) -> bool:

@@ -6,8 +6,10 @@ from contextlib import aclosing, suppress
 from typing import NamedTuple, Unpack
 
 from attrs import define, field
+from msgspec.structs import replace
 
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.history.versions import add_version
 from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import (
@@ -15,6 +17,7 @@ from penncloud.services.files.tree.entries import (
     FilesError,
     IntoItself,
     Item,
+    Moment,
     NameTaken,
     clean_name,
 )
@@ -100,14 +103,21 @@ class Copier:
         return copy
 
     async def copy_versions(self) -> bool:
-        """Give the new files the versions of their originals. Return whether all were copied."""
+        """Give the new files the versions of their originals. Return whether all were copied.
+
+        It takes those that the acting user may see, and nobody else gets to see them.
+        """
         with suppress(QuotaExceeded, FilesError):
+            has_all = True
             for original, copy in self._with_versions:
-                for version in await self.source.versions(original):
+                versions = await visible_versions(self.source, original)
+                has_all &= len(versions) == len(await self.source.versions(original))
+                moment = Moment.for_owner(original.id, await self.source.author())
+                for version in versions:
                     if copy is None:
                         return False
-                    await add_version(self.target, copy.id, version)
-            return True
+                    await add_version(self.target, copy.id, replace(version, moment=moment))
+            return has_all
         return False
 
     async def _copy_entry(self, original: Entry, target_id: str, name: str) -> Entry:

@@ -12,6 +12,7 @@ import msgspec
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.history.trash import move_to_trash
 from penncloud.services.files.history.versions import retire_content, take_version
 from penncloud.services.files.tree.aside import SAVING_S, find_aside
@@ -26,7 +27,14 @@ from penncloud.services.files.tree.cells import (
 )
 from penncloud.services.files.tree.changes import RECENT, UploadedFile
 from penncloud.services.files.tree.document_marks import MARKS
-from penncloud.services.files.tree.entries import Entry, Folder, Item, if_exists
+from penncloud.services.files.tree.entries import (
+    Entry,
+    FileVersion,
+    Folder,
+    Item,
+    Moment,
+    if_exists,
+)
 from penncloud.services.files.tree.folder_sizes import add_to_sizes
 from penncloud.services.files.tree.temporary_names import (
     is_backup_name,
@@ -94,7 +102,7 @@ async def _merge(
         TREE.if_version(tree_version),
         if_unchanged(file),
         *delete_entry(file),
-        *await retire_content(tree, file, file.size > 0),
+        *await retire_content(tree, folder, file, file.size > 0),
         *await _end_file(tree, folder, successor),
         *put_entry(new),
         RECENT.append(UploadedFile.of(new, now)),
@@ -138,7 +146,7 @@ async def move_content(
         new, operations = aside.hand_over(new, new_id(tree.environment), now)
         sizes.append((aside.folder, 0))
     elif existing.is_own_file and not is_backup_name(name, file.name):
-        operations = await retire_content(tree, existing, existing.size > 0)
+        operations = await retire_content(tree, target, existing, existing.size > 0)
         new = msgspec.structs.replace(
             new, id=existing.id, created=existing.created, has_versions=True
         )
@@ -168,7 +176,7 @@ async def _has_document(tree: Tree[Read], file: Entry) -> bool:
     return await tree.row.get(MARKS[file.id]) is not None
 
 
-async def _end_file(tree: Tree[Read], folder: Folder, file: Entry) -> list[SubOperation]:
+async def _end_file(tree: Tree[Edit], folder: Folder, file: Entry) -> list[SubOperation]:
     """Return operations that remove a file after its content has been moved into another file.
 
     Its versions go to the trash, so that those who can see the other file cannot read them.
@@ -176,9 +184,15 @@ async def _end_file(tree: Tree[Read], folder: Folder, file: Entry) -> list[SubOp
     versions = await tree.versions(file)
     if not versions:
         return [if_unchanged(file), *delete_entry(file), delete_node(file)]
-    now = tree.now()
-    _, operations = move_to_trash(file, folder, now, await tree.author(), versions[-1])
-    return [*operations, *take_version(file.id, versions[-1])]
+    now, author = tree.now(), await tree.author()
+    visible = await visible_versions(tree, file)
+    if visible:
+        _, operations = move_to_trash(file, folder, now, author, visible[-1])
+        return [*operations, *take_version(file.id, visible[-1])]
+    # Whoever restores the file gets its content, so that cannot be a version that they may not see.
+    empty = tree.blobs.create_inline(tree.writable_row(), b"")
+    _, operations = move_to_trash(file, folder, now, author, FileVersion(now, now, 0, empty.ref))
+    return [*operations, *empty.publish_operations()]
 
 
 async def absorb_backups(
@@ -196,10 +210,12 @@ async def absorb_backups(
 
 async def absorb_backup(tree: Tree[Edit], folder: Folder, entry: Entry, tree_version: int) -> bool:
     """If a file is a program's backup of an existing file, make it an old version of that and return True."""
-    found = await if_exists(tree.find_id(entry.backup.file_id)) if entry.backup else None
-    if not found:
+    backup = entry.backup
+    found = await if_exists(tree.find_id(backup.file_id)) if backup else None
+    if not (backup and found):
         return False
     _, file = found
+    moment = backup.moment or Moment.for_owner(file.id)
     # The owner of a shared file already has this content.
     keeps_version = entry.size > 0 and not file.owner
     old = msgspec.structs.replace(entry, id=file.id, has_versions=file.has_versions)
@@ -209,7 +225,7 @@ async def absorb_backup(tree: Tree[Edit], folder: Folder, entry: Entry, tree_ver
         if_unchanged(entry),
         *delete_entry(entry),
         delete_node(entry),
-        *await retire_content(tree, old, keeps_version),
+        *await retire_content(tree, folder, old, keeps_version, moment=moment),
         *add_to_sizes((folder, -entry.size), now=tree.now()),
         *add_to_used(0),
     ]

@@ -2,7 +2,10 @@
 
 A write of the owner, or of a member of the group that is the owner, may delete the oldest versions of the
 owner's files. That happens when the content has arrived, and only if it then fits. Writes of other people
-delete none, and no write deletes from the trash.
+delete none of those. No write deletes from the trash, or an author's latest recent version of a file.
+
+The content that a write replaces always becomes a version. If space is short, it takes the place of its
+author's previous version. Otherwise the write is refused.
 """
 
 from __future__ import annotations
@@ -13,15 +16,16 @@ from attrs import frozen
 
 from penncloud.platform.i18n import Size, tr, trc
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.rights import Checked, Edit, Manage
+from penncloud.services.base.rights import Checked, Edit, Manage, Read
 from penncloud.services.files.history.sizes import Versions, history_sizes, oldest_versions
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.history.versions import (
     DocumentHistories,
     all_versions,
     delete_versions,
+    superseded_version,
 )
-from penncloud.services.files.tree.entries import FileVersion
+from penncloud.services.files.tree.entries import Entry, FileVersion
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.groups import group_members
@@ -59,7 +63,7 @@ class SpaceUse:
 class Space(Generic[Checked]):
     """Checks and frees the storage space of a tree's owner.
 
-    `replaced_bytes` is the size of a content that the write replaces. It is deleted if it cannot be kept.
+    `freed_bytes` is what the write itself can delete, see `bytes_freed_by_replacing`.
     """
 
     def __init__(self, tree: Tree[Checked]) -> None:
@@ -90,24 +94,24 @@ class Space(Generic[Checked]):
         history = await history_sizes(self._tree)
         return SpaceUse(usage, root.size, history.versions, history.trash)
 
-    async def check(self: Space[Edit], size_bytes: int, replaced_bytes: int = 0) -> int:
+    async def check(self: Space[Edit], size_bytes: int, freed_bytes: int = 0) -> int:
         """Return a size of at least `size_bytes` that can be stored, or raise QuotaExceeded."""
         usage = await self.room_for(size_bytes)
-        if missing := _missing_bytes(usage, size_bytes, replaced_bytes):
+        if missing := _missing_bytes(usage, size_bytes, freed_bytes):
             if (versions := await self._oldest_versions(missing)) is None:
                 raise await self.refusal()
             usage = usage.without(FILES, sum(each.size for _, each in versions))
-        return usage.free + replaced_bytes
+        return usage.free + freed_bytes
 
     async def make_room(
-        self: Space[Edit], usage: Usage, size_bytes: int, replaced_bytes: int = 0
+        self: Space[Edit], usage: Usage, size_bytes: int, freed_bytes: int = 0
     ) -> Usage:
-        """Delete versions so that a content fits, if possible beside the replaced one. Return the new usage.
+        """Delete versions so that a content fits, if possible without `freed_bytes`. Return the new usage.
 
         Raises QuotaExceeded, and Conflict if another request has deleted one of the versions.
         """
         for missing in dict.fromkeys(
-            _missing_bytes(usage, size_bytes, x) for x in (0, replaced_bytes)
+            _missing_bytes(usage, size_bytes, x) for x in (0, freed_bytes)
         ):
             if (versions := await self._oldest_versions(missing)) is not None:
                 break
@@ -164,9 +168,21 @@ class Space(Generic[Checked]):
         return use.usage.refusal(use.parts)
 
 
-def _missing_bytes(usage: Usage, size_bytes: int, replaced_bytes: int) -> int:
+async def bytes_freed_by_replacing(
+    tree: Tree[Read], replaced: Entry | None, *, keeps_version: bool = True
+) -> int:
+    """Return how much space a write can free in the file that it replaces."""
+    if replaced is None:
+        return 0
+    if not keeps_version:
+        return replaced.size
+    superseded = await superseded_version(tree, replaced) if replaced.size else None
+    return superseded.size if superseded else 0
+
+
+def _missing_bytes(usage: Usage, size_bytes: int, freed_bytes: int) -> int:
     """Return how much has to be deleted so that a content fits."""
-    added = size_bytes - replaced_bytes
-    if usage.can_store(added) or (replaced_bytes and not added):
+    added = size_bytes - freed_bytes
+    if usage.can_store(added) or (freed_bytes and not added):
         return 0
     return usage.total + max(added, 1) - usage.quota

@@ -33,6 +33,7 @@ from penncloud.services.base.virus_scanner import VirusScanner
 from penncloud.services.files.contents.texts import has_words
 from penncloud.services.files.history.versions import (
     retire_content,
+    superseded_version,
 )
 from penncloud.services.files.tree.aside import SAVING_S, SetAsideFile, find_aside
 from penncloud.services.files.tree.cells import (
@@ -60,7 +61,7 @@ from penncloud.services.files.tree.paths import UPLOAD
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.locked_files import check_unlocked
-from penncloud.services.files.writing.space import Space
+from penncloud.services.files.writing.space import Space, bytes_freed_by_replacing
 from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import (
@@ -105,8 +106,8 @@ class NewFile:
         SubOperation
     ] = ()  # additional ones for the mutation that creates the file
     must_replace: bool = False  # raise NoSuchEntry if the name is free
-    keeps_version: bool = True  # of the replaced content
-    guards_version: bool = False  # It is kept like a typed one, or QuotaExceeded is raised.
+    keeps_version: bool = True  # of the replaced content. Without room for both: QuotaExceeded
+    guards_version: bool = False  # It is kept like a typed one.
     is_typed: bool = False  # see `Entry`
     # Without this, `replace` raises FileLocked for a locked file. `overwrite` is for WebDAV, which checks.
     has_checked_locks: bool = False
@@ -174,8 +175,8 @@ class Uploads:
         Raises AlreadyStored, BadName, NameTaken, Changed, NoSuchEntry, QuotaExceeded.
         """
         file = NewFile(folder_id, clean_name(name), started=self._tree.now(), **options)
-        replaced_bytes = await self._check_upload(file, upload_id)
-        free_bytes = await self._space.check(size_bytes, replaced_bytes)
+        freed_bytes = await self._check_upload(file, upload_id)
+        free_bytes = await self._space.check(size_bytes, freed_bytes)
         writer = await self._tree.create_blob()
         if not is_at_hand:
             self._tree.forget()
@@ -184,7 +185,7 @@ class Uploads:
             writer=writer,
             file=file,
             free_bytes=free_bytes,
-            replaced_bytes=replaced_bytes,
+            freed_bytes=freed_bytes,
             tree=self._tree,
             store=store or self.store,
             scanner=None if is_generated else scanner_for(self._tree),
@@ -280,19 +281,22 @@ class Uploads:
         if added_bytes > usage.free or not (usage.free or is_counted):
             await self._check_not_stored(upload_id)
             await uploaded.check_not_expired()
-            usage = await self._space.make_room(usage, added_bytes, replaced_bytes)
+            freed_bytes = await self._freed_bytes(file, replaced)
+            usage = await self._space.make_room(usage, added_bytes, freed_bytes)
 
         # Keep the old content.
         operations: list[SubOperation] = []
         sizes = [(folder, content.size - replaced_bytes)]
         if replaced is not None:
-            keeps_version = file.keeps_version and replaced.size > 0 and usage.free >= added_bytes
+            keeps_version = file.keeps_version and replaced.size > 0
             retired = replaced
             if file.guards_version:
-                if usage.free < added_bytes:
-                    raise await self._space.refusal()
                 retired = msgspec.structs.replace(replaced, is_typed=True)
-            operations = await retire_content(tree, retired, keeps_version)
+            is_short = keeps_version and usage.free < added_bytes
+            displaced = await superseded_version(tree, replaced) if is_short else None
+            operations = await retire_content(
+                tree, folder, retired, keeps_version, displaced=displaced
+            )
             entry = msgspec.structs.replace(
                 entry, has_versions=replaced.has_versions or keeps_version
             )
@@ -369,7 +373,7 @@ class Uploads:
         return await self._marks.next_expiry()
 
     async def _check_upload(self, file: NewFile, upload_id: str) -> int:
-        """Check that an upload is possible, and return the size it replaces. Raises the errors of `start`."""
+        """Check that an upload is possible, and return the size it frees. Raises the errors of `start`."""
         await self._check_not_stored(upload_id)
         try:
             await self._tree.folder(file.folder_id)
@@ -379,7 +383,12 @@ class Uploads:
             # The name may be taken by the same upload, finished by another request since the first check.
             await self._check_not_stored(upload_id)
             raise
-        return 0 if replaced is None else replaced.size
+        return await self._freed_bytes(file, replaced)
+
+    async def _freed_bytes(self, file: NewFile, replaced: Entry | None) -> int:
+        return await bytes_freed_by_replacing(
+            self._tree, replaced, keeps_version=file.keeps_version
+        )
 
     async def _choose_name(self, file: NewFile, existing: Entry | None) -> tuple[str, Entry | None]:
         """Return the name for a new file, and the file that it replaces. Raises NameTaken, Changed."""
@@ -425,7 +434,7 @@ class Upload:
     file: NewFile
     # The size up to which the quota has been checked.
     free_bytes: int
-    replaced_bytes: int
+    freed_bytes: int
     tree: Tree[Edit]
     _store: Store
     _scanner: VirusScanner | None  # None once the content has passed
@@ -442,7 +451,7 @@ class Upload:
         """
         if self.size + len(data) > self.free_bytes:
             size_bytes = self.size + len(data)
-            self.free_bytes = await Space(self.tree).check(size_bytes, self.replaced_bytes)
+            self.free_bytes = await Space(self.tree).check(size_bytes, self.freed_bytes)
         await self.writer.write(data)
 
     async def scan(self, joined: BlobRef | None = None) -> None:

@@ -68,15 +68,17 @@ class HistoryCase(DocumentCase):
     def history(self, path="", user="bob", method="GET"):
         return self.request(user, f"{method} /file/document/{self.document_id}/history{path}")
 
-    def pages(self):
+    def pages(self, user="bob"):
         """Return the HTML of the states, oldest first."""
-        found = re.findall(r'data-segment="(\w+)" data-number="(\d+)"', self.history().text)
-        pages = (self.history(f"/state?segment={x}&number={n}") for x, n in reversed(found))
+        found = re.findall(
+            r'data-segment="(\w+)" data-number="(\d+)"', self.history(user=user).text
+        )
+        pages = (self.history(f"/state?segment={x}&number={n}", user) for x, n in reversed(found))
         return [each.find(r"(?s)data-history-text>(.*)</div>") for each in pages]
 
-    def changes(self):
+    def changes(self, user="bob"):
         mark = r'(?s)<(ins|del) [^>]*data-author="(.*?)".*?>(.*?)</\1>'
-        return [re.sub(mark, r"[\1 \2:\3]", each) for each in self.pages()]
+        return [re.sub(mark, r"[\1 \2:\3]", each) for each in self.pages(user)]
 
     def texts(self):
         markup = r"(?s)<(del|summary)\b.*?</\1>|<.*?>"

@@ -10,7 +10,7 @@ from penncloud.services.files.documents.renewal import KEPT_S, renew
 from penncloud.services.files.documents.replica import MAX_OVERHEAD_BYTES, MAX_UNSAVED_BYTES
 from penncloud.services.files.documents.saving import EMPTIED_S, STRETCH_PAUSE_S
 from penncloud.services.files.documents.service import IDLE_S
-from penncloud.services.files.history.versions import TYPED_KEPT_S, TYPED_VERSIONS
+from penncloud.services.files.history.versions import GUARDED_S, GUARDED_VERSIONS
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.tree.entries import Item
 from penncloud.store.table import Unavailable
@@ -156,7 +156,7 @@ class FileTests(DocumentCase):
 
     def test_latest_texts_that_outdated_uploads_replace_stay_as_versions(self):
         ann, typed = self.editor("ann"), []
-        for number in range(TYPED_VERSIONS + 5):
+        for number in range(GUARDED_VERSIONS + 5):
             ann.type(f"x{number}")
             self.wait(0.15)
             self.do(self.cloud.documents.save(self.document_id))
@@ -164,12 +164,12 @@ class FileTests(DocumentCase):
             self.put(b"one\ntwo\n")
         self.put(b"one\ntwo\n")
         kept = set(typed) & set(self.versions())
-        self.assertLessEqual(set(typed[-TYPED_VERSIONS:]), kept)
+        self.assertLessEqual(set(typed[-GUARDED_VERSIONS:]), kept)
         self.assertLess(len(kept), len(typed))
         ann.disconnect()
-        self.servers.clock.advance(TYPED_KEPT_S)
+        self.servers.clock.advance(GUARDED_S)
         self.put(b"later")
-        self.assertLess(len(self.versions()), TYPED_VERSIONS)
+        self.assertLess(len(self.versions()), GUARDED_VERSIONS)
 
     def test_change_from_outside_is_not_written_again(self):
         ann, file = self.editor("ann"), self.put(b"new")

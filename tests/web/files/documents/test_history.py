@@ -47,7 +47,7 @@ class StateTests(HistoryCase):
         self.do(self.shares.share(self.folder, "bob", can_edit=True))
         self.editor("bob").type("2", after="two")
         self.settle()
-        self.assertIn("[ins bob (former member):1]", "".join(self.changes()))
+        self.assertIn("[ins bob (former member):1]", "".join(self.changes("ann")))
         self.assertIn("[ins bob:2]", self.changes()[-1])
 
     def test_authors_whose_avatars_have_one_colour_get_two(self):

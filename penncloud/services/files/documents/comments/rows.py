@@ -18,13 +18,14 @@ from penncloud.platform.stored import Stored, keep_unknown
 from penncloud.services.base.records import ReadOnlyRow, json_of
 from penncloud.services.files.documents.replica import NoSuchDocument
 from penncloud.services.files.documents.rows import COMMENT_CHANGES, DOCUMENT_ROWS, HEAD
-from penncloud.services.files.tree.entries import FilesError
+from penncloud.services.files.tree.entries import FilesError, Moment
 from penncloud.store.table import SubOperation
 
 MAX_THREADS: Final = 500
 MAX_THREAD_COMMENTS: Final = 100
 MAX_COMMENT_CHARS: Final = 4000
 MAX_MENTIONS: Final = 20
+MAX_QUOTE_CHARS: Final = 1000
 MAX_THREAD_BYTES: Final = 256 * 1024
 MAX_COMMENTS_BYTES: Final = 2 * 1024 * 1024
 _KEPT_DELETIONS: Final = 100
@@ -45,7 +46,7 @@ class Passage(Stored, frozen=True):
     See static/js/documents/comment-passages.js.
     """
 
-    quote: Annotated[str, Meta(min_length=1, max_length=1000)]
+    quote: Annotated[str, Meta(min_length=1, max_length=MAX_QUOTE_CHARS)]
     length: _Number
     before: _Context = ""
     after: _Context = ""
@@ -81,6 +82,7 @@ class Thread(Stored, frozen=True, omit_defaults=True):
     passage: Passage
     comments: tuple[Comment, ...]
     resolution: Comment | None = None
+    moment: Moment | None = None  # at which the file had the quote
 
     @property
     def id(self) -> str:

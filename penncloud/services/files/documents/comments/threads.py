@@ -19,6 +19,7 @@ from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.documents.access import Document, Guest
 from penncloud.services.files.documents.comments.notifications import notify
 from penncloud.services.files.documents.comments.people import mentioned_names, with_successors
+from penncloud.services.files.documents.comments.quotes import as_seen
 from penncloud.services.files.documents.comments.rows import (
     INDEX,
     MAX_COMMENT_CHARS,
@@ -58,10 +59,13 @@ class Listing(NamedTuple):
     threads: list[Thread]
 
 
-async def list_threads(document: Document[Read], since: int) -> Listing:
+async def list_threads(
+    trees: Trees, document: Document[Read], since: int, reader: Author | None = None
+) -> Listing:
     """Return the anchors of a document's threads, and the threads that have changed after `since`.
 
-    `since` is the `changes` of the reader's last listing, or 0. Raises NoSuchEntry.
+    `since` is the `changes` of the reader's last listing, or 0. Threads quote only what the reader may see,
+    see `quotes`. Raises NoSuchEntry.
     """
     if isinstance(document.visitor, Guest) and not document.can_edit:
         raise NoSuchEntry(tr("this link does not show comments"))
@@ -73,7 +77,10 @@ async def list_threads(document: Document[Read], since: int) -> Listing:
     new = [THREADS[key] for key, each in listed.items() if not each.change <= since <= changes]
     threads = list(filter(None, await document.row.get_many(new))) if new else []
     anchors = {key: each.anchor for key, each in listed.items()}
-    return Listing(changes, head.value.generation, anchors, threads)
+    seen = await as_seen(trees, document, head.value, threads, anchors, reader=reader)
+    hidden = {each.id for each in threads} - {each.id for each in seen}
+    anchors = {key: each for key, each in anchors.items() if key not in hidden}
+    return Listing(changes, head.value.generation, anchors, seen)
 
 
 def base_of(comment: Comment) -> Base:
@@ -123,7 +130,8 @@ class Commenter:
         if thread is None:
             if place is None or comment.id != thread_id:
                 raise _deleted()
-            thread = Thread(place.passage.quote, place.passage, (comment,))
+            moment = await self._document.present_moment(self._trees)
+            thread = Thread(place.passage.quote, place.passage, (comment,), moment=moment)
             anchor = place.anchor if place.generation == stored.generation else None
         elif old := thread.find(comment.id):
             if not self._author.is_same(old.author):

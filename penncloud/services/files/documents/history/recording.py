@@ -30,6 +30,7 @@ from penncloud.services.files.documents.history.states import (
 )
 from penncloud.services.files.documents.replica import DocumentState
 from penncloud.services.files.documents.rows import Change, read_parts, split_parts
+from penncloud.services.files.tree.entries import Moment
 from penncloud.store.table import AppendCell, PutCell, SubOperation
 from penncloud.store.wire.limits import MAX_MUTATION_BYTES
 
@@ -50,17 +51,19 @@ class Recording:
     _puts: list[SubOperation] = field(factory=list)
 
     @staticmethod
-    async def of_edits(environment: Environment, cut: DocumentState, position: int) -> Recording:
+    async def of_edits(
+        environment: Environment, cut: DocumentState, position: int, moment: Moment
+    ) -> Recording:
         slot = await cut.row.read(INDEX)
-        new = await with_edits(environment, slot.value_or(Index()), cut, position)
+        new = await with_edits(environment, slot.value_or(Index()), cut, position, moment)
         return Recording(environment, cut, slot, new)
 
     @staticmethod
     async def of_file(
-        environment: Environment, cut: DocumentState, change: Change, time: float
+        environment: Environment, cut: DocumentState, change: Change, time: float, moment: Moment
     ) -> Recording:
         slot = await cut.row.read(INDEX)
-        new = with_outside_change(slot.value_or(Index()), cut, change, time)
+        new = with_outside_change(slot.value_or(Index()), cut, change, time, moment)
         return Recording(environment, cut, slot, new)
 
     async def added_to(self, others: Sequence[SubOperation]) -> list[SubOperation]:

@@ -18,6 +18,7 @@ from penncloud.services.base.records import (
     msgpack_of,
 )
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS
+from penncloud.services.files.tree.entries import Moment
 
 Cause = Literal["edit", "deletion", "restore", "outside", "initial", "earlier"]
 # An author as in the log, and a Yjs update.
@@ -36,6 +37,7 @@ class State(Stored, frozen=True, array_like=True):
     time: float
     authors: tuple[Identity, ...] = ()
     has_more_authors: bool = False
+    moment: Moment | None = None  # at which the file lost the text of the previous state
 
 
 class Segment(Stored, frozen=True, array_like=True):

@@ -20,6 +20,7 @@ from penncloud.services.files.documents.history.rows import Cause, Index, Segmen
 from penncloud.services.files.documents.replica import DocumentState
 from penncloud.services.files.documents.rows import Change
 from penncloud.services.files.documents.updates import deleted_length
+from penncloud.services.files.tree.entries import Moment
 
 # Edits share one state, until there is a pause or they have gone on for long.
 PAUSE_S: Final = 120.0
@@ -43,7 +44,7 @@ _DROPPED_AT_ONCE: Final = 10
 
 
 async def with_edits(
-    environment: Environment, index: Index, cut: DocumentState, position: int
+    environment: Environment, index: Index, cut: DocumentState, position: int, moment: Moment
 ) -> Index:
     """Return a document's revision history extended by its unsaved edits up to a log position."""
     now, edits = environment.now(), list[Change]()
@@ -61,12 +62,14 @@ async def with_edits(
     large = max(_SMALL_DELETION, min(LARGE_DELETION, len(cut.text)))
     for start in await _large_deletions(environment, edits, large):
         causes.setdefault(start, "deletion")
-    return _extended(replace(index, restores=restores), cut, edits, causes, now)
+    return _extended(replace(index, restores=restores), cut, edits, causes, now, moment=moment)
 
 
-def with_outside_change(index: Index, cut: DocumentState, change: Change, time: float) -> Index:
+def with_outside_change(
+    index: Index, cut: DocumentState, change: Change, time: float, moment: Moment
+) -> Index:
     """Return the history index with a change of the file that was made outside the editor."""
-    return _extended(index, cut, [change], {0: "outside"}, time)
+    return _extended(index, cut, [change], {0: "outside"}, time, moment=moment)
 
 
 def new_segment(index: Index, cut: DocumentState) -> Segment:
@@ -92,6 +95,8 @@ def _extended(
     changes: Sequence[Change],
     causes: dict[int, Cause],
     time: float,
+    *,
+    moment: Moment,
 ) -> Index:
     """Return a document's history with changes appended. `causes` marks those that begin a new revision."""
     if index.outdated_etag == cut.head.etag:
@@ -100,11 +105,13 @@ def _extended(
     segment = segments.pop() if _can_continue(index, cut) else new_segment(index, cut)
     states, last = list(segment.states), segment.states[-1]
     time = max(time, last.time)
-    if last.cause != "edit" or time >= min(last.time + PAUSE_S, last.began + STATE_S):
+    is_over = time >= min(last.time + PAUSE_S, last.began + STATE_S)
+    if last.cause != "edit" or last.moment != moment or is_over:
         causes = {0: "edit", **causes}
     starts = sorted({0, *causes})[:_STATES_PER_SAVE]
     for start, stop in zip(starts, [*starts[1:], len(changes)], strict=True):
-        state = State(0, causes[start], time, time) if start in causes else states.pop()
+        is_new = start in causes
+        state = State(0, causes[start], time, time, moment=moment) if is_new else states.pop()
         authors = tuple(dict.fromkeys([*state.authors, *(x.author for x in changes[start:stop])]))
         has_more = state.has_more_authors or len(authors) > _LISTED_AUTHORS
         listed = authors[:_LISTED_AUTHORS]

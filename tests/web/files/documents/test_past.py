@@ -1,0 +1,137 @@
+"""Text that was removed from a document before somebody got access does not reach them."""
+
+import re
+
+from msgspec.structs import replace
+
+from penncloud.services.files.documents.history.rows import INDEX
+from penncloud.services.files.documents.history.states import PAUSE_S
+from penncloud.services.files.tree.entries import ROOT, Item
+from tests.web.files.documents.feature_cases import CommentCase, HistoryCase
+
+SECRET = "salaries"
+
+
+class PastCase(CommentCase, HistoryCase):
+    def share_with_eve(self):
+        self.do(self.shares.share(self.entry(), "eve", can_edit=True))
+
+    def edit(self, text, replacing=""):
+        editor = self.editor("ann")
+        editor.type(text, replacing=replacing)
+        self.settle()
+        editor.disconnect()
+        self.wait()
+
+    def revisions(self, user, keys=None):
+        """Return the pages of all revisions that a user gets, of the listed ones or of `keys`."""
+        pages = (
+            self.history(f"/state?segment={x}&number={n}", user) for x, n in keys or self.keys(user)
+        )
+        return "".join(each.body for each in pages)
+
+    def keys(self, user):
+        return re.findall(r'data-segment="(\w+)" data-number="(\d+)"', self.history(user=user).text)
+
+
+class HistoryTests(PastCase):
+    def setUp(self):
+        super().setUp()
+        self.edit(SECRET)
+        self.run_jobs_after(PAUSE_S)
+
+    def check_hidden_from(self, user):
+        keys = self.keys("ann")
+        self.assertIn(SECRET, self.revisions("ann"))
+        self.assertNotIn(SECRET, self.revisions(user, keys))
+
+    def test_history_begins_with_the_text_that_was_shared(self):
+        self.edit("clean", replacing=SECRET)
+        self.share_with_eve()
+        self.assertEqual(
+            re.findall(r'data-cause="(\w+)"', self.history(user="eve").text), ["earlier"]
+        )
+        self.edit("later", replacing="clean")
+        self.check_hidden_from("eve")
+        self.assertRegex(self.revisions("eve"), r"<del [^>]*>clean")
+        self.assertIn(SECRET, self.revisions("bob"))
+
+    def test_removal_by_an_app_that_the_document_learns_of_after_the_share(self):
+        self.put(b"clean")
+        self.share_with_eve()
+        self.put(b"later")
+        self.check_hidden_from("eve")
+
+    def test_editor_gets_no_deleted_text(self):
+        self.edit("clean", replacing=SECRET)
+        self.share_with_eve()
+        self.assertNotIn(SECRET.encode(), self.editor("eve").doc.get_update())
+
+    def test_editor_gets_no_text_that_an_app_has_replaced(self):
+        self.put(b"clean")
+        self.share_with_eve()
+        self.assertEqual(self.editor("eve").text, "clean")
+
+    def test_recipient_who_moves_the_file_out_gets_no_history(self):
+        self.edit("clean", replacing=SECRET)
+        keys, row = self.keys("ann"), self.cloud.documents.row(self.document_id)
+        index = self.do(row.get(INDEX))
+        [segment] = index.segments
+        *older, last = segment.states
+        states = *(replace(each, moment=None) for each in older), last
+        self.do(row.put(INDEX, replace(index, segments=(replace(segment, states=states),))))
+        self.do(self.shares.share(self.folder, "eve", can_edit=True))
+        eve = self.cloud.files.home("eve")
+        self.do(eve.move([Item(self.do(eve.lookup(["Lab"])).id, "a.md")], ROOT)).single()
+        self.assertIn("clean", self.revisions("eve"))
+        self.assertNotIn(SECRET, self.revisions("eve", keys))
+
+    def test_owner_who_moves_the_file_to_somebody_else_keeps_the_history(self):
+        self.edit("clean", replacing=SECRET)
+        inbox = self.do(self.cloud.files.home("eve").create_folder(ROOT, "In"))
+        self.do(self.cloud.files.shares("eve").share(inbox, "ann", can_edit=True))
+        target = self.do(self.home.lookup(["In"]))
+        self.do(self.home.move([Item(self.folder.id, "a.md")], target.id)).single()
+        self.check_hidden_from("eve")
+
+
+class QuoteTests(PastCase):
+    def setUp(self):
+        super().setUp()
+        self.edit(f"the {SECRET} are high")
+
+    def comment_on(self, quote, text="Really?", thread="t", before=""):
+        start = f"the {SECRET} are high".index(quote)
+        anchor = [[1, start], [1, start + len(quote) - 1]]
+        passage = {"quote": quote, "length": len(quote), "before": before}
+        self.write("ann", text, thread=thread, place=self.place(anchor) | {"passage": passage})
+
+    def quotes(self, visitor):
+        response = self.ask(visitor)
+        return sorted(each["passage"]["quote"] for each in response.json["threads"]), response.body
+
+    def test_thread_on_removed_text_is_hidden_from_later_users_and_links(self):
+        self.comment_on(SECRET)
+        self.edit("", replacing=SECRET)
+        self.share_with_eve()
+        for visitor in ("eve", (self.link(can_edit=True), "secret")):
+            listing = self.ask(visitor).json
+            self.assertEqual((listing["threads"], listing["anchors"]), ([], {}))
+        for user in ("ann", "bob"):
+            self.assertEqual(self.quotes(user)[0], [SECRET])
+
+    def test_older_threads_quote_the_present_text(self):
+        self.comment_on(f"the {SECRET} are")
+        self.comment_on("high", thread="u", before=f"{SECRET} are ")
+        self.comment_on(SECRET, "Look, @eve", thread="v")
+        self.edit("", replacing=f"{SECRET} ")
+        self.share_with_eve()
+        quotes, body = self.quotes("eve")
+        self.assertEqual(quotes, ["high", "the are", "…"])
+        self.assertNotIn(SECRET, body)
+
+    def test_thread_keeps_a_quote_that_was_removed_after_the_share(self):
+        self.share_with_eve()
+        self.comment_on(SECRET)
+        self.edit("", replacing=SECRET)
+        self.assertEqual(self.quotes("eve")[0], [SECRET])
