@@ -193,7 +193,6 @@ class DocumentFolder(NamedTuple):
     name: str
     parent: str = ""  # the name of a folder in the creator's root
     team: str = ""  # a group whose team folder is used instead, if the creator can edit it
-    needs_owner: bool = False  # a folder gets no more documents once its owner has left
 
 
 class SharedDocuments(Protocol):

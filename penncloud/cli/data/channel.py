@@ -27,6 +27,7 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.trash import KEPT_DAYS
 from penncloud.services.chat.channels.channels import ChannelChanges
 from penncloud.services.chat.channels.overview import ChatChannel
+from penncloud.services.chat.model import PublishingNotConfirmed
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.times import utc_time
 
@@ -40,7 +41,8 @@ def add_to(commands: Any) -> None:
         "create",
         "create a channel",
         _create,
-        details="For a channel with the members of a group, see `penncloud group set`.",
+        details="Only administrators manage it until `penncloud channel set --managers` names members."
+        " For a channel with the members of a group, see `penncloud group set`.",
         example="penncloud channel create hiring --private --members ada grace",
     )
     create.add_argument("--private", action="store_true", help="only members see it")
@@ -59,8 +61,13 @@ def add_to(commands: Any) -> None:
         metavar="USER",
         nargs="*",
         action="extend",
-        help="the members who can change these settings and remove others; if there are none, all"
-        " members can",
+        help="the members who can change these settings and remove others; if there are none, only"
+        " administrators can",
+    )
+    set_.add_argument(
+        "--yes",
+        action="store_true",
+        help="confirm that --no-private shows everybody the earlier messages",
     )
     add = add_command(actions, "add", "add users to a channel", _add)
     remove = add_command(actions, "remove", "remove users from a channel", _remove)
@@ -169,18 +176,25 @@ def _set(arguments: argparse.Namespace) -> int:
         changes["managers"] = tuple(sorted(get_optional_names(arguments, arguments.managers)))
     if not changes:
         raise ConfigurationError("name a setting, such as --topic; `channel show` lists them")
-    return _update(arguments, changes)
+    return _update(arguments, changes, is_confirmed=arguments.yes)
 
 
 def _archive(is_archived: bool, arguments: argparse.Namespace) -> int:
     return _update(arguments, ChannelChanges(is_archived=is_archived))
 
 
-def _update(arguments: argparse.Namespace, changes: ChannelChanges) -> int:
+def _update(
+    arguments: argparse.Namespace, changes: ChannelChanges, *, is_confirmed: bool = False
+) -> int:
     async def update(cloud: Cloud, by: str) -> None:
         if managers := changes.get("managers"):
             changes["managers"] = tuple(sorted(cloud.renamed.keys(managers)))
-        await cloud.chat.admin.update(by, arguments.channel, **changes)
+        try:
+            await cloud.chat.admin.update(
+                by, arguments.channel, is_confirmed=is_confirmed, **changes
+            )
+        except PublishingNotConfirmed as error:
+            raise ConfigurationError(f"{error} Add --yes to confirm.") from error
 
     return change_cloud(arguments, update)
 

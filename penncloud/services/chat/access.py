@@ -128,7 +128,7 @@ class Access(Generic[Checked]):
             return True
         if channel.is_direct or is_guest(user):
             return False
-        if channel.has_own_members and self.is_member and user in (channel.managers or (user,)):
+        if channel.has_own_members and self.is_member and user in channel.managers:
             return True
         group = await find_group(self._table, channel.group) if channel.group else None
         return group is not None and user in group.managers

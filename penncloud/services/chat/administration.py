@@ -44,7 +44,7 @@ class ChannelAdministration:
     async def create(
         self, actor: str, name: str, *, is_private: bool, topic: str, members: Sequence[str]
     ) -> Access[Read]:
-        """Create a channel, which all its members manage. Raises NoSuchAccount."""
+        """Create a channel, which has no manager yet. Raises NoSuchAccount."""
         access = await self._channels.create(
             SYSTEM, name, is_private=is_private, topic=topic, members=members
         )
@@ -52,9 +52,17 @@ class ChannelAdministration:
         await self._record_members(actor, access.channel, members)
         return access
 
-    async def update(self, actor: str, name: str, /, **changes: Unpack[ChannelChanges]) -> Channel:
+    async def update(
+        self,
+        actor: str,
+        name: str,
+        /,
+        *,
+        is_confirmed: bool = False,
+        **changes: Unpack[ChannelChanges],
+    ) -> Channel:
         access = await self.open(name)
-        new = await self._channels.update(access, **changes)
+        new = await self._channels.update(access, is_confirmed=is_confirmed, **changes)
         await self._channels.record_changes(actor, access.channel, new, changes)
         return new
 

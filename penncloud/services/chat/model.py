@@ -65,6 +65,18 @@ class ChannelNameTaken(BadChannel):
     """Another channel has the name."""
 
 
+class PublishingNotConfirmed(PennCloudError):
+    """A private channel with messages becomes public only with a confirmation."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(
+            tr(
+                "Everybody in this cloud will be able to read all earlier messages and files of #{name}.",
+                name=name,
+            )
+        )
+
+
 class NoSuchMessage(PennCloudError):
     """The channel has no message with this id."""
 
@@ -86,7 +98,7 @@ class Channel(Stored, frozen=True, omit_defaults=True):
     is_archived: bool = False
     group: str = ""  # whose members are the members of the channel
     people: tuple[str, ...] = ()  # in alphabetical order
-    managers: tuple[str, ...] = ()  # without any, every member manages the channel
+    managers: tuple[str, ...] = ()  # without any, only administrators manage the channel
     created: float = 0.0  # Unix seconds
     is_followed: bool = False  # see `channels.membership`
 

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Annotated, Any, Final
 
 import msgspec
 from attrs import evolve
 from msgspec import UNSET, Meta, UnsetType
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import SYSTEM, Actor, NotAllowed, Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.channels.channels import ChannelChanges
 from penncloud.services.chat.channels.lists import Level, Listed
 from penncloud.services.chat.channels.overview import ChatChannel
-from penncloud.services.chat.model import ChannelNameTaken
+from penncloud.services.chat.model import ChannelNameTaken, PublishingNotConfirmed
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
 from penncloud.web.chat._pages import BAD_CHANNEL, NO_SUCH_CHANNEL, NOT_ALLOWED, open_for
@@ -24,8 +27,14 @@ from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 api = Endpoints("chat")
 admin_api = Endpoints(ADMIN_SCOPE)
 
+
+class _Unconfirmed(PennCloudError):
+    """A change lacks `confirm_public`."""
+
+
 _NO_SUCH_USER: Final = Refusal(404, "no_such_user", NoSuchAccount)
 _NAME_TAKEN: Final = Refusal(409, "name_taken", ChannelNameTaken)
+_NOT_CONFIRMED: Final = Refusal(409, "not_confirmed", _Unconfirmed)
 _REFUSALS: Final = (NO_SUCH_CHANNEL, NOT_ALLOWED, BAD_CHANNEL)
 _Names = Annotated[list[Name], Meta(max_length=100)]
 _Topic = Annotated[str, Meta(max_length=10_000)]
@@ -52,6 +61,7 @@ class ChannelChange(Body, frozen=True):
     """Changes to a channel.
 
     Omitted fields stay unchanged. Every member can change the topic; only managers can change the rest.
+    Making a private channel public shows everybody its earlier messages, and needs `confirm_public`.
     """
 
     name: Name | UnsetType = UNSET
@@ -59,6 +69,7 @@ class ChannelChange(Body, frozen=True):
     private: bool | UnsetType = UNSET
     archived: bool | UnsetType = UNSET
     managers: _Names | UnsetType = UNSET
+    confirm_public: bool = False
 
 
 class MembershipChange(Body, frozen=True):
@@ -118,11 +129,14 @@ async def get_channel(call: Call, name: Name) -> ChatChannel:
     return await call.cloud.chat.overview.describe(await open_for(call, name))
 
 
-@api.route("PATCH", "/chat/channels/{name}", _NAME_TAKEN, *_REFUSALS)
+@api.route("PATCH", "/chat/channels/{name}", _NAME_TAKEN, _NOT_CONFIRMED, *_REFUSALS)
 async def change_channel(call: Call, name: Name, body: ChannelChange) -> ChatChannel:
     """Rename or archive a channel, or change its other settings."""
     chat, access = call.cloud.chat, await open_for(call, name)
-    changed = await chat.channels.update(access, **_changes(call, body))
+    with _naming_confirmation():
+        changed = await chat.channels.update(
+            access, is_confirmed=body.confirm_public, **_changes(call, body)
+        )
     return await chat.overview.describe(evolve(access, channel=changed))
 
 
@@ -171,11 +185,16 @@ async def list_all_channels(call: Call, paging: Paging) -> Page[ChatChannel]:
     return await _browse(call, SYSTEM, paging)
 
 
-@admin_api.route("PATCH", "/channels/{name}", NO_SUCH_CHANNEL, _NAME_TAKEN, BAD_CHANNEL)
+@admin_api.route(
+    "PATCH", "/channels/{name}", NO_SUCH_CHANNEL, _NAME_TAKEN, _NOT_CONFIRMED, BAD_CHANNEL
+)
 async def change_any_channel(call: Call, name: Name, body: ChannelChange) -> ChatChannel:
     """Rename or archive any channel, or change its other settings."""
     chat = call.cloud.chat
-    channel = await chat.admin.update(call.user, name, **_changes(call, body))
+    with _naming_confirmation():
+        channel = await chat.admin.update(
+            call.user, name, is_confirmed=body.confirm_public, **_changes(call, body)
+        )
     return await chat.overview.describe(await chat.admin.open(channel.id))
 
 
@@ -229,10 +248,19 @@ async def _membership(call: Call, listed: Listed) -> ChannelMembership:
     return ChannelMembership(channel, listed.unread, listed.level)
 
 
+@contextmanager
+def _naming_confirmation() -> Iterator[None]:
+    try:
+        yield
+    except PublishingNotConfirmed as error:
+        raise _Unconfirmed(f"{error} Set confirm_public to true to confirm.") from error
+
+
 def _changes(call: Call, body: ChannelChange) -> ChannelChanges:
     fields = {"private": "is_private", "archived": "is_archived"}
     given = msgspec.structs.asdict(body).items()
     changes: Any = {fields.get(key, key): value for key, value in given if value is not UNSET}
+    del changes["confirm_public"]
     if body.managers is not UNSET:
         changes["managers"] = tuple(sorted(set(map(call.name, body.managers))))
     return changes  # type: ignore[no-any-return]

@@ -19,7 +19,12 @@ from penncloud.services.chat.channels.channels import (
     ChannelChanges,
 )
 from penncloud.services.chat.channels.lists import Level
-from penncloud.services.chat.model import GENERAL_ID, BadChannel, NoSuchChannel
+from penncloud.services.chat.model import (
+    GENERAL_ID,
+    BadChannel,
+    NoSuchChannel,
+    PublishingNotConfirmed,
+)
 from penncloud.services.formats.folding import fold
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.profiles import Persons
@@ -216,7 +221,17 @@ class _ChannelPages(ChatPages):
                 await channels.remove(access, self._user_name(form.text("member")))
             else:
                 with ask_on_conflict(_SETTINGS, form):
-                    await channels.update(access, read_base(form), **self._settings(form))
+                    await channels.update(
+                        access,
+                        read_base(form),
+                        is_confirmed="confirmed" in form.fields,
+                        **self._settings(form),
+                    )
+        except PublishingNotConfirmed as error:
+            resent = [(key, value) for key in form.fields for value in form.all(key)]
+            return await self._page(
+                request, "publish", access, effect=message_of(error), resent=resent
+            )
         except _REFUSALS as error:
             return await self.details(request, access.channel.id, sentence(error))
         return see_other(request, f"/chat/c/{access.channel.id}/details?done={action}")

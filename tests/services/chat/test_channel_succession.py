@@ -1,6 +1,7 @@
 """A channel that loses its last manager gets another one, and a newcomer cannot take it over."""
 
 from penncloud.services.base.rights import SYSTEM, NotAllowed
+from penncloud.services.chat.model import BadChannel
 from tests.harness.jobs import run_due_jobs
 from tests.services.chat.case import ChatCase
 
@@ -70,7 +71,22 @@ class SuccessionTests(ChatCase):
         joined = self.do(self.channels.join(self.open("carl", "lab")))
         for access in (joined, self.open("carl", "lab")):
             self.refuses(NotAllowed, self.channels.remove(access, "anna"))
-        self.assertEqual(self.managers(), ("anna", "berta"))
+        self.assertEqual(self.managers(), ())
+
+    def test_no_member_manages_a_channel_without_managers(self):
+        self.create(user=SYSTEM, is_private=True, members=["anna", "berta"])
+        anna = self.open("anna", "lab")
+        self.refuses(NotAllowed, self.channels.update(anna, is_private=False, is_confirmed=True))
+        self.refuses(NotAllowed, self.channels.update(anna, managers=("anna",)))
+        self.refuses(NotAllowed, self.channels.remove(anna, "berta"))
+
+    def test_the_last_member_can_leave_a_channel_that_nobody_can_archive(self):
+        self.create(user=SYSTEM, is_private=True, members=["anna"])
+        self.do(self.channels.remove(self.open("anna", "lab"), "anna"))
+
+    def test_a_manager_cannot_leave_a_channel_without_managers(self):
+        self.create()
+        self.refuses(BadChannel, self.channels.update(self.open("anna", "lab"), managers=()))
 
     def test_writing_and_adding_oneself_are_joining_too(self):
         for name in ("one", "two"):

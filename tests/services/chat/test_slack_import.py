@@ -201,6 +201,7 @@ class ChannelTests(SlackCase):
     def test_changes_here_outlast_a_repeat(self):
         lists = {"groups": [room("lab", "UANNA", "UBERTA", topic={"value": "old"})]}
         self.run_import({"lab": [post(1, "a")]}, **lists)
+        self.do(self.channels.update(self.open(SYSTEM, "lab"), managers=("anna",)))
         self.do(self.channels.remove(self.open("anna", "lab"), "berta"))
         self.do(self.channels.update(self.open("anna", "lab"), name="work", topic="new"))
         self.run_import({"lab": [post(2, "b")]}, **lists)

@@ -32,7 +32,6 @@ from penncloud.services.chat.channels.lists import Lists
 from penncloud.services.chat.channels.membership import (
     GUEST_MEMBERS,
     USER_MEMBERS,
-    by_seniority,
     find_successor,
 )
 from penncloud.services.chat.channels.notifications import ADDED, MENTION
@@ -45,11 +44,13 @@ from penncloud.services.chat.model import (
     INFO,
     MEMBER_COUNT,
     MEMBERS,
+    MESSAGES,
     REMOVALS,
     BadChannel,
     Channel,
     ChannelNameTaken,
     NoSuchChannel,
+    PublishingNotConfirmed,
     audience_of,
     by_people,
     channel_in,
@@ -72,8 +73,6 @@ from penncloud.store.table import Conflict, SubOperation
 MAX_NAME_CHARACTERS: Final = 80
 MAX_TOPIC_CHARACTERS: Final = 500
 MAX_DIRECT_PEOPLE: Final = 20
-# Each request reads the managers, so not all members of a large channel become one.
-_MAX_NAMED_MANAGERS: Final = 50
 
 
 class ChannelChanges(TypedDict, total=False):
@@ -220,11 +219,17 @@ class Channels:
         return True
 
     async def update(
-        self, access: Access[Read], base: Base = NO_BASE, **changes: Unpack[ChannelChanges]
+        self,
+        access: Access[Read],
+        base: Base = NO_BASE,
+        *,
+        is_confirmed: bool = False,
+        **changes: Unpack[ChannelChanges],
     ) -> Channel:
         """Change a channel's settings. Members may change the topic; managers, everything.
 
-        Raises BadChannel, EditConflict, NotAllowed.
+        `is_confirmed`: the user knows that a channel that becomes public shows its earlier messages.
+        Raises BadChannel, EditConflict, NotAllowed, PublishingNotConfirmed.
         """
         access.require_user()
         old = access.channel
@@ -248,10 +253,10 @@ class Channels:
                     "The channel of a group is private, and is managed by the managers of the group."
                 )
             )
-        if "is_private" in changed and old.is_private and await self.guests(old):
-            raise BadChannel(tr("A public channel cannot have guests. Remove them first."))
         if "managers" in changed:
-            await self._check_managers(old, changes["managers"])
+            await self._check_managers(manager, changes["managers"])
+        if "is_private" in changed and old.is_private:
+            await self._check_publishing(manager, is_confirmed=is_confirmed)
         new = await self._store_settings(manager, fields, base)
         if manager.is_audited():
             await self.record_changes(access.user, old, new, changes)
@@ -272,7 +277,16 @@ class Channels:
                 await self.release(BY_NAME[name], old.id)
             raise
 
-    async def _check_managers(self, channel: Channel, managers: Collection[str]) -> None:
+    async def _check_publishing(self, access: Access[Manage], *, is_confirmed: bool) -> None:
+        if await self.guests(access.channel):
+            raise BadChannel(tr("A public channel cannot have guests. Remove them first."))
+        if not is_confirmed and await access.row.first(MESSAGES):
+            raise PublishingNotConfirmed(access.channel.name)
+
+    async def _check_managers(self, access: Access[Manage], managers: Collection[str]) -> None:
+        channel = access.channel
+        if not managers and access.actor is not SYSTEM and not access.is_audited():
+            raise BadChannel(tr("Name at least one manager."))
         if any(map(is_outsider, managers)):
             raise BadChannel(tr("Guests cannot manage a channel."))
         if strangers := set(managers) - {each async for each in self.members(channel)}:
@@ -297,8 +311,6 @@ class Channels:
         if access.is_member:
             return access
         joining = await access.require(Edit)
-        if not access.channel.managers:
-            joining = evolve(joining, channel=await self._name_managers(joining))
         await self._add(joining, access.user)
         return evolve(joining, is_member=True)
 
@@ -325,7 +337,8 @@ class Channels:
         user = await stored_name(self._guests, user)
         if not is_person_name(user):
             return
-        if access.actor is not SYSTEM and channel.is_private and not channel.is_archived:
+        is_open = channel.is_private and not channel.is_archived
+        if is_open and access.actor is not SYSTEM and await access.may_manage():
             first = await channel_row(self._table, channel.id).take(USER_MEMBERS, 2)
             if first.keys() == [user]:
                 raise BadChannel(
@@ -378,20 +391,6 @@ class Channels:
                 tr("You have become a manager of #{channel}", channel=channel.name),
             )
         return bool(member)
-
-    @retry_on_conflict
-    async def _name_managers(self, access: Access[Edit]) -> Channel:
-        """Make the current members the managers if there are none. Otherwise a newcomer could manage."""
-        row = access.writable_row()
-        info = await row.read(INFO)
-        if (channel := info.value) is None:
-            raise NoSuchChannel
-        if channel.managers or not (members := await by_seniority(self._table, channel)):
-            return channel
-        channel = replace(channel, managers=tuple(sorted(members[:_MAX_NAMED_MANAGERS])))
-        present = [MEMBERS[each].if_value(True) for each in channel.managers]
-        await row.mutate([info.if_unchanged(), *present, INFO.put(channel)])
-        return channel
 
     async def members(self, channel: Channel) -> AsyncIterator[str]:
         """Yield the members of a channel in alphabetical order."""

@@ -3,9 +3,8 @@
 *Followers* are notified of all messages. The level in a user's list decides. The cells here only find such
 users, and `Channel.is_followed` spares the posts in all other channels a look at them.
 
-All members manage a channel that has no managers, and anybody can join a public one. So the last manager gets
-a *successor*, and the members of a channel without managers are named before somebody joins uninvited. The
-cell of a member is written once, so its version tells who has been in the channel longest.
+Only administrators manage a channel that has no managers. So the last manager gets a *successor*. The cell of
+a member is written once, so its version tells who has been in the channel longest.
 """
 
 from __future__ import annotations

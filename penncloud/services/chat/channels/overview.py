@@ -35,7 +35,7 @@ _CANDIDATES: Final = 50
 class ChatChannel(msgspec.Struct, frozen=True):
     """A channel, or a direct conversation, which has `people` and an empty `name`.
 
-    `group` is the group whose members it has, or empty. Without `managers`, every member manages it.
+    `group` is the group whose members it has, or empty. Without `managers`, only administrators manage it.
     `member_count` is null for `general`, which has everybody, and so is `created`.
     """
 
