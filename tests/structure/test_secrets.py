@@ -55,6 +55,7 @@ _HASHES = (
     "application-logins/{owner} login/CLIENT/ID",
     "applications client/ID",
     "chat/{channel} webhook/ID",
+    "ldap person/ID",
     "thefts stolen/DIGEST",
     "user/{owner} known-clients",
     "user/{owner} pending-logins",

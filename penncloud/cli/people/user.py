@@ -49,11 +49,13 @@ def add_to(commands: Any) -> None:
     passwd = add_command(
         actions,
         "passwd",
-        "change a password and log the user out",
+        "change a password, and do what `user revoke` does",
         _passwd,
         details=from_stdin,
     )
-    passwd.add_argument("--revoke", action="store_true", help="also do what `user revoke` does")
+    passwd.add_argument(
+        "--revoke", action="store_true", help="has no effect: access is always revoked"
+    )
     revoke = add_command(
         actions,
         "revoke",
@@ -105,7 +107,8 @@ def add_to(commands: Any) -> None:
         "reset",
         "create a password reset link for a user",
         _reset,
-        details="It is valid for a day.",
+        details="It is valid for a day. This also does what `user revoke` does, now and when the link is"
+        " used.",
     )
     reset_two_factor = add_command(
         actions,
@@ -166,9 +169,9 @@ def _passwd(arguments: argparse.Namespace) -> int:
 
     async def change(cloud: Cloud, by: str) -> None:
         admin, name = cloud.user_admin, cloud.renamed.key(arguments.name)
-        if revoked := await admin.set_password(by, name, password, revokes=arguments.revoke):
-            print(*cloud.revocations.sentences(revoked, arguments.name), sep="\n")
-            await warn_of_applications(cloud, name)
+        revoked = await admin.set_password(by, name, password)
+        print(*cloud.revocations.sentences(revoked, arguments.name), sep="\n")
+        await warn_of_applications(cloud, name)
 
     return change_cloud(arguments, change)
 

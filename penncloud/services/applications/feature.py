@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -115,7 +115,7 @@ class ApplicationsFeature(Feature):
     async def account_disabled(self, user: str) -> None:
         await self._review(user)
 
-    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
         return {"application_logins": await self._review(user)}
 
     async def reached(self, guest: str) -> Sequence[GuestItem]:

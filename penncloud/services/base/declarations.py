@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from typing import ClassVar, Final, Self, final
 
 import msgspec
@@ -40,6 +40,7 @@ from penncloud.services.base.parts import Part
 from penncloud.services.base.records import USED, WHOLE_ROW, Row, RowKind, Span
 from penncloud.services.base.references import ReferenceFinder
 from penncloud.services.base.restoration import Restoration, lacks_cells
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.text_index.query import SearchQuery
@@ -213,10 +214,14 @@ class Feature:
         """
         await self.delete(guest)
 
-    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        """Return what `revoke` would end, and what the user may keep at a change of the password."""
+        return ()
+
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
         """Delete this feature's means of access to an account. Return their counts by plural noun.
 
-        Secrets and devices always end. Settings, such as forwarding, end if the revocation `is_complete`.
+        That includes settings such as forwarding. Leave those of `revocable` whose key is in `kept`.
         """
         return {}
 

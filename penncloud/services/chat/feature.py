@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from functools import partial
 from typing import Self
 
@@ -20,6 +20,7 @@ from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
 from penncloud.services.base.records import WHOLE_ROW
 from penncloud.services.base.restoration import Restoration, lacks_cells
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.chat.administration import ChannelAdministration
@@ -203,8 +204,18 @@ class ChatFeature(Feature):
         await self._authorship.forget(guest, user)
         await self.delete(guest)
 
-    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
-        return {"webhooks": await self.webhooks.end_all(user)}
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        return [
+            Revocable(
+                "webhooks",
+                x.id,
+                tr("Webhook “{name}” in #{channel}", name=x.name, channel=channel.name),
+            )
+            async for channel, x in self.webhooks.created_by(user)
+        ]
+
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
+        return {"webhooks": await self.webhooks.end_all(user, kept)}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if await find_group(self._table, owner) and (channel := await self.of_groups.find(owner)):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hmac
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from datetime import datetime
 from typing import Final
 
@@ -211,10 +211,12 @@ class Webhooks:
                 for each in own:
                     yield access.channel, _public(each)
 
-    async def end_all(self, user: str) -> int:
-        """Revoke all webhooks of a user, and return their number."""
+    async def end_all(self, user: str, kept: Collection[str] = ()) -> int:
+        """Revoke the webhooks of a user that are not `kept`, and return their number."""
         channel_ids = self._lists.all_ever(user)
-        return sum([await end_webhooks(self._table, each, user) async for each in channel_ids])
+        return sum(
+            [await end_webhooks(self._table, each, user, kept) async for each in channel_ids]
+        )
 
     async def _get(self, channel_id: str, webhook_id: str) -> StoredWebhook:
         stored = await channel_row(self._table, channel_id).get(WEBHOOKS[webhook_id])

@@ -36,11 +36,13 @@ from penncloud.services.base.records import (
     json_of,
     valid_until,
 )
+from penncloud.services.base.revocable import PENDING_WORK_KEY, revocable_key
 from penncloud.services.base.rights import COMMAND_SUFFIX, SYSTEM, Actor
 from penncloud.services.identity.cloud_settings import find_renamed
 from penncloud.services.identity.credentials import (
     API_TOKENS,
     APP_PASSWORDS,
+    KEPT_BY_REVOCATION,
     KNOWN_CLIENTS,
     LAST_LOGIN,
     PASSWORD_SET,
@@ -121,10 +123,10 @@ class InvalidLink(PennCloudError):
 class Revocation:
     """Options for revoking an account's credentials.
 
-    Unless `is_complete` is set, mail forwarding and the recovery address are kept.
+    `kept` has the key of each `Revocable` that the user has chosen to keep.
     """
 
-    is_complete: bool = True
+    kept: frozenset[str] = frozenset()
     is_by_administrator: bool = False
     keeps_recovery_address: bool = False
 
@@ -135,9 +137,7 @@ class Revocation:
         subject. Otherwise users could keep their access after they have left the organisation.
         """
         link = account.link
-        # Only an administrator can have linked an invited account, so its welcome link keeps that.
-        is_welcome = account.password_hash == _INVITED and not self.is_complete
-        if link is not None and not is_welcome:
+        if link is not None and revocable_key("provider_links", link.subject) not in self.kept:
             link = ProviderLink(
                 link.issuer,
                 "",
@@ -146,7 +146,8 @@ class Revocation:
                 is_replaceable=link.is_replaceable or self.is_by_administrator or not link.ends,
             )
             link = keep_unknown(account.link, link)
-        is_kept = self.keeps_recovery_address or not self.is_complete
+        key = revocable_key("recovery_addresses", account.recovery_address)
+        is_kept = self.keeps_recovery_address or key in self.kept
         address = account.recovery_address if is_kept else ""
         return msgspec.structs.replace(account, link=link, recovery_address=address)
 
@@ -241,6 +242,11 @@ class Account(Stored, frozen=True, omit_defaults=True):
     def is_linked(self) -> bool:
         """Whether the user can log in to this account through the OpenID Connect provider."""
         return self.link is not None and bool(self.link.subject)
+
+    @property
+    def awaits_first_password(self) -> bool:
+        """Whether the account was created by an invitation, and has never had a password."""
+        return self.password_hash == _INVITED
 
     @property
     def is_invited(self) -> bool:
@@ -467,7 +473,13 @@ class Accounts:
         return await self._add(name, tag, account)
 
     async def link_to_ldap(
-        self, account: Account, ldap_id: str, stamp: str, *, end_sessions: bool
+        self,
+        account: Account,
+        ldap_id: str,
+        stamp: str,
+        *,
+        end_sessions: bool,
+        revocation: Revocation | None = None,
     ) -> Account:
         """Make an account use its LDAP password, or record that this has changed. Raises AccountChanged."""
         return await self._change(
@@ -475,6 +487,7 @@ class Accounts:
             account.version,
             [PASSWORD_SET.put(self._environment.now())] if end_sessions else [],
             end_sessions=end_sessions,
+            revocation=revocation,
             password_hash=f"{_LDAP}{ldap_id} {stamp}",
             default_password=False,
         )
@@ -606,18 +619,14 @@ class Accounts:
         """
         return await self._change(name, None, end_sessions=True, revocation=revocation)
 
-    async def create_reset_token(
-        self, name: str, creator: Actor, *, revokes: bool = False, sent_to: str = ""
-    ) -> str:
+    async def create_reset_token(self, name: str, creator: Actor, *, sent_to: str = "") -> str:
         """Return a secret token with which the user can choose a new password within `RESET_LINK_S`.
 
         It replaces an earlier one, see `ResetLink`. Raises NoSuchAccount, AccountLeaving, and AccountChanged
         if it is to be `sent_to` another address than the recovery address.
         """
         token = self._environment.entropy(24).hex()
-        await self.put_reset_token(
-            name, token, RESET_LINK_S, creator, revokes=revokes, sent_to=sent_to
-        )
+        await self.put_reset_token(name, token, RESET_LINK_S, creator, sent_to=sent_to)
         return token
 
     @retry_on_conflict
@@ -628,7 +637,6 @@ class Accounts:
         valid_s: float,
         creator: Actor,
         *,
-        revokes: bool = False,
         sent_to: str = "",
     ) -> None:
         """Store a password reset token that the caller has generated. See `create_reset_token`."""
@@ -638,7 +646,9 @@ class Accounts:
             raise AccountChanged(tr("The recovery email has been changed in the meantime."))
         authority = await authority_of(self._table, creator, now)
         made_by = "" if creator is SYSTEM else creator
-        reset = ResetLink(_hash_token(token), now + valid_s, made_by, authority, revokes)
+        reset = ResetLink(
+            _hash_token(token), now + valid_s, made_by, authority, account.has_password
+        )
         await self._row(name).mutate([account.if_unchanged, RESET_LINK.put(reset)])
 
     async def has_valid_reset_token(self, name: str) -> bool:
@@ -653,15 +663,21 @@ class Accounts:
         return await self._find_reset(name) is not None
 
     async def reset_password(
-        self, name: str, token: str, new: str, *, client: str = "", revokes: bool = False
+        self,
+        name: str,
+        token: str,
+        new: str,
+        *,
+        client: str = "",
+        kept: frozenset[str] = frozenset(),
     ) -> Account:
         """Set a new password with a token of `create_reset_token`. Raises InvalidLink, BadPassword.
 
-        This begins a revocation, which is complete if the user or the link `revokes`.
+        This begins a revocation, which leaves what is `kept`.
         """
         reset, _ = await self.check_reset_token(name, token)
         revocation = Revocation(
-            revokes or reset.revokes,
+            kept,
             is_by_administrator=bool(reset.creator),
             keeps_recovery_address=not reset.creator,
         )
@@ -907,7 +923,7 @@ class Accounts:
             operations.extend(await self._begin_revocation(name, revocation))
         if revocation or changed.password_hash != account.password_hash:
             operations.append(KNOWN_CLIENTS.put(StoredClients(was_reset=True)))
-        if revocation or changed.disabled:
+        if changed.disabled or (revocation and not revocation.kept):
             operations.extend(await self._deletions(name, API_TOKENS))
         if end_sessions:
             operations.extend(await self._end_sessions(name))
@@ -939,12 +955,16 @@ class Accounts:
         return account
 
     async def _begin_revocation(self, name: str, revocation: Revocation) -> Sequence[SubOperation]:
-        was_complete = await self._row(name).get(REVOKING, False)
-        return [
-            REVOCATION_ID.put(self._environment.entropy(8).hex().encode()),
-            REVOKING.put(revocation.is_complete or was_complete),
-            *await self._deletions(name, APP_PASSWORDS),
-        ]
+        operations: list[SubOperation] = [REVOKING.put(True)]
+        # What an unfinished revocation has to end cannot be kept.
+        kept = frozenset[str]() if await self._row(name).read(REVOKING) else revocation.kept
+        if kept:
+            operations.append(KEPT_BY_REVOCATION.put(sorted(kept)))
+        else:
+            operations.extend(await self._deletions(name, APP_PASSWORDS))
+        if PENDING_WORK_KEY not in kept:
+            operations.append(REVOCATION_ID.put(self._environment.entropy(8).hex().encode()))
+        return operations
 
     async def _end_sessions(self, name: str) -> Sequence[SubOperation]:
         """Return operations that delete all sessions, and fail if a session is started in the meantime."""

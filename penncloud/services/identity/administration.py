@@ -252,18 +252,9 @@ class UserAdministration:
             await self._audit.record(actor, "change profile", name)
         return person
 
-    async def set_password(
-        self, actor: str, name: str, password: str, *, revokes: bool = False
-    ) -> Revoked | None:
-        """Set a user's password.
-
-        With `revokes`, also revoke all other credentials, and return what was revoked.
-        """
-        revoked = None
-        if revokes:
-            revoked = await self._revocations.revoke(actor, name, password)
-        else:
-            await self._accounts.set_password(name, password)
+    async def set_password(self, actor: str, name: str, password: str) -> Revoked:
+        """Set a user's password, revoke all other credentials, and return what was revoked."""
+        revoked = await self._revocations.revoke(actor, name, password)
         await self._audit.record(actor, "change password", name)
         return revoked
 
@@ -336,23 +327,18 @@ class UserAdministration:
         return password
 
     async def create_reset_link(
-        self,
-        actor: str,
-        name: str,
-        cloud_url: str,
-        *,
-        revokes: bool = False,
-        requester: Requester,
+        self, actor: str, name: str, cloud_url: str, *, requester: Requester
     ) -> str:
         """Return a link with which a user can choose a new password.
 
-        If it `revokes`, all other credentials end now, and again at its use, because the old password works
-        until then. Administrators who reset their own password stay logged in, to see the link.
+        All other credentials end now, and again at its use, because the old password works until then.
+        Administrators who reset their own password stay logged in, to see the link.
         """
-        if revokes and name != actor:
-            (await get_account(self._table, name)).check_password_is_local()
+        account = await get_account(self._table, name)
+        account.check_password_is_local()
+        if name != actor and not await self._revocations.is_unused(account):
             await self.revoke(actor, name)
-        token = await self._accounts.create_reset_token(name, actor, revokes=revokes)
+        token = await self._accounts.create_reset_token(name, actor)
         await self._audit.record(actor, "reset password", name)
         await self._check_still_logged_in(requester)
         return reset_link(cloud_url, name, token)

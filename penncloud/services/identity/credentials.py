@@ -55,7 +55,7 @@ class ResetLink(Stored, frozen=True, omit_defaults=True):
     expires: float  # Unix seconds
     creator: str = ""  # an administrator, or the user of a command
     authority: str | None = ""  # the creator's `authority_of` at that time
-    revokes: bool = False  # its use is a complete revocation
+    revokes: bool = False  # Only the previous release reads it. Without it, forwarding stays there.
 
 
 class KnownClient(Stored, frozen=True, array_like=True):
@@ -122,8 +122,11 @@ REVOCATION_ID: Final = USER_ROWS.column(
     BYTES,
     "random, and new at each revocation; a connection that was opened with another has to end",
 )
-REVOKING: Final = USER_ROWS.column(
-    "revoking", json_of(bool), "exists during a revocation; `true` if that also ends forwarding"
+REVOKING: Final = USER_ROWS.column("revoking", json_of(bool), "exists during a revocation")
+KEPT_BY_REVOCATION: Final = USER_ROWS.column(
+    "revoking-keeps",
+    json_of(list[str]),
+    "what the user has chosen to keep; it counts only if it has the version of `revoking`",
 )
 
 

@@ -118,7 +118,7 @@ class IdentityFeature(Feature):
     def passkeys(self) -> Passkeys:
         services, authenticator = self._services, self._services.authenticator
         return Passkeys(
-            services.environment, services.accounts, authenticator.tokens, authenticator.two_factor
+            services.environment, self._table, authenticator.tokens, authenticator.two_factor
         )
 
     @cached_property

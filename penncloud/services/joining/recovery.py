@@ -96,7 +96,7 @@ class Recovery:
         await self._mail.notices.send(address, subject, text, cause=cause)
 
     async def choose_password(
-        self, name: str, token: str, password: str, client_address: str, *, revokes: bool
+        self, name: str, token: str, password: str, client_address: str
     ) -> Account:
         """Set a password through a reset link (see `Revocations.reset_password`).
 
@@ -104,7 +104,7 @@ class Recovery:
         """
         was_invited = await self.is_invited(name)
         account = await self._common.revocations.reset_password(
-            name, token, password, revokes=revokes, client=client_key(client_address)
+            name, token, password, client=client_key(client_address)
         )
         if was_invited:
             logins = self._common.authenticator.logins

@@ -53,6 +53,7 @@ _WINDOWS_EPOCH_S: Final = -11_644_473_600
 _WINDOWS_TICKS_PER_S: Final = 10_000_000
 _LOCKED_FOR_EVER: Final = "000001010000Z"
 _OF_PASSWORD: Final = "password:"
+_OF_ENTRY: Final = "entry:"
 _MAX_NAME_CHARS: Final = 256
 
 
@@ -92,7 +93,7 @@ class Entry:
 class LdapPerson:
     """A person in the directory. `login` is the username there. `stamp` changes with the password.
 
-    The first of `addresses` is the main one.
+    `entry_stamp` changes with any attribute. The first of `addresses` is the main one.
     """
 
     id: str
@@ -105,6 +106,7 @@ class LdapPerson:
     given_name: str = ""
     family_name: str = ""
     principal_name: str = ""
+    entry_stamp: str = ""
 
 
 @frozen
@@ -138,6 +140,7 @@ def person_of(entry: Entry, name_attribute: str, now: float) -> LdapPerson:
         given_name=entry.name("givenName"),
         family_name=entry.name("sn"),
         principal_name=comparable(entry.name("userPrincipalName")),
+        entry_stamp=_entry_stamp(entry) if entry.texts(*_ENTRY_TIMES) else "",
     )
 
 
@@ -186,8 +189,29 @@ def _stamp(entry: Entry) -> str:
     times = entry.texts(*_PASSWORD_TIMES)
     if not times and entry.texts(*_LOGIN_TIMES):
         return "unknown"  # Each login changes the entry, and would end all others.
-    digest = hashlib.sha256(" ".join(times or entry.texts(*_ENTRY_TIMES)).encode()).hexdigest()
-    return (_OF_PASSWORD if times else "entry:") + digest[:16]
+    return _OF_PASSWORD + _digest(times) if times else _entry_stamp(entry)
+
+
+def _entry_stamp(entry: Entry) -> str:
+    return _OF_ENTRY + _digest(entry.texts(*_ENTRY_TIMES))
+
+
+def _digest(times: Sequence[str]) -> str:
+    return hashlib.sha256(" ".join(times).encode()).hexdigest()[:16]
+
+
+def has_new_password(person: LdapPerson, old_stamp: str) -> bool:
+    """Return whether the directory says that a password has changed since `old_stamp`.
+
+    If the entry is as it was, the cloud has only been allowed to read the time of the password.
+    """
+    return is_of_password(person.stamp) and old_stamp not in (person.stamp, person.entry_stamp)
+
+
+def may_have_new_password(person: LdapPerson, old_stamp: str) -> bool:
+    """Return whether an entry that has no time of its password has changed since `old_stamp`."""
+    is_comparable = person.stamp.startswith(_OF_ENTRY) and old_stamp.startswith(_OF_ENTRY)
+    return is_comparable and person.stamp != old_stamp
 
 
 def is_of_password(stamp: str) -> bool:

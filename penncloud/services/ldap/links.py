@@ -13,7 +13,13 @@ from penncloud.services.common import Common
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.identity.accounts import Account, AccountChanged, AccountLeaving
 from penncloud.services.identity.rows import Group
-from penncloud.services.ldap.entries import LdapGroup, LdapPerson, comparable, is_of_password
+from penncloud.services.ldap.entries import (
+    LdapGroup,
+    LdapPerson,
+    comparable,
+    has_new_password,
+    may_have_new_password,
+)
 from penncloud.services.ldap.rows import (
     GROUPS,
     LDAP_ROW,
@@ -118,15 +124,32 @@ class Links:
         await self._store(ldap_id, None)
 
     async def follow_password(self, account: Account, person: LdapPerson) -> None:
-        """Record an LDAP password change, and end the logins that used an earlier password.
+        """Store a new stamp. Revoke all access after a new password, and log out after a possible one.
 
         `account` must have been read before `person`.
         """
         # Somebody else may have stored a newer stamp. If not, the next run repeats this.
         with suppress(AccountChanged, AccountLeaving):
-            await self._accounts.link_to_ldap(
-                account, person.id, person.stamp, end_sessions=is_of_password(person.stamp)
-            )
+            if has_new_password(person, account.ldap_stamp):
+                await self._common.revocations.follow_directory(ACTOR, account, person.stamp)
+            else:
+                is_possible = may_have_new_password(person, account.ldap_stamp)
+                await self._accounts.link_to_ldap(
+                    account, person.id, person.stamp, end_sessions=is_possible
+                )
+
+    async def follow_mark(self, account: Account, person: LdapPerson, mark: str) -> bool:
+        """Store the mark of a password that the directory has accepted. Revoke all access if it differs.
+
+        Return whether it did. Raises AccountChanged.
+        """
+        link = await self._row.get(PEOPLE[person.id])
+        if link is None or link.password_mark == mark:
+            return False
+        if link.password_mark:
+            await self._common.revocations.follow_directory(ACTOR, account, person.stamp)
+        await self._row.update(PEOPLE[person.id], lambda x: x and replace(x, password_mark=mark))
+        return bool(link.password_mark)
 
     @retry_on_conflict
     async def set_enabled(self, ldap_id: str, enabled: bool) -> None:

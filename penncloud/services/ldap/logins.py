@@ -1,18 +1,20 @@
-"""Checks passwords against the LDAP directory. The cloud stores neither the passwords nor their hashes."""
+"""Checks passwords against the LDAP directory. The cloud stores nothing that could verify them."""
 
 from __future__ import annotations
 
+import hashlib
 import math
+import unicodedata
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.common import Common
-from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.accounts import Account, AccountChanged
 from penncloud.services.identity.logins.ways import Client, LoginRefused, PasswordKeeper
 from penncloud.services.identity.passwords import MAX_BYTES
-from penncloud.services.ldap.entries import LdapPerson
+from penncloud.services.ldap.entries import LdapPerson, is_of_password
 from penncloud.services.ldap.links import Links
 from penncloud.services.ldap.rows import LDAP_ROW, SETUP
 from penncloud.services.ldap.settings import LdapUnavailable, Setup
@@ -30,6 +32,12 @@ _MUST_CHANGE: Final = tr(
     "Your password must be changed. Change it in your organization's directory, and then log in with the"
     " new one."
 )
+
+
+def password_mark(ldap_id: str, password: str) -> str:
+    """Return 16 bits of a slow hash: enough to notice another password, and too few to verify a guess."""
+    composed = unicodedata.normalize("NFC", password).encode()
+    return hashlib.scrypt(composed, salt=ldap_id.encode(), n=2**13, r=8, p=1, dklen=2).hex()
 
 
 class DirectoryPasswords(PasswordKeeper):
@@ -64,14 +72,33 @@ class DirectoryPasswords(PasswordKeeper):
         bind = partial(self._bind, setup, account, password)
         if (person := await self._turns.run(client.key, account.name, bind)) is None:
             return None
-        if person.stamp == account.ldap_stamp:
+        was_revoked = await self._follow_unrecorded_change(account, person, password, client)
+        if not was_revoked and person.stamp == account.ldap_stamp:
             return account
-        # Otherwise the next run would end this login together with those of the old password.
-        await self._links.follow_password(account, person)
+        if not was_revoked:
+            # Otherwise the next run would end this login together with those of the old password.
+            await self._links.follow_password(account, person)
         current = await self._common.accounts.get(account.name)
         if current is None or (current.ldap_id, current.ldap_stamp) != (person.id, person.stamp):
             raise LdapUnavailable(f"the account {account.name} has changed during the login")
         return current
+
+    async def _follow_unrecorded_change(
+        self, account: Account, person: LdapPerson, password: str, client: Client
+    ) -> bool:
+        """Notice a new password in a directory that does not record changes. Return whether it is new."""
+        if is_of_password(person.stamp):
+            return False
+        in_thread = self._common.environment.hash_in_thread
+        mark = await self._turns.run(
+            client.key, account.name, lambda: in_thread(password_mark, person.id, password)
+        )
+        try:
+            return await self._links.follow_mark(account, person, mark)
+        except AccountChanged as error:
+            raise LdapUnavailable(
+                f"the account {account.name} has changed during the login"
+            ) from error
 
     async def _bind(self, setup: Setup, account: Account, password: str) -> LdapPerson | None:
         """Return the person if the password is right. Raises LdapUnavailable, LoginRefused."""

@@ -22,6 +22,7 @@ class PersonLink(Stored, frozen=True, omit_defaults=True):
     address, it returns to the one that lost it first.
     address: the main address in the directory, unless it belongs to somebody else.
     is_disputed: the directory lists the account's own address for somebody else.
+    password_mark: see `logins.password_mark`.
     """
 
     name: str
@@ -34,6 +35,7 @@ class PersonLink(Stored, frozen=True, omit_defaults=True):
     family_name: str = ""
     address: str = ""
     is_disputed: bool = False
+    password_mark: str = ""
 
 
 class GroupLink(Stored, frozen=True, omit_defaults=True):

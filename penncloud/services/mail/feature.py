@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from functools import partial
 from typing import Self
 
@@ -16,6 +16,7 @@ from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration, convert_nothing
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.restoration import Restoration
+from penncloud.services.base.revocable import PENDING_WORK_KEY, Revocable, pending_work
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.secrets import Secret
@@ -283,12 +284,23 @@ class MailFeature(Feature):
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         await self.shared.follow_member(group, user, is_member=is_member)
 
-    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
-        if not await self.mailbox(user).row.is_in_use():
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        mailbox = self.mailbox(user)
+        if not await mailbox.row.is_in_use():
+            return []
+        found = await self.rules.revocable(mailbox)
+        if await self.scheduling.count(user):
+            found.append(pending_work(tr("Scheduled messages")))
+        return found
+
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
+        mailbox = self.mailbox(user)
+        if not await mailbox.row.is_in_use():
             return {}
-        ended = {"scheduled_messages": await self.scheduling.revoke(user)}
-        if is_complete:
-            ended["forwarding_addresses"] = await self.rules.end_forwarding(self.mailbox(user))
+        ended = {}
+        if PENDING_WORK_KEY not in kept:
+            ended["scheduled_messages"] = await self.scheduling.revoke(user)
+        ended["forwarding_addresses"] = await self.rules.end_forwarding(mailbox, kept)
         return ended
 
     async def account_disabled(self, user: str) -> None:

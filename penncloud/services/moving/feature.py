@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from functools import partial
 
 from penncloud.platform.i18n import tr
@@ -12,6 +12,7 @@ from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration, convert_nothing
 from penncloud.services.base.records import name_of
+from penncloud.services.base.revocable import PENDING_WORK_KEY, Revocable, pending_work
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.common import Common
 from penncloud.services.identity.logins.requesters import Requester
@@ -100,7 +101,14 @@ class MovingFeature(Feature):
         await self._lifetimes.end_those_of(user, is_own=True)
         await self._lanes.delete_passwords(user)
 
-    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        running = [each for each in await self._moves.values(MOVES) if not each.has_ended]
+        has_own = any(each.is_own and name_of(each.maker) == user for each in running)
+        return [pending_work(tr("Running migrations"))] if has_own else []
+
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
+        if PENDING_WORK_KEY in kept:
+            return {}
         ended = await self._lifetimes.end_those_of(user, is_own=True)
         return {"moves": ended} if ended else {}
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
@@ -72,7 +72,7 @@ class PushFeature(Feature):
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {RETRY: self.sender.retry}
 
-    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
         return {"push_devices": await self.devices.delete_ended(user)}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:

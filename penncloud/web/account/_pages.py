@@ -205,7 +205,7 @@ class RecoveryPages(LoginSteps):
             if new != form.text("again", ""):
                 raise BadPassword(tr("The passwords don't match."))
             account = await self._joining.recovery.choose_password(
-                name, token, new, request.client_address, revokes=bool(form.text("revoke", ""))
+                name, token, new, request.client_address
             )
         except InvalidLink as error:
             return self.forgot_form(request, message_of(error))
@@ -224,7 +224,6 @@ class RecoveryPages(LoginSteps):
             name=name,
             token=token,
             link=link,
-            revokes=bool(problem and request.form().text("revoke", "")),
             is_invited=await self._joining.recovery.is_invited(name),
             problem=problem,
             min_characters=MIN_CHARACTERS,

@@ -36,14 +36,7 @@ _SECTIONS: Final = {
 _DONE: Final = {
     "password-changed": (
         _SECURITY,
-        tr("Password changed. All other devices have been logged out."),
-    ),
-    "revoked": (
-        _SECURITY,
-        tr(
-            "Password changed. All other access to your account was revoked, except for "
-            "two-factor methods."
-        ),
+        tr("Password changed. All other access has ended, except what you chose to keep."),
     ),
     "app-password-deleted": (_APP_PASSWORDS, tr("App password deleted.")),
     "linked": (_SECURITY, tr("Your account is linked.")),
@@ -131,17 +124,17 @@ class AccountSettings(LoginSteps):
         account = await self._verify_password(request, login.name, form.text("old", ""))
         if account is None:
             return await self._refuse(request, tr("The current password is incorrect."))
-        revokes = bool(form.text("revoke", ""))
         try:
-            account = await self._cloud.revocations.change_password(account, new, revokes=revokes)
+            account = await self._cloud.revocations.change_password(account, new, form.all("keep"))
         except (AccountChanged, BadPassword, ManagedByDirectory) as error:
             return await self._refuse(request, message_of(error))
         await self._begin_session(request, account)
-        return see_other(request, f"/account?done={'revoked' if revokes else 'password-changed'}")
+        return see_other(request, "/account?done=password-changed")
 
     async def _refuse(self, request: WebRequest, problem: str) -> bytes:
-        revokes = bool(request.form().text("revoke", ""))
-        return await self._context.settings_page(request, _SECURITY, problem, revokes=revokes)
+        return await self._context.settings_page(
+            request, _SECURITY, problem, kept=request.form().all("keep")
+        )
 
     async def _read_security(self, request: WebRequest) -> dict[str, Any]:
         account = await self._own_account(request)
@@ -150,7 +143,8 @@ class AccountSettings(LoginSteps):
             "recovery_base": Base.of({"address": account.recovery_address}),
             "provider": self._provider_name,
             "issuer": plain_issuer(self._context.config.oidc_issuer),
-            "revokes": False,
+            "revocable": await self._cloud.revocations.revocable(account),
+            "kept": (),
             "min_characters": MIN_CHARACTERS,
         }
 

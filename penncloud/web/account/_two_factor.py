@@ -70,7 +70,10 @@ class LoginPages(LoginSteps):
     async def log_in_with_passkey(self, request: WebRequest) -> bytes:
         form = request.form()
         target = local_path(form.text("next", "/"))
-        credentials = PasskeyResponse(form.text("credential"), _origin(request), request.csrf)
+        pending = await self._find_pending_account(request)
+        credentials = PasskeyResponse(
+            form.text("credential"), _origin(request), request.csrf, pending.name if pending else ""
+        )
         try:
             response = await self._log_in_with(request, credentials, target)
         except InvalidPasskey as error:

@@ -252,7 +252,6 @@ class UserPages(AdminPages):
             request.login.name,
             name,
             self._context.config.lb_url,
-            revokes=bool(request.form().text("revoke", "")),
             requester=request.login,
         )
         return await self.user(request, name, link=link)

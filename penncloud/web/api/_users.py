@@ -78,10 +78,10 @@ class UserChange(Body, frozen=True):
 
 
 class NewPassword(Body, frozen=True):
-    """A user's new password. With `revoke`, all other credentials of the account are revoked too."""
+    """A user's new password. All other credentials are revoked, whatever `revoke` says."""
 
     password: _Password
-    revoke: bool = False
+    revoke: bool = True
 
 
 class ResetLink(msgspec.Struct):
@@ -169,10 +169,8 @@ async def change_user(call: Call, name: Name, body: UserChange) -> User:
 
 @api.route("PUT", "/users/{name}/password", NO_SUCH_USER, _BAD_PASSWORD, _LEAVING, _MANAGED)
 async def set_password(call: Call, name: Name, body: NewPassword) -> None:
-    """Set a user's password, and end the user's sessions."""
-    await call.cloud.user_admin.set_password(
-        call.user, call.name(name), body.password, revokes=body.revoke
-    )
+    """Set a user's password, and revoke all other credentials of the account."""
+    await call.cloud.user_admin.set_password(call.user, call.name(name), body.password)
 
 
 @api.route("POST", "/users/{name}/revoke", NO_SUCH_USER, _OWN_ACCOUNT, _LEAVING)
@@ -183,7 +181,10 @@ async def revoke_user(call: Call, name: Name) -> Revoked:
 
 @api.route("POST", "/users/{name}/reset-link", NO_SUCH_USER, _LEAVING, _MANAGED)
 async def create_reset_link(call: Call, name: Name) -> ResetLink:
-    """Create a link with which a user can choose a new password within a day."""
+    """Create a link with which a user can choose a new password within a day.
+
+    This revokes the user's other credentials, now and when the link is used.
+    """
     admin, cloud_url = call.cloud.user_admin, call.context.config.lb_url
     url = await admin.create_reset_link(
         call.user, call.name(name), cloud_url, requester=call.rights.account

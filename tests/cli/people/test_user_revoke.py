@@ -1,4 +1,4 @@
-"""`penncloud user revoke`, and `--revoke` of `user passwd`."""
+"""`penncloud user revoke`, and the same by `user passwd`."""
 
 import io
 import json
@@ -24,7 +24,9 @@ class RevokeTests(CommandCase):
         )
         self.assertRaises(NoSuchAccount, self.run_command, "user", "revoke", "nobody")
 
-    def test_passwd_revokes_only_if_asked(self):
-        for options, output in (([], ""), (["--revoke"], "Ended: app passwords (1).\n")):
+    def test_passwd_always_revokes(self):
+        for options in ([], ["--revoke"]):
             self.patch(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"battery staple\n")))
-            self.assertEqual(self.run_command("user", "passwd", "ada", *options), output)
+            output = self.run_command("user", "passwd", "ada", *options)
+            self.assertEqual(output, "Ended: app passwords (1).\n")
+            self.run_command("user", "app-password", "ada")

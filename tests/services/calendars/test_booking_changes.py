@@ -152,6 +152,6 @@ class BookingChangeTests(TrashCase):
     async def test_a_revocation_ends_the_link_in_a_group_that_its_maker_has_left(self):
         await self.pages.create("ada", "lab~default", SETTINGS)
         await self.cloud.groups.remove("lab", "ada")
-        await self.booking.revoke("ada", is_complete=True)
+        await self.booking.revoke("ada", ())
         [page] = await self.pages.owned_by("lab")
         self.assertEqual(await self.pages.link_state(page), "off")

@@ -91,7 +91,7 @@ class CalendarAccessTests(TrashCase):
 
     async def test_nothing_returns_after_the_owner_was_revoked(self):
         await self.delete_work()
-        await self.cloud.accounts.revoke("ada", Revocation(is_complete=True))
+        await self.cloud.accounts.revoke("ada", Revocation())
         await self.restore_all()
         self.assertEqual(await self.state(), ({}, None))
 

@@ -122,7 +122,7 @@ class TrashTests(ChatCase):
 
     def test_access_that_has_ended_meanwhile_does_not_return(self):
         keys = self.delete_with_guest_and_webhook()
-        self.do(self.chat.revoke("anna", is_complete=True))
+        self.do(self.chat.revoke("anna", ()))
         self.do(self.cloud.settings.change("admin", guests="off"))
         self.assertEqual(self.do(self.trash.restore("carl", self.key, keys)).access, ())
         self.do(allow_guests(self.cloud))

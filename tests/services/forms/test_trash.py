@@ -66,7 +66,7 @@ class TrashTests(FormsCase):
 
     def test_the_link_of_a_revoked_account_stays_ended(self):
         key = self.delete()
-        self.do(self.cloud.accounts.revoke("ada", Revocation(is_complete=True)))
+        self.do(self.cloud.accounts.revoke("ada", Revocation()))
         self.assertIn("revoked", self.do(self.trash.restore("ada", key, ["link"])).remarks[0])
         self.assertIsNone(self.open(None))
 

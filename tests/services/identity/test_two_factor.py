@@ -229,12 +229,12 @@ class TwoFactorTests(_Services):
 class PasskeyTests(_Services):
     async def setUp(self) -> None:  # type: ignore[override]
         await super().setUp()
-        self.passkeys = self.passkeys_of(self.authenticator, self.accounts)
+        self.passkeys = self.passkeys_of(self.authenticator)
         self.passkey = SoftwarePasskey(ORIGIN)
 
-    def passkeys_of(self, authenticator: Authenticator, accounts: Accounts) -> Passkeys:
+    def passkeys_of(self, authenticator: Authenticator) -> Passkeys:
         environment = environment_for(Clock(), lambda: self.now)
-        return Passkeys(environment, accounts, authenticator.tokens, authenticator.two_factor)
+        return Passkeys(environment, self.table, authenticator.tokens, authenticator.two_factor)
 
     async def create(self, passkey: SoftwarePasskey) -> list[str]:
         options = await self.passkeys.creation_options("anna", ORIGIN, BROWSER, "Club")
@@ -246,7 +246,7 @@ class PasskeyTests(_Services):
     async def log_in(self, passkey: SoftwarePasskey) -> str:
         """Log in with options from another server. Return the name of the account."""
         self.now += 1
-        other = self.passkeys_of(*self.server(2))
+        other = self.passkeys_of(self.server(2)[0])
         options = await other.login_options(ORIGIN, BROWSER)
         return (await self.passkeys.log_in(passkey.get(options), ORIGIN, BROWSER)).name
 

@@ -2,7 +2,7 @@
 
 import contextlib
 
-from attrs import frozen
+from attrs import evolve, frozen
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred, succeed
 from twisted.internet.task import Clock
@@ -403,7 +403,7 @@ class TokenTests(Contract, CloudCase):
 class PasskeyTests(Contract, CloudCase):
     way = "passkeys"
     is_limited = False
-    survives_revocation = survives_theft = True
+    survives_theft = True
     notices = ("New passkey “Key”",)
     failures = ("ada: log in with a passkey",)
 
@@ -419,6 +419,14 @@ class PasskeyTests(Contract, CloudCase):
 
     async def wrong(self):
         return await self.right("another browser")
+
+    async def test_after_a_revocation_it_needs_the_password_once(self):
+        await self.revoke()
+        self.assertTrue((await self.cloud.accounts.get("ada")).two_factor)
+        self.now += 1
+        self.assertIsNone(await self.check(evolve(await self.right(), pending_user="bob")))
+        self.assertIsNotNone(await self.check(evolve(await self.right(), pending_user="ada")))
+        self.assertTrue(await self.opens())
 
 
 class ProviderTests(Contract, CloudCase):

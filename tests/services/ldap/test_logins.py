@@ -57,10 +57,7 @@ class LoginTests(DirectoryCase):
         self.assertIsNotNone(await self.app("ada"))
 
     async def test_new_password_there_ends_logins(self):
-        for entry, attribute, status in (
-            (self.ada, "pwdChangedTime", 303),
-            (self.bob, "entryCSN", 200),
-        ):
+        for entry, attribute in ((self.ada, "pwdChangedTime"), (self.bob, "entryCSN")):
             await self.sync()
             name = entry["uid"]
             browser, login = await self.browser(name), await self.app(name)
@@ -69,7 +66,36 @@ class LoginTests(DirectoryCase):
             await self.sync()
             self.assertIsNone(await self.app(name))
             self.assertFalse(await self.cloud.authenticator.is_still_valid(login, "192.0.2.1"))
-            self.assertEqual((await browser.get("/account")).status, status)
+            self.assertEqual((await browser.get("/account")).status, 303)
+
+    async def app_password(self):
+        await self.sync()
+        await self.log_in("ada")
+        return await self.cloud.user_admin.create_app_password("admin", "ada", "thief")
+
+    async def test_recorded_new_password_revokes_all_access(self):
+        stolen = await self.app_password()
+        self.ada |= {"password": "a new one", "pwdChangedTime": "20300101000000Z", "entryCSN": "2"}
+        await self.sync()
+        self.assertIsNone(await self.app("ada", stolen))
+
+    async def test_unrecorded_new_password_revokes_all_access_at_its_first_use(self):
+        stolen = await self.app_password()
+        self.ada["password"] = "a new one"
+        login = await self.app("ada", "a new one")
+        self.assertIsNone(await self.app("ada", stolen))
+        self.assertTrue(await self.cloud.authenticator.is_still_valid(login, "192.0.2.1"))
+        own = await self.cloud.user_admin.create_app_password("admin", "ada", "phone")
+        await self.log_in("ada", "a new one")
+        self.assertIsNotNone(await self.app("ada", own))
+
+    async def test_other_changes_of_the_entry_revoke_nothing(self):
+        own = await self.app_password()
+        for attribute in ("entryCSN", "pwdChangedTime"):  # The second has only become readable.
+            self.ada[attribute] = "20200101000000Z"
+            await self.sync()
+            await self.log_in("ada")
+            self.assertIsNotNone(await self.app("ada", own))
 
     async def test_session_with_the_new_password_outlasts_the_next_run(self):
         await self.sync()
@@ -88,8 +114,7 @@ class LoginTests(DirectoryCase):
         with self.assertRaises(ManagedByDirectory):
             await self.accounts.set_password("ada", new)
         ada, admin = await self.browser("ada"), await self.browser("admin")
-        for fields in ({}, {"revoke": "on"}):
-            self.assertEqual((await admin.post("/admin/users/ada/reset", fields)).status, 409)
+        self.assertEqual((await admin.post("/admin/users/ada/reset")).status, 409)
         page = await ada.post("/account/password", {"old": PASSWORD, "new": new, "again": new})
         self.assertIn("can only be changed", page.text)
         self.assertNotIn("/account/recovery", page.text)

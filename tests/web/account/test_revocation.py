@@ -118,7 +118,7 @@ class RevocationCase(Steps, ApiCase):
 class RevocationTests(RevocationCase):
     async def test_everything_ends_but_the_password(self):
         await self.intrude()
-        link = await self.reset_link()
+        link = "?name=ada&token=" + await self.cloud.accounts.create_reset_token("ada", "admin")
         await add_push_device(self.browser)
         self.assertEqual(await self.ways_in(), {"session"} | SECRETS | SETTINGS)
         kinds = "sessions app_passwords tokens recovery_addresses forwarding_addresses webhooks"
@@ -153,28 +153,59 @@ class RevocationTests(RevocationCase):
         self.assertIn("app passwords (1)", page.text)
         self.assertEqual(await self.ways_in(), set())
 
-    async def test_own_new_password_revokes_only_if_asked(self):
-        await self.intrude()
-        await self.change_password(await self.logged_in(), PASSWORD)
-        self.assertEqual(await self.ways_in(), SECRETS | SETTINGS)
-        await self.change_password(own := await self.logged_in(), revoke="1")
-        self.assertEqual((await self.ways_in(), (await own.get("/account")).status), (set(), 200))
+    async def offered(self, browser):
+        page = (await browser.get("/account?section=security")).text
+        return re.findall(r'name="keep" value="([^"]+)" >', page)
 
-    async def test_password_by_the_api_revokes_only_if_asked(self):
+    async def test_own_new_password_revokes_everything_and_tells_the_user(self):
         await self.intrude()
-        await self.admin.call("PUT", "/users/ada/password", {"password": NEW})
-        await self.admin.refusal(
-            "PUT", "/users/ada/password", {"password": "ä" * MAX_BYTES, "revoke": True}
-        )
+        await self.change_password(own := await self.logged_in())
+        self.assertEqual((await self.ways_in(), (await own.get("/account")).status), (set(), 200))
+        told = (await self.cloud.notifications.all_news("ada")).notifications
+        self.assertTrue(any("app passwords (1)" in each.title for each in told))
+
+    async def test_own_new_password_keeps_what_is_selected(self):
+        await self.intrude()
+        own = await self.logged_in()
+        await self.change_password(own, PASSWORD, keep=await self.offered(own))
+        await self.wait()
         self.assertEqual(await self.ways_in(), SECRETS | SETTINGS)
-        await self.admin.call("PUT", "/users/ada/password", {"password": NEW, "revoke": True})
+        keep = [each for each in await self.offered(own) if each.startswith(("tokens", "forw"))]
+        await self.change_password(own, keep=keep)
+        self.assertEqual(await self.ways_in(), {"token", "forwarding"})
+        await self.revoke()
         self.assertEqual(await self.ways_in(), set())
 
-    async def test_reset_link_ends_secrets_and_if_asked_the_rest(self):
+    async def test_what_is_added_after_the_form_was_shown_is_not_kept(self):
+        await self.cloud.user_admin.create_app_password("admin", "ada", "own")
+        keep = await self.offered(own := await self.logged_in())
         await self.intrude()
-        await self.use_link(await self.reset_link())
-        self.assertEqual(await self.ways_in(), SETTINGS)
-        await self.use_link(await self.reset_link(), revoke="1")
+        await self.change_password(own, keep=keep)
+        self.assertEqual(await self.ways_in(), set())
+        [kept] = await self.cloud.authenticator.app_passwords.all("ada")
+        self.assertEqual(kept.label, "own")
+
+    async def test_administrator_can_keep_invitations_and_reset_links(self):
+        admin, link = await self.logged_in("admin"), await self.reset_link()
+        await self.cloud.user_admin.invite("admin", "", "", SYSTEM)
+        await self.change_password(admin, PASSWORD, keep=await self.offered(admin))
+        self.assertEqual(len(await self.cloud.invitations.all()), 1)
+        self.assertEqual(await self.use_link(link), 303)
+        await self.change_password(await self.logged_in("admin"))
+        self.assertEqual(await self.cloud.invitations.all(), [])
+
+    async def test_password_by_the_api_always_revokes(self):
+        for fields in ({}, {"revoke": False}):
+            await self.intrude()
+            await self.admin.refusal("PUT", "/users/ada/password", {"password": "ä" * MAX_BYTES})
+            self.assertEqual(await self.ways_in(), {"session"} | SECRETS | SETTINGS)
+            await self.admin.call("PUT", "/users/ada/password", {"password": PASSWORD, **fields})
+            self.assertEqual(await self.ways_in(), set())
+
+    async def test_reset_link_ends_everything(self):
+        await self.intrude()
+        token = await self.cloud.accounts.create_reset_token("ada", "admin")
+        await self.use_link(f"?name=ada&token={token}")
         self.assertEqual(await self.ways_in(), set())
 
     async def test_only_the_welcome_link_keeps_a_prepared_link_to_a_provider(self):
@@ -190,16 +221,13 @@ class RevocationTests(RevocationCase):
         token = await self.cloud.accounts.create_reset_token(
             "ada", sent_to="eve@example.net", creator=SYSTEM
         )
-        await self.use_link(f"?name=ada&token={token}", revoke="1")
+        await self.use_link(f"?name=ada&token={token}")
         self.assertEqual(await self.ways_in(), {"recovery address"})
 
     async def test_link_of_the_console_revokes_at_once_and_at_its_use(self):
         await self.intrude()
         admin = await self.logged_in("admin")
-        self.assertIn('name="revoke" value="1" checked', (await admin.get("/admin/users/ada")).text)
-        await admin.post("/admin/users/ada/reset")
-        self.assertEqual(await self.ways_in(), {"session"} | SECRETS | SETTINGS)
-        page = await admin.post("/admin/users/ada/reset", {"revoke": "1"})
+        page = await admin.post("/admin/users/ada/reset")
         self.assertEqual(await self.ways_in(), set())
         await self.cloud.mail.rules.set_forwarding(
             "ada", self.cloud.mail.mailbox("ada"), ["grace"], keep_copy=True, requester=SYSTEM
@@ -308,10 +336,10 @@ class FormerAdministratorTests(RevocationCase):
         ).user_admin
         machines = MachineInvitations(cloud.environment, coordinators)
         await admin.set_administrator("admin", "grace", True)
+        link = await admin.create_reset_link("grace", "admin", "", requester=SYSTEM)
         for creator in ("admin", "grace"):
             await admin.invite(creator, "", "", SYSTEM)
             await machines.create(creator, password="right")
-        link = await admin.create_reset_link("grace", "admin", "", requester=SYSTEM)
         await lose(admin)
         self.assertEqual(await self.use_link(link), 410)
         self.assertEqual([each.creator for each in await cloud.invitations.all()], ["admin"])
@@ -357,7 +385,7 @@ class ProviderTests(Steps, OidcCase):
         self.assertEqual(await self.user_of(await self.enter("lovelace")), "ada")
 
     async def test_user_cannot_escape_the_deadline(self):
-        await self.change_password(await self.link("ada", "lovelace"), PASSWORD, revoke="1")
+        await self.change_password(await self.link("ada", "lovelace"), PASSWORD)
         browser = await self.link("ada", "friend")
         self.assertEqual(self.last.status, 409)
         self.assertIn("Link your account again before", (await browser.get("/account")).text)
@@ -367,7 +395,7 @@ class ProviderTests(Steps, OidcCase):
         await self.ada.call("GET", "/account")
 
     async def test_user_can_link_the_same_subject_again(self):
-        await self.change_password(await self.link("ada", "lovelace"), PASSWORD, revoke="1")
+        await self.change_password(await self.link("ada", "lovelace"), PASSWORD)
         await self.link("ada", "lovelace")
         self.assertEqual(await self.user_of(await self.enter("lovelace")), "ada")
 

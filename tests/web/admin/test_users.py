@@ -71,6 +71,8 @@ class UserPagesTests(FrontendCase):
         self.assertIn("anna", (await anna.get("/account")).text)
         self.assertEqual((await self.frontend.browser().get(link)).status, 410)
         link = self.link(await self.post(admin, "/admin/users/anna/reset"))
+        await anna.log_in("anna", "better horse")
+        await anna.get("/account")
         form = {"old": "better horse", "new": "other horse", "again": "other horse"}
         await anna.post("/account/password", form)
         self.assertEqual((await self.frontend.browser().get(link)).status, 410)

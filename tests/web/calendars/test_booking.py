@@ -314,8 +314,9 @@ class OwnerTests(BookingCase):
 
     async def test_only_a_complete_revocation_ends_links(self):
         await self.new_page()
-        self.assertEqual(await self.feature.revoke("ada", is_complete=False), {})
-        self.assertEqual(await self.feature.revoke("ada", is_complete=True), {"booking_links": 1})
+        [link] = await self.feature.revocable("ada")
+        self.assertEqual(await self.feature.revoke("ada", [link.key]), {})
+        self.assertEqual(await self.feature.revoke("ada", ()), {"booking_links": 1})
         self.assertEqual(await self.status(), 404)
 
     async def test_pages_are_exported_and_transferred_without_their_links(self):

@@ -98,10 +98,11 @@ class OtherAccountTests(FrontendCase):
     async def test_login_ends_with_its_cause(self):
         await self.connect()
         feature = self.cloud.feature(OtherAccountsFeature)
+        kept = [each.key for each in await feature.revocable("ada")]
+        self.assertEqual((await feature.revoke("ada", kept), len(await self.keys())), ({}, 1))
         for end, accounts_left in (
-            (lambda: feature.revoke("ada", is_complete=False), 1),
             (lambda: feature.account_disabled("ada"), 1),
-            (lambda: feature.revoke("ada", is_complete=True), 0),
+            (lambda: feature.revoke("ada", ()), 0),
             (lambda: feature.delete("ada"), 0),
         ):
             await self.browser.post("/mail/accounts/connect", FORM)

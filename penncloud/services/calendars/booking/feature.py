@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import suppress
 
 from penncloud.platform.i18n import tr, trc, trn
@@ -10,6 +10,7 @@ from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.records import name_of
+from penncloud.services.base.revocable import Revocable, revocable_key
 from penncloud.services.base.secrets import Secret
 from penncloud.services.calendars.booking.access_rules import ACCESS_RULES
 from penncloud.services.calendars.booking.bookings import Bookings
@@ -22,6 +23,7 @@ from penncloud.services.calendars.booking.rows import (
     LINKS,
     MAINTENANCE,
     OWNER_ROWS,
+    BookingPage,
 )
 from penncloud.services.calendars.booking.slots import Slots
 from penncloud.services.calendars.feature import CalendarsFeature
@@ -69,18 +71,32 @@ class BookingFeature(Feature):
     async def has_data(self, owner: str) -> bool:
         return bool(await self.pages.owned_by(owner))
 
-    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
-        if not is_complete:
-            return {}
-        ended = 0
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        return [
+            Revocable(
+                "booking_links",
+                x.key,
+                tr("Link of the booking page “{title}”", title=x.settings.title),
+            )
+            async for x in self._hosted_by(user)
+        ]
+
+    async def _hosted_by(self, user: str) -> AsyncIterator[BookingPage]:
+        """Yield the pages whose link the user has made."""
         # A link in a group that the user has left would work again after a return.
         positions = await LINK_ROW.open(self._table).keys(LINKS)
         for owner in dict.fromkeys((user, *(each.partition(" ")[0] for each in positions))):
             for page in await self.pages.owned_by(owner):
                 if page.secret and name_of(page.host) == user:
-                    with suppress(NoSuchBookingPage):
-                        await self.pages.end_link(page)
-                        ended += 1
+                    yield page
+
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
+        ended = 0
+        async for page in self._hosted_by(user):
+            if revocable_key("booking_links", page.key) not in kept:
+                with suppress(NoSuchBookingPage):
+                    await self.pages.end_link(page)
+                    ended += 1
         return {"booking_links": ended} if ended else {}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:

@@ -9,7 +9,7 @@ a member is written once, so its version tells who has been in the channel longe
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from msgspec.structs import replace
@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import COUNTER, MARK, json_of
+from penncloud.services.base.revocable import revocable_key
 from penncloud.services.chat.model import (
     CHANNEL_ROWS,
     INFO,
@@ -77,11 +78,15 @@ async def read_webhooks(table: Table, channel_id: str) -> list[StoredWebhook]:
     return await channel_row(table, channel_id).values(WEBHOOKS)
 
 
-async def end_webhooks(table: Table, channel_id: str, creator: str) -> int:
+async def end_webhooks(
+    table: Table, channel_id: str, creator: str, kept: Collection[str] = ()
+) -> int:
     """Delete a user's webhooks in a channel, so that rejoining does not revive them. Return how many."""
     row = channel_row(table, channel_id)
     deletions = [
-        each.delete() async for each in row.scan(WEBHOOKS) if each.value.creator == creator
+        each.delete()
+        async for each in row.scan(WEBHOOKS)
+        if each.value.creator == creator and revocable_key("webhooks", each.value.id) not in kept
     ]
     if deletions:
         await row.mutate(deletions)

@@ -29,6 +29,7 @@ from penncloud.platform.i18n import Number, tr, translate, trc, trn
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import Feature
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.secrets import Secret
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import ACCOUNT, account_in, get_account, is_valid_name
@@ -197,6 +198,12 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
 
     async def held(self, user: str) -> Sequence[str]:
         return await USER_ROWS.open(self._table, user).keys(API_TOKENS)
+
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        return [
+            Revocable(self.name, each.id, tr("API token “{label}”", label=each.label))
+            for each in await self.all(user)
+        ]
 
     async def end(self, user: str, id_: str) -> None:
         await USER_ROWS.open(self._table, user).delete(API_TOKENS[id_])

@@ -20,6 +20,7 @@ from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.services.base.records import Row, Slot
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.identity.accounts import ACCOUNT, Account, account_in, is_valid_name
 from penncloud.services.identity.credentials import (
@@ -115,6 +116,12 @@ class AppPasswords(Checker[SentAppPassword], Issuer[NewAppPassword, str]):
 
     async def held(self, user: str) -> Sequence[str]:
         return await self._row(user).keys(APP_PASSWORDS)
+
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        return [
+            Revocable(self.name, each.id, tr("App password “{label}”", label=each.label))
+            for each in await self.all(user)
+        ]
 
     async def end(self, user: str, id_: str) -> None:
         await self.revoke(user, id_)

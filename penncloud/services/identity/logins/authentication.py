@@ -48,7 +48,13 @@ from penncloud.services.base.random_codes import is_random_code
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
 from penncloud.services.formats import base64url
-from penncloud.services.identity.accounts import Account, Accounts, find_unrevoked, is_valid_name
+from penncloud.services.identity.accounts import (
+    Account,
+    Accounts,
+    find_unrevoked,
+    is_valid_name,
+    revocation_id,
+)
 from penncloud.services.identity.credentials import PASSWORD_SET, PASSWORD_SET_BY_ADMINISTRATOR
 from penncloud.services.identity.logins.app_passwords import AppPasswords, Verified
 from penncloud.services.identity.logins.known_clients import RENEWAL_S, KnownClients, Recognition
@@ -477,10 +483,13 @@ class Authenticator:
             return None
         if is_app_password and self._is_unprotected(account, address):
             return None
+        version = account.version
         if not is_app_password:
             account = await self._opened_by(account, password, address)
         if account is None:
             return None
+        if account.version != version:  # The first login with a new LDAP password is a revocation.
+            revoked = await revocation_id(self._table, name)
         way = self.app_passwords if is_app_password else self._passwords
         await self.logins.program_logged_in(name, address, way.logged_as)
         return ConnectionLogin(account, password if is_app_password else "", revoked)

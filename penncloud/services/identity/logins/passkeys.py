@@ -3,6 +3,9 @@
 A passkey is used after a PIN, fingerprint or similar. So it is two factors at once: it replaces the password,
 and completes a login that began with the password.
 
+A revocation cannot delete the passkeys, because a reset link would then bypass the second factor. Instead,
+each passkey works only as a second factor until it has been used together with the password.
+
 The challenge is a signed token with the client and the time, so any server can verify the response. `client`
 identifies the browser, for example by its CSRF token. `origin` is that of the page, such as
 "https://cloud.example". A passkey works only for the host name for which it was created.
@@ -19,10 +22,11 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr, translate, trc
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.formats import base64url
-from penncloud.services.identity.accounts import Account, Accounts, is_valid_name
+from penncloud.services.identity.accounts import Account, find_unrevoked, is_valid_name
 from penncloud.services.identity.logins.requesters import Requester
 from penncloud.services.identity.logins.two_factor import Passkey, SecondFactors, TwoFactor
 from penncloud.services.identity.logins.ways import (
@@ -35,6 +39,7 @@ from penncloud.services.identity.logins.ways import (
     Proof,
     Theft,
 )
+from penncloud.store.table import Table
 
 MAX_PER_ACCOUNT: Final = 50
 MAX_LABEL_CHARACTERS: Final = 100
@@ -68,11 +73,15 @@ class _ClientData(msgspec.Struct):
 
 @frozen
 class PasskeyResponse(Credentials[Proof]):
-    """A browser's response to `login_options`, as JSON."""
+    """A browser's response to `login_options`, as JSON.
+
+    `pending_user` is the user whose password the browser has just proved, or "".
+    """
 
     response: str
     origin: str
     client: str
+    pending_user: str = ""
 
     @property
     def user(self) -> str:
@@ -97,21 +106,26 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
     """Creates passkeys and logs in with them. Every method raises Unavailable."""
 
     name = "passkeys"
-    label = trc("ended", "passkeys")
+    label = trc("ended", "logins with only a passkey")
     page = "/account/two-factor"
     credentials = PasskeyResponse
     logged_as = "passkey"
     is_guessable = False
-    survives_revocation = True
+    revocation_notice = (
+        tr("Check your passkeys"),
+        tr("Each passkey now needs your password once. Delete those that you do not recognize."),
+    )
     notices_revocation = True
 
     _environment: Environment
-    _accounts: Accounts
+    _table: Table
     _tokens: SignedTokens
     _two_factor: TwoFactor
 
     async def check(self, credentials: PasskeyResponse, client: Client) -> Proof:
-        account = await self.log_in(credentials.response, credentials.origin, credentials.client)
+        account = await self.log_in(
+            credentials.response, credentials.origin, credentials.client, credentials.pending_user
+        )
         return Proof(account, has_second_factor=True)
 
     async def issue(self, user: str, details: NewPasskey, requester: Requester) -> Added[list[str]]:
@@ -121,6 +135,19 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
         )
         title = tr("New passkey “{label}”", label=label) if label.strip() else tr("New passkey")
         return Added(_decode(response).id, codes, title)
+
+    async def held(self, user: str) -> Sequence[str]:
+        return [each.id for each in await self.revocable(user)]
+
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        return [
+            Revocable(self.name, x.id, tr("Login with only the passkey “{label}”", label=x.label))
+            for x in (await self._two_factor.get(user)).passkeys
+            if not x.needs_password
+        ]
+
+    async def end(self, user: str, id_: str) -> None:
+        await self._two_factor.restrict_passkey(user, id_)
 
     def secrets(self, theft: Theft) -> Sequence[Secret]:
         """Return no secrets: the cloud stores only the public keys."""
@@ -214,7 +241,9 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
         )
         return options_to_json(options)
 
-    async def log_in(self, response: str, origin: str, client: str) -> Account:
+    async def log_in(
+        self, response: str, origin: str, client: str, pending_user: str = ""
+    ) -> Account:
         """Return the account of the passkey that signed the browser's response. Raises InvalidPasskey."""
         from webauthn import verify_authentication_response
         from webauthn.helpers.exceptions import WebAuthnException
@@ -222,7 +251,7 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
         credential = _decode(response)
         challenge, challenge_created = await self._check_challenge(credential, client)
         name = _name(credential)
-        account = await self._accounts.get(name)
+        account = await find_unrevoked(self._table, name) if name else None
         known = (await self._two_factor.get(name)).passkeys if account else ()
         passkey = next((each for each in known if each.id == credential.id), None)
         if account is None or account.disabled or passkey is None:
@@ -239,8 +268,17 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
             )
         except (WebAuthnException, ValueError) as error:
             raise InvalidPasskey(tr("The passkey was not accepted. Please try again.")) from error
+        if passkey.needs_password and pending_user != name:
+            raise InvalidPasskey(
+                tr(
+                    "Access to this account was reset. Log in first, and then confirm with this passkey."
+                )
+            )
         used = msgspec.structs.replace(
-            passkey, sign_count=verified.new_sign_count, used=self._environment.now()
+            passkey,
+            sign_count=verified.new_sign_count,
+            used=self._environment.now(),
+            needs_password=False,
         )
         # A response is accepted once: its challenge must be newer than the latest login.
         if challenge_created <= passkey.used or not await self._two_factor.update_passkey(

@@ -1,5 +1,8 @@
 """Revokes an account's credentials, and what a former administrator has issued, such as invitations.
 
+Every way to recover an account is a revocation: a new password, whoever sets it, a reset link, and
+`user revoke`. Only users who change their own password can keep some of their credentials.
+
 One mutation deletes the credentials in the account's row, and writes the cell `revoking`. While that cell
 exists, no app password, token, webhook or forwarding works, and none can be added (see `requesters`). Then
 each login method and each feature deletes its own credentials, and the cell is deleted. After an
@@ -9,7 +12,7 @@ interruption, a job finishes the work.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Final
@@ -21,9 +24,16 @@ from penncloud.platform.i18n import Listed, tr, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, Jobs
+from penncloud.services.base.revocable import (
+    PENDING_WORK,
+    PENDING_WORK_KEY,
+    Revocable,
+    pending_work,
+    revocable_key,
+)
 from penncloud.services.formats.times import day_message, utc_time
 from penncloud.services.identity.accounts import Account, Accounts, Revocation, get_account
-from penncloud.services.identity.credentials import REVOKING, SESSIONS
+from penncloud.services.identity.credentials import KEPT_BY_REVOCATION, REVOKING, SESSIONS
 from penncloud.services.identity.logins.authentication import Authenticator
 from penncloud.services.identity.logins.ways import LoginMethod
 from penncloud.services.identity.logins.ways_in import CredentialIssuer
@@ -49,13 +59,17 @@ _ENDED: Final[Mapping[str, str]] = {
     "machine_invitations": trc("ended", "machine invitations"),
     "webhooks": trc("ended", "webhooks"),
     "scheduled_messages": trc("ended", "scheduled messages"),
-    "other_mail_accounts": trc("ended", "logins of other mail accounts"),
+    "other_mail_accounts": trc("ended", "other mail accounts"),
     "forwarding_addresses": trc("ended", "forwarding addresses"),
     "booking_links": trc("ended", "links of booking pages"),
     "application_logins": trc("ended", "logins to applications"),
     "push_devices": trc("ended", "push devices"),
     "moves": trc("ended", "moves from old systems"),
 }
+# These end at any logout, so they need no notification.
+_OF_SESSIONS: Final = frozenset({"sessions", "push_devices", "application_logins"})
+_SECRETS: Final = frozenset({"app_passwords", "tokens"})
+_SHARES_PAGE: Final = "/file/shared"
 
 
 class Revoked(msgspec.Struct, frozen=True):
@@ -101,44 +115,71 @@ class Revocations:
             new = await self._accounts.set_password(name, password, revocation=revocation)
         return await self._complete(actor, old, new, ended)
 
-    async def change_password(self, account: Account, password: str, *, revokes: bool) -> Account:
-        """Change a user's own password. With `revokes`, also revoke all other credentials."""
+    async def revocable(self, account: Account) -> list[Revocable]:
+        """Return what a user can choose to keep at a change of the password."""
+        found: list[Revocable] = []
+        for way in self._ending_ways():
+            found += await way.revocable(account.name)
+        for feature in self._features:
+            found += await feature.revocable(account.name)
+        if address := account.recovery_address:
+            label = tr("Recovery email {address}", address=address)
+            found.append(Revocable("recovery_addresses", address, label))
+        work = [each.label for each in found if each.kind == PENDING_WORK]
+        if account.is_admin:
+            work.append(tr("Invitations, reset links and migrations for other people"))
+        found = [each for each in found if each.kind != PENDING_WORK]
+        return [*found, pending_work(Listed.of(work, "; "))] if work else found
+
+    async def change_password(
+        self, account: Account, password: str, kept: Collection[str] = ()
+    ) -> Account:
+        """Change a user's own password, and revoke all of `revocable` but those whose keys are `kept`."""
         name = account.name
-        if not revokes:
-            return await self._accounts.change_password(account, password, client=name)
-        old, ended = await self._prepare(name)
+        keys = frozenset(each.key for each in await self.revocable(account) if each.key in kept)
+        old, ended = await self._prepare(name, keys)
         new = await self._accounts.change_password(
-            account, password, client=name, revocation=Revocation()
+            account, password, client=name, revocation=Revocation(keys)
         )
         # The password has changed, so the request cannot be repeated. The job does the rest.
         with suppress(Unavailable):
             await self._complete(name, old, new, ended)
         return new
 
-    async def reset_password(
-        self, name: str, token: str, password: str, *, revokes: bool, client: str
-    ) -> Account:
-        """Set a password through a reset link, and finish the revocation that this starts.
+    async def reset_password(self, name: str, token: str, password: str, *, client: str) -> Account:
+        """Set a password through a reset link, and revoke all other credentials.
 
-        An invited user's first password is not reported as a revocation.
+        An unused account keeps what administrators have prepared, such as its link to a provider.
         """
         await self._accounts.check_reset_token(name, token)
         old, ended = await self._prepare(name)
-        new = await self._accounts.reset_password(
-            name, token, password, client=client, revokes=revokes
-        )
-        is_welcome = old.is_invited or new.is_linked
+        is_welcome = await self.is_unused(old)
+        prepared = await self.revocable(old) if is_welcome else []
+        kept = frozenset(each.key for each in prepared if each.kind not in _SECRETS)
+        new = await self._accounts.reset_password(name, token, password, client=client, kept=kept)
         # The link is used up, so the request cannot be repeated. The job does the rest.
         with suppress(Unavailable):
             await (self.finish(name) if is_welcome else self._complete(name, old, new, ended))
         return new
+
+    async def is_unused(self, account: Account) -> bool:
+        """Return whether an invited user has neither chosen a password nor logged in."""
+        return account.awaits_first_password and not await self._accounts.last_login(account.name)
+
+    async def follow_directory(self, actor: str, account: Account, stamp: str) -> None:
+        """Revoke all credentials of a user whose LDAP password has changed, and store the new `stamp`."""
+        old, ended = await self._prepare(account.name)
+        new = await self._accounts.link_to_ldap(
+            account, account.ldap_id, stamp, end_sessions=True, revocation=Revocation()
+        )
+        await self._complete(actor, old, new, ended)
 
     async def finish(self, name: str) -> None:
         """Run the `FINISH_REVOCATION` job: end an account's remaining credentials.
 
         The sweep also runs it for disabled accounts without a job.
         """
-        await self._end_the_rest(name)
+        await self._tell_user(name, await self._end_the_rest(name))
         account = await self._accounts.get(name)
         if account is not None and account.disabled:
             for feature in self._features:
@@ -172,7 +213,7 @@ class Revocations:
 
     def sentences(self, revoked: Revoked, name: str) -> list[str]:
         """Describe a revocation for an administrator: what was revoked, and what remains to be done."""
-        found: list[str] = [tr("Ended: {things}.", things=self._summary(revoked))]
+        found: list[str] = [tr("Ended: {things}.", things=self._summary(revoked.ended))]
         if not revoked.has_password:
             found.append(tr("{name} has no password, and needs a link to choose one.", name=name))
         if revoked.two_factor:
@@ -190,24 +231,24 @@ class Revocations:
             )
         return found
 
-    def _summary(self, revoked: Revoked) -> str:
+    def _summary(self, ended: Mapping[str, int]) -> str:
         labels = {**_ENDED, **{way.name: way.label for way in self._ending_ways()}}
         counts = [
             Listed.of((labels.get(kind, kind.replace("_", " ")), f"({count})"), " ")
-            for kind, count in revoked.ended.items()
+            for kind, count in ended.items()
         ]
         return Listed.of(counts, ", ") if counts else trc("ended", "nothing")
 
     def _ending_ways(self) -> list[LoginMethod]:
         return [each for each in self._authenticator.ways if not each.survives_revocation]
 
-    async def _prepare(self, name: str) -> tuple[Account, Counter[str]]:
-        """Schedule `FINISH_REVOCATION`. Return the account and the counts of its credentials by kind."""
+    async def _prepare(self, name: str, kept: Collection[str] = ()) -> tuple[Account, Counter[str]]:
+        """Schedule `FINISH_REVOCATION`. Return the account and how many credentials will end, by kind."""
         account = await get_account(self._table, name)
         await self._jobs.expect_change(FINISH_REVOCATION, name)
         counts = Counter(sessions=len(await USER_ROWS.open(self._table, name).keys(SESSIONS)))
         for way in self._ending_ways():
-            counts[way.name] = len(await way.held(name))
+            counts[way.name] = len(await _ending(way, name, kept))
         return account, counts
 
     async def _complete(
@@ -215,34 +256,50 @@ class Revocations:
     ) -> Revoked:
         # A link's subject is recorded, because an administrator needs it to restore the link.
         subject = old.link.subject if old.link else ""
-        target = f"{new.name}, linked to {subject}" if subject else new.name
+        target = f"{new.name}, linked to {subject}" if subject and not new.is_linked else new.name
         entry = await self._audit.start(actor, "revoke access", target)
         ended["recovery_addresses"] = int(old.recovery_address != new.recovery_address)
         ended += await self._end_the_rest(new.name)
         ends = utc_time(new.access_ends) if new.access_ends else None
         revoked = Revoked(dict(ended), new.has_password, new.two_factor, ends)
-        await self._audit.finish(entry, f"ended {self._summary(revoked)}")
+        await self._audit.finish(entry, f"ended {self._summary(ended)}")
+        await self._tell_user(new.name, ended)
+        return revoked
+
+    async def _tell_user(self, name: str, ended: Counter[str]) -> None:
+        if set(+ended) - _OF_SESSIONS:
+            title = tr("Ended: {things}.", things=self._summary(+ended))
+            text = tr(
+                "Your password was changed, or your access was reset. Shares and public links were kept: open"
+                " this to review them."
+            )
+            await self._ways_in.announce(name, title, _SHARES_PAGE, text)
         for way in self._ending_ways():
             if ended[way.name] and way.revocation_notice:
-                title, text = way.revocation_notice
-                await self._ways_in.announce(new.name, title, way.page, text)
-        return revoked
+                heading, advice = way.revocation_notice
+                await self._ways_in.announce(name, heading, way.page, advice)
 
     async def _end_the_rest(self, name: str) -> Counter[str]:
         row, ended = USER_ROWS.open(self._table, name), Counter[str]()
-        mark = await row.read(REVOKING)
-        if (is_complete := mark.value) is None:
+        mark, choice = await row.read_many((REVOKING, KEPT_BY_REVOCATION))
+        if not mark:
             return ended
+        kept = frozenset(choice.value_or([]) if choice.version == mark.version else [])
         # Also those in the account's row: some can have been added just before the first mutation.
         for way in self._ending_ways():
-            for id_ in await way.held(name):
+            for id_ in await _ending(way, name, kept):
                 await way.end(name, id_)
         account = await self._accounts.get(name)
         for feature in self._features:
-            ended.update(await feature.revoke(name, is_complete=is_complete))
-            if account is not None and account.is_admin:
+            ended.update(await feature.revoke(name, kept))
+            if account is not None and account.is_admin and PENDING_WORK_KEY not in kept:
                 ended.update(await feature.end_administration(name))
         # Conflict: another revocation has begun, and deletes the cell itself.
         with suppress(Conflict):
-            await row.mutate(mark.replace(None))
+            await row.mutate([*mark.replace(None), KEPT_BY_REVOCATION.delete()])
         return ended
+
+
+async def _ending(way: LoginMethod, user: str, kept: Collection[str]) -> list[str]:
+    """Return the ids of a user's credentials of one kind that are not `kept`."""
+    return [each for each in await way.held(user) if revocable_key(way.name, each) not in kept]

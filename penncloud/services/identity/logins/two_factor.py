@@ -57,6 +57,9 @@ class Passkey(Stored, frozen=True, omit_defaults=True):
     created: float  # Unix seconds
     sign_count: int = 0
     used: float = 0.0  # time of the latest login; 0: never
+    needs_password: bool = (
+        False  # since a revocation; until its next use, it is only a second factor
+    )
 
 
 class SecondFactors(Stored, frozen=True, omit_defaults=True):
@@ -193,6 +196,18 @@ class TwoFactor:
         factors = msgspec.structs.replace(factors, passkeys=passkeys)
         await self._row(name).put_if_version(_FACTORS, version, factors)
         return True
+
+    @retry_on_conflict
+    async def restrict_passkey(self, name: str, id_: str) -> None:
+        """Make a passkey work only after the password, until it has been used in that way."""
+        factors, version = await self._read(name)
+        passkeys = tuple(
+            msgspec.structs.replace(each, needs_password=True) if each.id == id_ else each
+            for each in factors.passkeys
+        )
+        if passkeys != factors.passkeys:
+            restricted = msgspec.structs.replace(factors, passkeys=passkeys)
+            await self._row(name).put_if_version(_FACTORS, version, restricted)
 
     async def trust_device(self, account: Account) -> str:
         """Return a secret token with which a device needs no second factor for `TRUSTED_DEVICE_S`.

@@ -21,6 +21,7 @@ from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.logins.requesters import Requester
@@ -104,6 +105,10 @@ class LoginMethod:
 
         Ids are never reused.
         """
+        return ()
+
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        """Describe those of `held` that the user may keep at a change of the password."""
         return ()
 
     async def end(self, user: str, id_: str) -> None:

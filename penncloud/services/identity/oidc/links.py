@@ -24,6 +24,7 @@ from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import TEXT, Codec, Row, RowKind
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.secrets import Secret
 from penncloud.services.formats.addresses import comparable
@@ -145,6 +146,13 @@ class OidcLinks(Checker[OidcCredentials]):
         account = await self._accounts.get(user)
         link = public_link(account) if account else None
         return [link.subject] if link else []
+
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        account = await self._accounts.get(user)
+        if account is None or (link := public_link(account)) is None:
+            return []
+        label = tr("Login through your organization as {name}", name=link.label or link.subject)
+        return [Revocable(self.name, link.subject, label)]
 
     def secrets(self, theft: Theft) -> Sequence[Secret]:
         """Return no secrets: a stored subject gives no access without the provider."""
@@ -320,7 +328,7 @@ class OidcLinks(Checker[OidcCredentials]):
         old = await account_for(self._table, name, requester)
         account = await self._replace_link(actor, old, link)
         title = tr("New link to {subject}", subject=link.label or link.subject)
-        text = tr("Not you? Change your password here, and revoke all other access.")
+        text = tr("Not you? Change your password here.")
         await self._ways_in.announce(name, title, self.page, text)
         return account
 

@@ -217,12 +217,15 @@ class Scheduling:
     async def follow_disabling(self, user: str) -> None:
         await self._end_all(user, _DISABLED)
 
+    async def count(self, user: str) -> int:
+        """Return the number of a user's messages that wait to be sent."""
+        return sum(each.end is None for each in await self._mailbox(user).row.values(_PLANS))
+
     async def consequences(self, action: Action) -> list[Consequence]:
         """Describe the scheduled messages that are not sent if a user is disabled or deleted."""
         if action.is_group:
             return []
-        plans = await self._mailbox(action.name).row.values(_PLANS)
-        count = sum(each.end is None for each in plans)
+        count = await self.count(action.name)
         text = trn(
             "{count} scheduled message is not sent.",
             "{count} scheduled messages are not sent.",

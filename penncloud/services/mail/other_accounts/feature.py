@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from functools import partial
 
 from penncloud.platform.i18n import tr
@@ -11,6 +11,7 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs.migrator import all_owners
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.parts import Part
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.common import Common
 from penncloud.services.identity.logins.requesters import Requester
@@ -78,9 +79,14 @@ class OtherAccountsFeature(Feature):
     async def account_disabled(self, user: str) -> None:
         await self.store.delete_logins(user)
 
-    async def revoke(self, user: str, *, is_complete: bool) -> Mapping[str, int]:
-        end = self.store.remove_all if is_complete else self.store.delete_logins
-        ended = await end(user)
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        return [
+            Revocable("other_mail_accounts", x.id, tr("Mail account {address}", address=x.address))
+            for x in await self.store.all(user)
+        ]
+
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
+        ended = await self.store.remove_all(user, kept)
         return {"other_mail_accounts": ended} if ended else {}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final
 
 from msgspec.structs import replace
@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import message_of, tr, wording_of
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.mail_causes import MailCause
+from penncloud.services.base.revocable import revocable_key
 from penncloud.services.common import Common
 from penncloud.services.cooperation import NoticeSender
 from penncloud.services.formats.addresses import Address
@@ -159,9 +160,10 @@ class AccountStore(OtherSenders):
         await row.delete(ACCOUNTS[account.id])
         await self._common.jobs.cancel(CHECK, f"{owner}/{account.id}")
 
-    async def remove_all(self, owner: str) -> int:
-        """Remove all accounts of an owner, and return how many there were."""
-        accounts = await self.all(owner)
+    async def remove_all(self, owner: str, kept: Collection[str] = ()) -> int:
+        """Remove the accounts of an owner that are not `kept`, and return how many there were."""
+        stored = await self.all(owner)
+        accounts = [x for x in stored if revocable_key("other_mail_accounts", x.id) not in kept]
         for each in accounts:
             await self.remove(owner, each)
         await self._delete_consent(owner)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Annotated
 
 import msgspec
@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.revocable import Revocable, revocable_key
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import Address, BadAddress, comparable, parse_address
@@ -149,10 +150,22 @@ class Rules:
             actor, mailbox, lambda old: replace(old, filters=change(old.filters)), requester
         )
 
-    async def end_forwarding(self, mailbox: Mailbox[Manage]) -> int:
-        """Remove all forwarding addresses, also those of filters. Return their number."""
-        if ended := (await read_settings(mailbox)).forwarding_targets:
-            await change_settings(mailbox, lambda old: old.without_targets(old.forwarding_targets))
+    async def revocable(self, mailbox: Mailbox[Manage]) -> list[Revocable]:
+        """Return the forwarding addresses, also those of filters."""
+        return [
+            Revocable("forwarding_addresses", each, tr("Forwarding to {address}", address=each))
+            for each in sorted((await read_settings(mailbox)).forwarding_targets)
+        ]
+
+    async def end_forwarding(self, mailbox: Mailbox[Manage], kept: Collection[str]) -> int:
+        """Remove the forwarding addresses that are not `kept`, also in filters. Return their number."""
+
+        def ending(settings: MailSettings) -> list[str]:
+            targets = settings.forwarding_targets
+            return [x for x in targets if revocable_key("forwarding_addresses", x) not in kept]
+
+        if ended := ending(await read_settings(mailbox)):
+            await change_settings(mailbox, lambda old: old.without_targets(ending(old)))
         return len(ended)
 
     async def _change(
