@@ -27,7 +27,6 @@ from penncloud.services.files.documents.comments.threads import (
     Commenter,
     Place,
     base_of,
-    list_threads,
     may_delete,
 )
 from penncloud.services.files.tree.rows import FILES
@@ -85,7 +84,8 @@ class CommentRoutes(Pages):
 
     async def threads(self, request: WebRequest, document_id: str) -> bytes:
         document, me = await self._open(request, document_id)
-        listing = await list_threads(document, request.query.integer("since", 0, 0, 2**53))
+        since = request.query.integer("since", 0, 0, 2**53)
+        listing = await self._cloud.documents.threads(document, since, me)
         listing = listing._replace(threads=await with_successors(self._cloud, listing.threads))
         render = partial(
             self._context.part,
@@ -134,7 +134,7 @@ class CommentRoutes(Pages):
         """
         if not may_mention_guest(text):
             return GuestMentions()
-        names = _named_guests((await list_threads(document, 0)).threads)
+        names = _named_guests((await self._cloud.documents.threads(document)).threads)
         if not (isinstance(document.visitor, Guest) or is_guest(document.visitor.name)):
             names += await self._cloud.documents.guests_of(document)
         return GuestMentions((await self._cloud.people.get_many(names)).values())
@@ -144,7 +144,10 @@ class CommentRoutes(Pages):
         cloud, user = self._cloud, document.visitor.name
         people: list[Person] = []
         if is_guest(user):
-            names = {document.address.owner, *_authors((await list_threads(document, 0)).threads)}
+            names = {
+                document.address.owner,
+                *_authors((await cloud.documents.threads(document)).threads),
+            }
         else:
             people = await (
                 cloud.people.suggest(typed) if typed else self._colleagues(document, user)
