@@ -10,6 +10,7 @@ from twisted.internet.defer import maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 
 from penncloud.lb.certificate import CertificateClient
+from penncloud.lb.encryption import BalancerSite, with_own_tls
 from penncloud.lb.machines import IsolationGuard, LostMachines
 from penncloud.lb.mail import MailBalancer
 from penncloud.lb.site import HttpsRedirect, bodiless_site
@@ -64,7 +65,9 @@ class LbNode:
             # Clients that have connected before the workers were ready move to them.
             self._site = self._web.proxy_site(role, lambda: self._ready_workers() is not None)
         else:
-            self._site = bodiless_site(self._web.balancer, environment.reactor, self._web.clients)
+            self._site = BalancerSite(
+                self._web.balancer, role, environment.reactor, self._web.clients
+            )
         self._listening: IListeningPort | None = None
         self._web_ports: list[IListeningPort] = []
         self._floating_ports = FloatingPorts(
@@ -113,8 +116,11 @@ class LbNode:
         return workers if files is None or files.has_valid_files() else None
 
     def _web_factory(self, certificate: Any) -> Any:
-        """Return the factory for a port of web clients, with TLS if there is a certificate."""
-        own = over_tls(self._environment.reactor, certificate, self._site)
+        """Return the factory for a port of web clients, which requires TLS if there is a certificate."""
+        if certificate is None:
+            own = with_own_tls(self._environment, self._role, self._site)
+        else:
+            own = over_tls(self._environment.reactor, certificate, self._site)
         if self._role.mode != "proxy" or self._environment.local_servers is None:
             return own
         return PassingFactory(self._ready_workers, self._role, own, has_tls=certificate is not None)

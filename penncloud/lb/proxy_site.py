@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from penncloud.lb.encryption import BalancerSite
 from penncloud.lb.headers import asks_for_websocket, forwarded_fields, mark_relayed, original_client
 from penncloud.lb.proxy import (
     RESPONSE_TIMEOUT_S,
@@ -20,29 +21,31 @@ from penncloud.lb.proxy import (
 )
 from penncloud.lb.site import BadRequest, origin_form, requested_host
 from penncloud.platform.addresses import parse_ip
+from penncloud.platform.config import Lb
 from penncloud.platform.connections.connection_table import ConnectionTable
 from penncloud.platform.connections.timeouts import Timeout
 from penncloud.platform.http.direct_http import Client, DirectFrontend
 from penncloud.platform.http.http_head import Fields, Head
-from penncloud.platform.http.http_server import CONTINUE, ClientChannel, ClientRequest, ClientSite
+from penncloud.platform.http.http_server import CONTINUE, ClientChannel, ClientRequest
 from penncloud.rpc.registration import SERVING_TARGET
 from penncloud.store.client.directory import NodeInfo
 
 
-class ProxySite(ClientSite):
+class ProxySite(BalancerSite):
     """While `is_last_request` returns true, each response closes its connection."""
 
     def __init__(
         self,
         proxy: Proxy,
+        role: Lb,
         connections: ConnectionTable[ClientChannel],
         is_last_request: Callable[[], bool],
     ) -> None:
-        super().__init__(proxy.balancer, reactor=proxy.environment.reactor, connections=connections)
+        super().__init__(proxy.balancer, role, proxy.environment.reactor, connections)
         self.proxy = proxy
         self._is_last_request = is_last_request
 
-    def create_request(self, channel: ClientChannel, head: Head) -> ClientRequest:
+    def create_accepted_request(self, channel: ClientChannel, head: Head) -> ClientRequest:
         if self._is_last_request() and not asks_for_websocket(head.fields):
             channel.persistent = False
         peer = Client(channel.address, channel.isSecure())

@@ -15,6 +15,7 @@ from typing import Any, Final
 from attrs import frozen
 from twisted.internet.interfaces import IStreamClientEndpoint
 
+from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
 from penncloud.platform.tls import TlsEndpoint
@@ -36,11 +37,12 @@ def endpoint_of(
 ) -> IStreamClientEndpoint:
     """Return an endpoint for a backend server's port: over TLS, unless the server is on `machine`, too.
 
-    A server without the name of a machine is configured by hand, and gets no tunnel.
+    A server that is configured by hand may name no machine. Then only a loopback address shows that.
     """
     reactor, credentials = environment.reactor, environment.credentials
     endpoint = client_endpoint(reactor, node.host, port, CONNECT_TIMEOUT_S)
-    if credentials is None or node.machine in ("", machine):
+    is_here = node.machine == machine if node.machine else is_loopback(node.host)
+    if credentials is None or is_here:
         return endpoint
     return TlsEndpoint(reactor, credentials, (node.role,), endpoint)
 

@@ -149,16 +149,16 @@ class Balancer(Resource):
             target = origin_form(request.uri)
         except BadRequest as error:
             self.count("bad_request")
-            return _page(request, 400, tr("Bad request"), as_sentence(message_of(error)))
+            return error_page(request, 400, tr("Bad request"), as_sentence(message_of(error)))
         frontend = self._frontends.next() if self._redirects else None
         if frontend is None:
             is_probe = request.getHeader(b"user-agent") == PROBE_AGENT
             self.count("health" if is_probe else "unavailable")
             request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
             reason = self._frontends.unavailable_reason()
-            return _page(request, 503, tr("The cloud is not available"), reason, RETRY_AFTER_S)
+            return error_page(request, 503, tr("The cloud is not available"), reason, RETRY_AFTER_S)
         self.count("redirect")
-        return _redirect(request, 307, url_at(frontend, host, target))
+        return redirect(request, 307, url_at(frontend, host, target))
 
     def count(self, outcome: str) -> None:
         self._responses(outcome).inc()
@@ -168,7 +168,7 @@ class Balancer(Resource):
         _set_common_headers(request)
         request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
         text = tr("The web server did not respond. It may or may not have completed your request.")
-        page = _page(request, status, tr("The cloud is not available"), text)
+        page = error_page(request, status, tr("The cloud is not available"), text)
         request.setHeader(b"content-length", b"%d" % len(page))
         return page
 
@@ -191,14 +191,14 @@ class HttpsRedirect(Resource):
         try:
             host, target = requested_host(request.head), origin_form(request.uri)
         except BadRequest as error:
-            return _page(request, 400, tr("Bad request"), as_sentence(message_of(error)))
+            return error_page(request, 400, tr("Bad request"), as_sentence(message_of(error)))
         balancer = self._balancer()
         if host in self._names:
             balancer = msgspec.structs.replace(balancer, host=self._names[host])
         elif parse_ip(balancer.host) and normal_host(host) == request.channel.getHost().host:
             # The client may be unable to reach the advertised address, such as one of the other kind.
             balancer = msgspec.structs.replace(balancer, host=normal_host(host))
-        return _redirect(request, 308, url_at(balancer, host, target))
+        return redirect(request, 308, url_at(balancer, host, target))
 
 
 def bodiless_site(
@@ -216,14 +216,14 @@ def _set_common_headers(request: Request) -> None:
         request.setHeader(b"strict-transport-security", HSTS)
 
 
-def _redirect(request: Request, status: int, url: bytes) -> bytes:
+def redirect(request: Request, status: int, url: bytes) -> bytes:
     request.setResponseCode(status)
     request.setHeader(b"location", url)
     request.setHeader(b"content-type", b"text/plain; charset=utf-8")
     return b"Redirecting to " + url + b"\n"
 
 
-def _page(
+def error_page(
     request: Request, status: int, title: str, text: str, refresh_s: int | None = None
 ) -> bytes:
     """Set the status and return an error page that reloads after `refresh_s`, or JSON for API requests."""

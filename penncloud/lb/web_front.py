@@ -61,7 +61,7 @@ class WebFront:
             is_private=is_private(self._cluster, role),
             websockets=self._websockets,
         )
-        return ProxySite(proxy, self.clients, is_last_request)
+        return ProxySite(proxy, role, self.clients, is_last_request)
 
     def update(self, nodes: Sequence[NodeInfo]) -> None:
         """Update the list of servers. Close WebSockets to dead frontends, which would wait forever."""

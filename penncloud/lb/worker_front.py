@@ -19,6 +19,7 @@ from twisted.internet.protocol import Protocol, ServerFactory
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
+from penncloud.lb.encryption import with_own_tls
 from penncloud.lb.machines import IsolationGuard, LostMachines
 from penncloud.lb.web_front import WebFront
 from penncloud.platform.config import Cluster, Lb
@@ -113,6 +114,7 @@ class WorkerFront:
         read_certificate: Callable[[], Awaitable[PublicCertificate | None]],
         on_ready: Callable[[], None],
     ) -> None:
+        self._environment = environment
         self._reactor = reactor = environment.reactor
         self._directory = directory
         self._read_certificate = read_certificate
@@ -206,7 +208,7 @@ class WorkerFront:
         role = settings.role
         site = self._front.proxy_site(role, lambda: self._is_draining)
         if not settings.has_tls:
-            return site
+            return with_own_tls(self._environment, role, site)
         files = ServerCertificate.configured(role.tls_cert, role.tls_key, "[lb]")
         certificate = files or self._acme_certificate
         if certificate is None:

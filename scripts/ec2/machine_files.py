@@ -95,8 +95,8 @@ def _role_section(
         section["expect_storage"] = sum("storage" in each.roles for each in machines)
     if role in PROXY_PORTS:
         section["proxy_port"] = PROXY_PORTS[role]
-    # Frontends give the public certificate to load balancers only over an encrypted connection.
-    if role in (("http",) if description.acme_names else _PUBLIC_TLS_ROLES):
+    # Frontends serve other machines only over an encrypted connection.
+    if role == "http" or (role in _PUBLIC_TLS_ROLES and not description.acme_names):
         section |= {"tls_cert": f"{TLS}/{node_id}.pem", "tls_key": f"{TLS}/{node_id}.key"}
     if role == "smtp" and description.acme_names:
         section["hostname"] = mail_host_name(description)
@@ -118,8 +118,7 @@ def public_url(
     description: Description, machines: Sequence[Machine], instances: Mapping[str, Instance]
 ) -> str:
     """Return the URL of the pages."""
-    host = _public_host(description, machines, instances)
-    return f"https://{host}/" if description.acme_names else f"http://{host}:{PORTS['lb']}/"
+    return f"https://{_public_host(description, machines, instances)}/"
 
 
 def _public_host(

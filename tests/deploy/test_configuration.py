@@ -298,7 +298,7 @@ class ConfigurationTests(SynchronousTestCase):
         public = plan_topology(
             Options(host="0.0.0.0", advertise="cloud.example.org"), None, all_free
         )
-        self.assertEqual(public_url(self.layout, public), "http://cloud.example.org:8080/")
+        self.assertEqual(public_url(self.layout, public), "https://cloud.example.org:8080/")
         names = Setting("cluster", "acme_names", ["cloud.example.org"])
         self.assertEqual(
             public_url(self.layout, self.topology, [names]), "https://cloud.example.org:8080/"

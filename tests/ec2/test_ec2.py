@@ -180,7 +180,7 @@ class DeployTests(Ec2TestCase):
     def test_configuration(self) -> None:
         """Each machine has a valid configuration with the addresses of all coordinators."""
         url = self.deploy()
-        self.assertEqual(url, f"http://{self.public('cloud-4')}:8080/")
+        self.assertEqual(url, f"https://{self.public('cloud-4')}/")
         privates = {
             name: each.private_ip for name, each in self.deployment.cloud.instances().items()
         }

@@ -83,7 +83,7 @@ class MachineTests(SynchronousTestCase):
     def test_machine_without_a_name(self):
         self.deploy()
         for url in (f"https://{PUBLIC}/login", f"http://{PUBLIC}:8080/login"):
-            self.assertIn("<form", self.curl(url))
+            self.assertIn("<form", self.curl("-L", url))
         self.check_mail()
         self.install()
         self.machine.run("systemctl", "stop", "penncloud-smtp")

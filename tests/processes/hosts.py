@@ -4,7 +4,7 @@
     host = Host(lan, "cloud-1")
     host.write("/etc/penncloud/penncloud.toml", text)
     host.start("storage", ["--config", "/etc/penncloud/penncloud.toml"])
-    client.call(User(f"http://{host.address}:8080", "alice").sign_up, password)
+    client.call(User(f"https://{host.address}", "alice").sign_up, password)
 
 Files are written to memory. Requires root: otherwise `NamespaceNetwork` and `Host` raise
 NamespacesUnavailable.

@@ -72,7 +72,7 @@ class MachineTests(SynchronousTestCase):
     def test_a_machine_that_joins_later_takes_over_all_ports(self):
         first, second = self.first, self.join()
         web, smtp, submission, imap = (each.port for each in public_ports(first.layout))
-        user = User(f"http://{ADDRESS}:{web}/", "ada", timeout_s=PATIENCE_S)
+        user = User(f"https://{ADDRESS}:{web}/", "ada", timeout_s=PATIENCE_S)
         user.sign_up(PASSWORD)
         with withdrawn(first.layout, "it is being upgraded"):
             self.assertIs(self.successor_of(first), second)

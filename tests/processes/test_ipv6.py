@@ -4,13 +4,13 @@ import imaplib
 import smtplib
 import subprocess
 from contextlib import closing
-from http.client import HTTPConnection
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.harness.ipv6 import NO_IPV6
 from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.machines import FEW_HEARTBEATS, PASSWORD, Machines
+from tests.processes.user import connect
 from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -39,16 +39,16 @@ class IPv6OnlyTests(SynchronousTestCase):
         common = ("--detach", f"--timeout={PATIENCE_S}")
         options = ("--single", "--host=[::]", "--advertise=FD77:0::A", "--admin-password-stdin")
         output = first.run("up", *common, *options, *FEW_HEARTBEATS, stdin=PASSWORD)
-        self.assertIn("ready at http://[fd77::a]:8080/", output)
+        self.assertIn("ready at https://[fd77::a]:8080/", output)
         output = second.run("join", first.invite(), "--host=::", *common)
-        self.assertIn("http://[fd77::b]:8080/", output)
+        self.assertIn("https://[fd77::b]:8080/", output)
 
         def serves():
             try:
                 imaplib.IMAP4("fd78::b", 8143, PATIENCE_S).logout()
             except imaplib.IMAP4.error:
                 return False  # The balancer does not know the server yet.
-            with closing(HTTPConnection("fd78::b", 8080, PATIENCE_S)) as web:
+            with closing(connect("https://[fd78::b]:8080", PATIENCE_S)) as web:
                 web.request("GET", "/login")
                 return web.getresponse().status == 200
 

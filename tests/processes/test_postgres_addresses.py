@@ -46,7 +46,7 @@ class AddressTests(PostgresCase):
         self.assertIn("is on machine-1", first.run("address", "set", f"{ADDRESS}/24"))
         second = machines.new()
         second.run("join", first.invite(), "--detach", f"--timeout={PATIENCE_S}")
-        user = User(f"http://{ADDRESS}:{first.port}/", "ada", timeout_s=PATIENCE_S)
+        user = User(f"https://{ADDRESS}:{first.port}/", "ada", timeout_s=PATIENCE_S)
         user.sign_up(PASSWORD)
         machines.unplug(first)
         first.kill_all()

@@ -13,7 +13,7 @@ from tests.certificates import TestAuthority
 from tests.disasters import disaster
 from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.machines import PASSWORD, Machines
-from tests.processes.user import ROOT, User
+from tests.processes.user import ROOT, User, url_of
 from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -38,7 +38,7 @@ class SurvivorTests(SynchronousTestCase):
             lambda: "survives the loss of any one" in second.run("status"), "no copies", PATIENCE_S
         )
         self.lb = read_file(str(second.layout.first_configuration("lb")))["lb"]
-        self.admin = User(f"http://{second.host}:{second.port}/", "admin", timeout_s=PATIENCE_S)
+        self.admin = User(url_of(second.host, second.port), "admin", timeout_s=PATIENCE_S)
         self.admin.log_in(PASSWORD)
         self.admin.upload("large", CONTENT)
         readers, senders = [self.idle() for _ in range(3)], [self.sender() for _ in range(3)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import re
+import ssl
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from html import unescape
@@ -14,6 +15,7 @@ from urllib.parse import quote, urlencode, urlsplit
 import msgspec
 from attrs import define, field
 
+from penncloud.platform.addresses import is_loopback, parse_ip, url_host
 from penncloud.services.files.tree.entries import ROOT
 
 _LINK: Final = re.compile(r'href="(/mail/inbox/[^"]+)"')
@@ -30,8 +32,16 @@ class RequestFailed(Exception):
 
 def connect(url: str, timeout_s: float) -> http.client.HTTPConnection:
     parts = urlsplit(url)
-    kind = http.client.HTTPSConnection if parts.scheme == "https" else http.client.HTTPConnection
-    return kind(parts.netloc, timeout=timeout_s)
+    if parts.scheme != "https":
+        return http.client.HTTPConnection(parts.netloc, timeout=timeout_s)
+    # Under an IP address, a cloud has only a certificate from its own CA.
+    context = ssl._create_unverified_context() if parse_ip(parts.hostname or "") else None
+    return http.client.HTTPSConnection(parts.netloc, timeout=timeout_s, context=context)
+
+
+def url_of(host: str, port: int) -> str:
+    """Return the URL of a load balancer without a public certificate."""
+    return f"{'http' if is_loopback(host) else 'https'}://{url_host(host)}:{port}/"
 
 
 @define

@@ -450,8 +450,12 @@ def chosen_url(layout: Layout, settings: Sequence[Setting] = ()) -> str:
 def balancer_url(layout: Layout, topology: Topology, settings: Sequence[Setting] = ()) -> str:
     """Return the URL of this machine's load balancer, without a proxy in front."""
     names = current_value(layout, settings, "cluster", "acme_names")
-    scheme = "https" if names or current_value(layout, settings, "lb", "tls_cert") else "http"
-    address = address_text(_public_host(layout, topology, settings), topology.of("lb")[0].port)
+    host = _public_host(layout, topology, settings)
+    has_certificate = names or current_value(layout, settings, "lb", "tls_cert")
+    # On a public address, the balancer falls back on its certificate from the cloud's CA.
+    is_public = not is_loopback(host) and not is_loopback(topology.host)
+    scheme = "https" if has_certificate or is_public else "http"
+    address = address_text(host, topology.of("lb")[0].port)
     return f"{scheme}://{address.removesuffix(':443' if scheme == 'https' else ':80')}/"
 
 

@@ -33,10 +33,12 @@ def with_tunnels(reactor: Any, credentials: Credentials | None, factory: Any) ->
         return factory
     tunnels = ServerFactory.forProtocol(lambda: Tunnel(reactor, factory))
     tunnels.noisy = False
-    return _SharedPort(factory, authenticated(reactor, credentials, ("lb",), tunnels))
+    return SharedPort(factory, authenticated(reactor, credentials, ("lb",), tunnels))
 
 
-class _SharedPort(ServerFactory):
+class SharedPort(ServerFactory):
+    """Passes connections that begin with TLS to the factory `encrypted`, and all others to `plain`."""
+
     noisy = False
 
     def __init__(self, plain: Any, encrypted: Any) -> None:

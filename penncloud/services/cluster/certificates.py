@@ -16,7 +16,8 @@ from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
-from penncloud.platform.config import Cluster, Imap, Lb, Smtp
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.config import Cluster, Imap, Lb, Role, Smtp
 from penncloud.platform.connections.listening import PausedPorts
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -122,12 +123,26 @@ def create_server_certificate(
 ) -> ServerCertificate | ReplaceableCertificate | None:
     """Return the certificate of a server, or None if none is configured. Raises ConfigurationError.
 
-    Without `tls_cert`, it is a `ReplaceableCertificate` for the names in `acme_names`.
+    Without `tls_cert`, it is a `ReplaceableCertificate` for the names in `acme_names`. Without those, a
+    mail server has its `own_certificate`.
     """
     files = ServerCertificate.configured(role.tls_cert, role.tls_key, section)
     if files is None and cluster.acme_names:
         return ReplaceableCertificate(public_names(cluster), environment.now())
+    if files is None and not isinstance(role, Lb):
+        return own_certificate(environment, role)
     return files
+
+
+def own_certificate(environment: Environment, role: Role) -> ServerCertificate | None:
+    """Return a server's certificate from the cloud's CA, or None if only this machine can reach the server.
+
+    Clients do not know that CA, but the certificate lets them encrypt. Raises ConfigurationError.
+    """
+    credentials = environment.credentials
+    if credentials is None or is_loopback(role.host):
+        return None
+    return ServerCertificate.configured(credentials.certificate, credentials.key, "tls_dir")
 
 
 async def read_certificate(table: Table) -> PublicCertificate | None:

@@ -116,6 +116,10 @@ def _check_headers(address: PublicAddress, arrival: Arrival) -> list[Finding]:
         text = tr("the proxy replaces the host name with {host}", host=arrival.host[:100])
         advice = tr("forward the Host header; in nginx: `proxy_set_header Host $http_host`")
         found.append(_warning("host", text, advice))
+    if not address.is_https and not address.is_local:
+        text = tr("{url} is not encrypted, so others can read passwords", url=address.origin)
+        advice = tr("let the proxy serve HTTPS, and change lb_url in [http]")
+        found.append(_warning("encryption", text, advice))
     has_proxy = RELAYED in arrival.relay or (address.is_https and not arrival.is_encrypted)
     if has_proxy and NAMES_CLIENT not in arrival.relay:
         client = arrival.client[:100]

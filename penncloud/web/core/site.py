@@ -22,10 +22,13 @@ from penncloud.platform.http.direct_http import Client, DirectFrontend, Forwardi
 from penncloud.platform.http.http_head import Head, field_name
 from penncloud.platform.http.http_server import ClientChannel, ClientRequest, ClientSite
 from penncloud.platform.http.public_address import RELAYED, PublicAddress
+from penncloud.platform.http.unencrypted import needs_encryption
 from penncloud.platform.http.websockets import affinity_key
+from penncloud.platform.i18n import tr
 from penncloud.platform.monitoring import tracing
 from penncloud.platform.monitoring.metrics import WAIT_BOUNDS_MS
 from penncloud.platform.monitoring.saturation import report_connections
+from penncloud.platform.tls.tunnels import Tunnel
 from penncloud.rpc.registration import CERTIFICATE_PATH, PROXY_TOKEN_HEADER, SERVING_TARGET
 from penncloud.web.core.application import Application
 from penncloud.web.core.errors import WebError
@@ -196,6 +199,7 @@ class WebSite(ClientSite, DirectFrontend):
         """Check a request whose headers have arrived, and prepare it for the body that its route accepts."""
         try:
             request.check_head(self._host_names)
+            self._check_encryption(request)
             if request.body.length != 0:
                 route = self.application.find_route(request.method, request.path)
                 # Without a route, the response (404, 405) does not depend on the body.
@@ -203,6 +207,19 @@ class WebSite(ClientSite, DirectFrontend):
                     request.accept_body(route.max_body_bytes, is_streamed=route.streamed)
         except WebError as error:
             request.refuse(self.application.error_response(request, error) or b"")
+
+    def _check_encryption(self, request: WebRequest) -> None:
+        """Raise WebError for an unencrypted request from another machine. Balancers check their own."""
+        if request.is_proxied or not needs_encryption(request.channel, request.head):
+            return
+        if not isinstance(request.transport, Tunnel):
+            raise WebError(
+                403,
+                tr(
+                    "This connection is not encrypted. Please use the load balancer's URL. If it sends"
+                    " you here, an administrator has to set tls_cert in [http], or use the mode “proxy”."
+                ),
+            )
 
     def _has_proxy_token(self, head: Head) -> bool:
         received = head.fields.get(_PROXY_TOKEN)
