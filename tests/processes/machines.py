@@ -18,7 +18,7 @@ from tests.harness.torture.network import NamespaceNetwork
 from tests.long import IS_LONG
 from tests.processes.cluster import FEW_HEARTBEATS, RunningCluster
 from tests.processes.ports import SMTP_OFFSET, free_base_port, port_options
-from tests.processes.user import RequestFailed, User
+from tests.processes.user import RequestFailed, User, url_of
 from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "correct horse battery"
@@ -100,6 +100,8 @@ class Machines:
     def up(self, *options):
         machine = self.new()
         options = (*machine.options, *FEW_HEARTBEATS, *options, "--admin-password-stdin")
+        if self._network is not None:
+            options = ("--set=http.sign_up=open", *options)
         machine.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, stdin=PASSWORD)
         return machine
 
@@ -155,7 +157,7 @@ class Load:
         case.addCleanup(self._stop)
 
     def _user_at(self, machine, cookies, csrf, timeout_s=_TIMEOUT_S):
-        return User(f"http://{machine.host}:{machine.port}/", "ada", dict(cookies), csrf, timeout_s)
+        return User(url_of(machine.host, machine.port), "ada", dict(cookies), csrf, timeout_s)
 
     def _write(self, kind):
         for number in itertools.count():

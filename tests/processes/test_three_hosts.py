@@ -42,6 +42,9 @@ count = 2
 [[machines]]
 roles = ["coordinator", "storage"]
 count = 1
+
+[settings.http]
+sign_up = "open"
 """
 _PASSWORD = "correct horse battery"
 
@@ -124,7 +127,7 @@ class ThreeHostsTests(SynchronousTestCase):
         return sum(node["role"] == "http" and bool(node["mail"]) for node in self.status["nodes"])
 
     def user(self, host: Host, name: str, port: int) -> User:
-        return User(f"http://{host.address}:{port}", name)
+        return User(f"https://{host.address}:{port}", name)
 
     def send_mail(self, host: Host, subject: str) -> None:
         """Send mail to alice through the mail server of a host."""
@@ -150,11 +153,11 @@ class ThreeHostsTests(SynchronousTestCase):
     def test_host_is_disconnected(self) -> None:
         """Mail, files and chat work through all hosts, while one is disconnected, and when it is back."""
         first, second, third = self.hosts
-        self.retry("login page", self.user(first, "", 8080).get, "/login")
+        self.retry("login page", self.user(first, "", 443).get, "/login")
         # On each host either the mail server or the frontend listens for mail.
         wait_until(lambda: self.frontends_with_mail() == 2, "no standby", PATIENCE_S, look_s=1.0)
-        alice = self.user(first, "alice", 8080)
-        bob = self.user(second, "bob", 8080)
+        alice = self.user(first, "alice", 443)
+        bob = self.user(second, "bob", 443)
         for user in (alice, bob):
             self.retry("sign-up", user.sign_up, _PASSWORD)
         self.client.call(self.send_mail, first, "first host")
