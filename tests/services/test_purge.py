@@ -66,11 +66,19 @@ class PurgeCase(SynchronousTestCase):
             with contextlib.suppress(BackupFailed):  # There is no agent.
                 self.servers.run_jobs()
 
-    def purge(self, of_servers=()):
+    def purge(self, of_servers=(), *, empties_trash=True):
         async def purge_servers():
             return dict(of_servers)
 
-        return self.do(purge_now(self.cloud, self.cloud.deletions, purge_servers, actor=ADMIN))
+        return self.do(
+            purge_now(
+                self.cloud,
+                self.cloud.deletions,
+                purge_servers,
+                actor=ADMIN,
+                empties_trash=empties_trash,
+            )
+        )
 
     def traces(self):
         return [
@@ -222,9 +230,15 @@ class FileTests(PurgeCase):
 
 
 class TrashCase(PurgeCase):
+    def trashed(self):
+        bins = filter(None, (each.trash() for each in self.cloud.features))
+        return [self.do(trash.items(OWNER, 10, None)) for trash in bins]
+
     def assert_gone(self):
-        """A purge empties the trash. Without one, the time counts from "Delete forever"."""
+        """A purge empties the trash on request. Otherwise, the time counts from "Delete forever"."""
         deleted = self.servers.snapshot()
+        before = self.trashed()
+        self.assertEqual((self.purge(empties_trash=False), self.trashed()), ({}, before))
         self.assertEqual((self.purge(), self.traces()), ({}, []))
         self.use(deleted)
         self.wait()
@@ -325,6 +339,7 @@ class ChatTests(PurgeCase):
         channel = self.send(f"GET {_CHANNEL}").json["id"]
         self.do(self.cloud.chat.trash().add(channel))
         self.wait()
+        self.purge(empties_trash=False)
         self.assertTrue(self.traces())
         self.purge()
         self.assertEqual(self.traces(), [])

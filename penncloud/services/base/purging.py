@@ -76,17 +76,21 @@ class Purging:
             if feature.name == name:
                 await feature.purge(key, is_urgent=False)
 
-    async def steps(self) -> AsyncIterator[Step]:
+    async def steps(self, *, empties_trash: bool) -> AsyncIterator[Step]:
         """Yield named functions that together erase all traces of deleted data immediately.
 
-        This includes data that earlier releases have deleted.
+        This includes data that earlier releases have deleted. With `empties_trash`, everything in the
+        features' trash bins is deleted first.
         """
         owners = [each async for each in all_owners(self._next_owners)]
         # A feature can delete data of an earlier one, as contacts do with birthdays.
         for feature in reversed(self._features):
             keys = owners if feature.is_purged_by_owner else []
             for key in (*keys, *await feature.further_purge_keys()):
-                yield f"{feature.name} {key}".rstrip(), partial(feature.purge, key, is_urgent=True)
+                name = f"{feature.name} {key}".rstrip()
+                if empties_trash:
+                    yield name, partial(feature.empty_trash, key)
+                yield name, partial(feature.purge, key, is_urgent=True)
         yield _NOTIFICATIONS, self._purge_notifications
 
     async def requested_keys(self, feature: str) -> list[str]:

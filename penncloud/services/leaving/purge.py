@@ -17,12 +17,15 @@ async def purge_now(
     purge_servers: Callable[[], Awaitable[dict[str, str]]],
     *,
     actor: str,
+    empties_trash: bool = False,
 ) -> dict[str, str]:
     """Purge deleted data, and return what could not be purged, with the reasons (see `purge_servers`).
 
-    Raises Unavailable.
+    What can still be restored is not deleted data: the kept data of deleted owners, and without
+    `empties_trash` the contents of the Trash page. Raises Unavailable.
     """
-    entry = await common.audit.start(actor, "purge", "deleted data")
+    target = "deleted data and everybody's trash" if empties_trash else "deleted data"
+    entry = await common.audit.start(actor, "purge", target)
     problems: dict[str, str] = {}
 
     async def attempt(name: str, work: Awaitable[object]) -> None:
@@ -33,7 +36,7 @@ async def purge_now(
 
     for deletion in await deletions.all():
         await attempt(f"deletion {deletion.name}", deletions.hurry(deletion.name))
-    async for name, step in common.purging.steps():
+    async for name, step in common.purging.steps(empties_trash=empties_trash):
         await attempt(name, step())
     problems |= await purge_servers()
     await common.audit.finish(entry, "incomplete" if problems else "done")
