@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import copy
+import io
 import random
+import zipfile
 
 from attrs import define
 from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.python.failure import Failure
+from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
@@ -22,14 +25,17 @@ from penncloud.services.files.sharing import NOTICE_LIMIT
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.formats.addresses import NamedAddress, parse_address
 from penncloud.services.identity.logins.app_logins import AppLogins
+from penncloud.services.leaving.deletions import DeletionStatus
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.sending.outbox import Submission
 from penncloud.store.table import Unavailable
 from tests.harness import documents  # noqa: F401 - for its effect
 from tests.harness.chat import say
+from tests.harness.jobs import run_due_jobs
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import QUICK, run_here
 
+DAY_S = 24 * 3600
 PASSWORD = "correct horse"
 LARGE = random.Random(1).randbytes(20_000)
 
@@ -54,9 +60,10 @@ class LeavingWorld:
     def __init__(self, table=None, seed=1, directory=None):
         self.table = DyingTable() if table is None else table
         self.clock = Clock()
+        self.clock_error_s = 0
         self.environment = Environment(
             reactor=self.clock,
-            now=lambda: 1_700_000_000 + self.clock.seconds(),
+            now=lambda: 1_700_000_000 + self.clock_error_s + self.clock.seconds(),
             random=random.Random(seed),
             entropy=random.Random(seed).randbytes,
             run_in_thread=run_here,
@@ -196,3 +203,32 @@ class Notes(Feature):
         if self.problem:
             raise PennCloudError(self.problem)
         return 0
+
+
+class KeptCase(SynchronousTestCase):
+    """Deletes owners in the default way, which keeps their data."""
+
+    def setUp(self):
+        self.world = LeavingWorld()
+        self.cloud, self.do = self.world.cloud, self.world.run
+        self.deletions = self.cloud.deletions
+        self.do(self.world.fill())
+
+    def delete(self, name, heir="", *, is_group=False):
+        start = self.deletions.start_group if is_group else self.deletions.start
+        self.do(start(name, heir, actor="admin"))
+        self.do(self.deletions.complete(name))
+
+    def wait(self, days):
+        self.world.clock.advance(days * DAY_S)
+        self.do(run_due_jobs(self.cloud.jobs, self.world.table, self.world.environment))
+
+    def status(self, name):
+        return DeletionStatus.of(self.do(self.deletions.get(name)))
+
+    def fails(self, kind, coroutine):
+        return str(self.assertRaises(kind, self.do, coroutine))
+
+    def exported(self, name):
+        with zipfile.ZipFile(io.BytesIO(self.do(self.world.export(name)))) as archive:
+            return {path: archive.read(path) for path in archive.namelist()}

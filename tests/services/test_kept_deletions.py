@@ -2,47 +2,13 @@
 
 from __future__ import annotations
 
-import io
-import zipfile
-
-from twisted.trial.unittest import SynchronousTestCase
-
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import ROOT, Item, team_folder_id
 from penncloud.services.identity.accounts import NameTaken
 from penncloud.services.identity.groups import NoSuchGroup
-from penncloud.services.leaving.deletions import DELETION, DeletionRefused, DeletionStatus
-from tests.services.leaving_world import LARGE, PASSWORD, LeavingWorld
-
-DAY_S = 24 * 3600
-
-
-class KeptCase(SynchronousTestCase):
-    def setUp(self):
-        self.world = LeavingWorld()
-        self.cloud, self.do = self.world.cloud, self.world.run
-        self.deletions = self.cloud.deletions
-        self.do(self.world.fill())
-
-    def delete(self, name, heir="", *, is_group=False):
-        start = self.deletions.start_group if is_group else self.deletions.start
-        self.do(start(name, heir, actor="admin"))
-        self.do(self.deletions.complete(name))
-
-    def wait(self, days):
-        self.world.clock.advance(days * DAY_S)
-        self.world.serve(300)
-
-    def status(self, name):
-        return DeletionStatus.of(self.do(self.deletions.get(name)))
-
-    def fails(self, kind, coroutine):
-        return str(self.assertRaises(kind, self.do, coroutine))
-
-    def exported(self, name):
-        with zipfile.ZipFile(io.BytesIO(self.do(self.world.export(name)))) as archive:
-            return {path: archive.read(path) for path in archive.namelist()}
+from penncloud.services.leaving.deletions import DELETION, DeletionRefused
+from tests.services.leaving_world import DAY_S, LARGE, PASSWORD, KeptCase
 
 
 class UserTests(KeptCase):
@@ -79,6 +45,17 @@ class UserTests(KeptCase):
         status = self.status("leavy")
         self.assertEqual((status.erase_at, status.can_restore), (None, False))
         self.do(self.deletions.release("leavy", actor="admin"))
+
+    def test_correcting_a_clock_that_was_a_year_behind_erases_nothing(self):
+        self.delete("leavy")
+        self.world.clock_error_s = 365 * DAY_S
+        self.wait(13)
+        self.assertTrue(self.status("leavy").can_restore)
+        self.assertEqual(
+            self.status("leavy").erase_at.timestamp(), self.world.environment.now() + DAY_S
+        )
+        self.wait(1)
+        self.assertEqual(self.world.rows(b"files/leavy"), [])
 
     def test_erasing_early(self):
         self.delete("leavy")

@@ -485,11 +485,10 @@ class Deletions:
             with contextlib.suppress(Conflict):
                 if await is_name_in_use(self._common, deletion):
                     await self._remove(deletion)
-                elif deletion.is_kept and self._common.environment.now() < (deletion.erase_at or 0):
-                    await self._keep(deletion)
-                    return deletion.erase_at
                 elif deletion.is_kept:
-                    await self._store(replace(deletion, erase_at=0.0))
+                    if erase_at := await self._check_period(deletion):
+                        await self._keep(deletion)
+                        return erase_at
                 elif deletion.stage != "deleted":
                     await self._pass_stage(deletion)
                 elif deletion.had_late_round or deletion.finished is None:
@@ -500,6 +499,16 @@ class Deletions:
                     await self._store(replace(deletion, stage="handing-over"))
         await self._resume(name)
         return None
+
+    async def _check_period(self, deletion: Deletion) -> float:
+        """Store and return a kept deletion's `erase_at`, which moves if the clock was wrong. 0: it is due."""
+        timeline = await self._jobs.retention.timeline()
+        erase_at = timeline.end(deletion.started, KEPT_S)
+        if erase_at <= timeline.now:
+            erase_at = 0.0
+        if erase_at != deletion.erase_at:
+            await self._store(replace(deletion, erase_at=erase_at))
+        return erase_at
 
     async def _keep(self, deletion: Deletion) -> None:
         """End all access to an owner whose data is kept. A group needs its members until after a transfer."""

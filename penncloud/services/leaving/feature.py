@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from penncloud.services.base.declarations import Feature
+from penncloud.platform.i18n import trc
+from penncloud.services.base.declarations import Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.common import Common
 from penncloud.services.identity.rows import DELETION_ROW
@@ -29,6 +30,12 @@ class LeavingFeature(Feature):
         self.deletions = Deletions(common)
         self.previews = Previews(common, self.deletions)
         self.exports = Exports(common)
+
+    def inheritance(self) -> Inheritance:
+        # No feature transfers what is in its `TrashBin`.
+        return Inheritance(
+            deleted=(trc("data of a deleted account", "the items on the Trash page"),)
+        )
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {
