@@ -81,6 +81,18 @@ class Previews:
                     name=name,
                 )
             yield Consequence("change", "data", heir, text)
+            if group.outside or group.is_list:
+                text = tr(
+                    "New mail to {name} also goes to the external members and subscribers of {heir}.",
+                    name=name,
+                    heir=heir,
+                )
+                yield Consequence("change", "address", name, text)
+            text = tr(
+                "They can also read the calendars of {name}, and the responses to the forms.",
+                name=name,
+            )
+            yield Consequence("change", "data", heir, text)
             text = tr(
                 "Members cannot open the address books that a group gets: these are only in its export."
             )

@@ -9,7 +9,8 @@ completely copied has a mark in the heir's row. A mutation copies some entries a
 condition that it is unchanged. So each step takes effect once, whichever servers repeat it. At the end, one
 mutation puts the folder into the heir's root.
 
-For a group, its team folder takes the place of the root, as the source and as the target.
+For a group, its team folder takes the place of the root, as the source and as the target. Unlike a root, it
+can have shares and links, so the transfer is refused while it has any.
 
 The leaver's row can be kept for weeks, while the heir deletes blobs. So the copied entries are then dropped
 from it, and only the trash remains for exports and backups.
@@ -29,7 +30,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import Number, tr
+from penncloud.platform.i18n import Listed, Number, tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import TEXT, Column, Record, json_of
@@ -41,7 +42,7 @@ from penncloud.services.files.home.team_folders import ensure_team_folder, top_f
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.legacy import count_folder_sizes
-from penncloud.services.files.shares.shares import unmount
+from penncloud.services.files.shares.shares import Shares, unmount
 from penncloud.services.files.tree.cells import (
     MAX_DEPTH,
     VERSIONS,
@@ -50,9 +51,17 @@ from penncloud.services.files.tree.cells import (
     put_entry,
     put_new_folder,
 )
-from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, FileVersion, Folder
+from penncloud.services.files.tree.entries import (
+    ROOT,
+    Entry,
+    FilesError,
+    FileVersion,
+    Folder,
+    team_folder_id,
+)
 from penncloud.services.files.tree.folder_sizes import put_counter
 from penncloud.services.files.tree.index import MAX_INDEX_CELLS
+from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.groups import find_group
@@ -109,11 +118,13 @@ async def find_heir(tree: Tree[Read]) -> Heir | None:
 async def check_transfer(trees: Trees, owner: str, heir: str) -> int:
     """Check that an owner's files can be transferred to a new owner, and return their size in bytes.
 
-    Raises CannotTransfer if they would be nested too deeply.
+    Raises CannotTransfer if they would be nested too deeply, or be visible to others than the new owner.
     """
     tree = trees.tree(owner)
     if await _chosen_heir(tree, heir) is not None:
         return 0
+    if await has_own_entries(tree):
+        await _check_not_shared(trees.tree(heir), owner)
     size_bytes = 0
     max_depth = MAX_DEPTH - 1 if await find_group(trees.table, heir) else MAX_DEPTH
     async for names, entry in tree.descendants(await top_folder_id(tree)):
@@ -131,9 +142,41 @@ async def check_transfer(trees: Trees, owner: str, heir: str) -> int:
     return size_bytes
 
 
+async def _check_not_shared(target: Tree[Read], owner: str) -> None:
+    """Raise CannotTransfer if a share or link of a whole team folder would show an owner's files."""
+    heir, now = target.user, target.now()
+    folder_id, shares = team_folder_id(heir), Shares(target)
+    grants = [each for each in await shares.grants(folder_id) if not each.terms.has_expired(now)]
+    # Suspended and expired links count, because a member can make them work again.
+    links = [x for x in await shares.links() if x.entry_id == folder_id and not x.can_upload]
+    if links:
+        raise CannotTransfer(
+            tr(
+                "The team folder of {heir} has a public link, which would show the files of {name}."
+                " Revoke the link, or choose another new owner.",
+                heir=heir,
+                name=owner,
+            )
+        )
+    if outsiders := [each.user for each in grants if each.user != owner]:
+        addresses = await target.storage.common.guests.addresses(outsiders)
+        raise CannotTransfer(
+            tr(
+                "The team folder of {heir} is shared with {others}, who would see the files of {name}."
+                " End these shares, or choose another new owner.",
+                heir=heir,
+                others=Listed.of([addresses.get(each, each) for each in outsiders], ", "),
+                name=owner,
+            )
+        )
+
+
 @retry_on_conflict
 async def hand_over(trees: Trees, owner: str, heir_name: str) -> None:
-    """Transfer all of an owner's files, shares and links to a new owner, ignoring quota and depth limits."""
+    """Transfer all of an owner's files, shares and links to a new owner, ignoring quota and depth limits.
+
+    Raises CannotTransfer if the new owner's team folder has been shared since the check.
+    """
     source, target = trees.as_owner(owner), trees.as_owner(heir_name)
     if not await source.exists():
         return
@@ -189,6 +232,13 @@ async def _chosen_heir(tree: Tree[Read], name: str) -> Heir | None:
             )
         )
     return heir
+
+
+async def received_folders(tree: Tree[Read]) -> list[Entry]:
+    """Return the folders that transfers have added to an owner's files, unless they have been deleted."""
+    states = [each async for each in tree.row.scan(_STATES) if each.value == _VISIBLE]
+    found = await Locator(tree).entries({each.key for each in states})
+    return [entry for _, entry in found]
 
 
 async def has_own_entries(tree: Tree[Read]) -> bool:
@@ -295,6 +345,7 @@ class _Copy:
     async def _show(self) -> None:
         parent = Folder(ROOT, ())
         if await find_group(self._target.table, self._target.user):
+            await _check_not_shared(self._target, self._source.user)
             parent = await ensure_team_folder(self._target)
         name = owner = self._source.user
         numbers = itertools.count(2)
