@@ -102,6 +102,7 @@ def build(world):
     world.send(FORMER, 'POST /api/v1/shares {"path": "/lab/in", "recipient": "club"}')
     world.define(LENT, OWNER, path="Lent/in")
     for thing in (OWN, SHARED, TEAM, LEFT, LENT):
+        add_version(world, thing)
         _learn_ids(world, thing)
         _add_links(world, thing)
     for thing in (OWN, TEAM):
@@ -124,12 +125,16 @@ def add_files(world, thing, top):
     for file in ("a.txt old $secret", "$word-$secret x", "p.png $png", "gone-$secret/a x"):
         world.make(thing, f"PUT /dav/$path/{file}")
     world.servers.clock.advance(130)
-    world.make(thing, "PUT /dav/$path/a.txt $word $secret")
     stored = world.make(thing, f"PUT {NC}/files/$me/$path/gone-$secret/p.png $png")
     world.define(thing, deleted_picture=stored.find(r"(?i)oc-fileid: (\d+)"))
     world.make(thing, "DELETE /dav/$path/gone-$secret")
     newest = world.make(thing, "GET /file/trash?team=$team").find(r'name="id" value="([^"]+)"')
     world.define(thing, trashed=newest, nc_trashed=newest.replace("/", "-"))
+
+
+def add_version(world, thing):
+    """Recipients see only the versions from after their share."""
+    world.make(thing, "PUT /dav/$path/a.txt $word $secret")
 
 
 def add_share(world, thing, path, recipient, can_edit=True):

@@ -51,10 +51,17 @@ def _add_folder(world, thing):
     world.make(thing, f"MKCOL /dav/{thing.name}")
     files.add_files(world, thing, thing.name)
     share = files.add_share(world, thing, thing.name, "$guest_address", thing is not READABLE)
+    files.add_version(world, thing)
     for user in sorted(_BOTH):
         folder = world.send(user, "GET /files/$path/", thing).find(r'data-folder="([^"]+)"')
         world.define(thing, user, folder=folder, root=folder.partition(":")[0])
     world.define(thing, GUEST, trashed=world.fill("$root:$trashed", thing, GUEST))
+    if thing is not READABLE:
+        # The recipient of a share can restore only their own deletions.
+        world.make(thing, "PUT /dav/$path/undone x")
+        world.send(GUEST, "POST /file/delete folder=$folder&item=:undone", thing)
+        newest = world.make(thing, "GET /file/trash").find(r'name="id" value="([^"]+)"')
+        world.define(thing, GUEST, trashed=world.fill(f"$root:{newest}", thing, GUEST))
     world.define(
         thing, version=world.make(thing, f"GET /file/details?{FILE}").find(r"number=(\d+)")
     )

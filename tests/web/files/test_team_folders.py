@@ -177,6 +177,7 @@ class AccessTests(TeamCase):
     async def test_full_folder_gives_up_versions_and_then_names_the_group(self):
         await self.cloud.groups.update("lab", quota=100)
         await self.dav("bob", 204, "PUT", "lab/data/run.csv", bytes(50))
+        await self.dav("bob", 204, "PUT", "lab/data/run.csv", bytes(5))
         await self.dav("bob", 204, "PUT", "lab/data/run.csv", bytes(40))
         await self.dav("bob", 201, "PUT", "lab/more", bytes(50))
         answer = await self.dav("bob", 507, "PUT", "lab/most", bytes(50))

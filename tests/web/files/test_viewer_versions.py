@@ -44,8 +44,15 @@ class ViewerVersionTests(SharingCase):
         self.assertEqual((await self.browser.get(address('data-pdf="([^"]+)"', page))).body, b"old")
 
     async def test_a_reader_sees_versions_while_the_share_lasts(self) -> None:
-        url = await self.replace("a.md", b"# Draft", b"# Final")
+        earlier = await self.replace("b.md", b"# Salaries", b"# Final")
         await self.share("share", user="bob", role="view", hide_download="yes")
+        number = earlier.rpartition("=")[2]
+        folder = address(
+            'data-folder="([^"]+)"', (await self.bob.get("/files/photos/", **HTML)).text
+        )
+        for hidden in (earlier, f"/file/version?folder={folder}&name=b.md&number={number}&view=1"):
+            self.assertEqual((await self.bob.get(hidden, **HTML)).status, 404)
+        url = await self.replace("a.md", b"# Draft", b"# Final")
         page = (await self.bob.get(url, **HTML)).text
         self.assertIn("<h1>Draft</h1>", page)
         self.assertNotRegex(page, ">Restore<| download ")
