@@ -270,8 +270,8 @@ class Feature:
     async def hand_over(self, owner: str, heir: str) -> None:
         """Transfer a deleted owner's data and its shares to the heir. By default, do nothing.
 
-        It never refuses, also not if the heir has reached a limit since the check. Without data, it creates
-        nothing.
+        It ignores limits that the heir has reached since the check. It refuses only to put data under a share
+        or link of the heir, and is then repeated. Without data, it creates nothing.
         """
 
     @property
@@ -283,6 +283,9 @@ class Feature:
         for kind in self.rows:
             if kind.is_owned:
                 await kind.open(self._table, owner).delete_all()
+
+    async def empty_trash(self, key: str) -> None:
+        """Delete forever what the feature's `trash` has for a key of `purge`, which is called next."""
 
     async def purge(self, key: str, *, is_urgent: bool) -> None:
         """Remove the remaining traces of deleted data, see `base.purging`.

@@ -5,7 +5,7 @@ returns a `TrashBin` from `Feature.trash`, and one page lists all bins. Each bin
 
 - A deleted item is gone at once from pages, apps, searches and links. It causes no reminders or mail.
 - It is kept for `KEPT_S`, and then removed by a job. Its traces are purged like those of all deleted data.
-  An urgent purge removes it at once, because scripts rely on deleting and purging being final.
+  `Feature.empty_trash` removes it at once, if an administrator asks for that.
 - Deleting always succeeds, and frees the quota. Restoring needs the quota again.
 - Whoever could delete an item now can see and restore it. Rights and privacy are checked at each request.
 - Only its owner deletes it forever, or for a group those who pass `may_purge`.

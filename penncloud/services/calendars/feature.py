@@ -46,6 +46,7 @@ from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
 from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.leaving import (
+    check_transfer,
     end_assignments,
     exported_files,
     hand_over,
@@ -219,6 +220,10 @@ class CalendarsFeature(Feature):
             deleted=(trc("data of a deleted account", "private events"),),
         )
 
+    async def check_transfer(self, owner: str, heir: str) -> int:
+        await check_transfer(self.calendars, owner, heir)
+        return await super().check_transfer(owner, heir)
+
     async def hand_over(self, owner: str, heir: str) -> None:
         await hand_over(self._common, self.calendars, owner, heir)
 
@@ -239,9 +244,11 @@ class CalendarsFeature(Feature):
         await super().delete(owner)
         await LINK_ROW.open(self._table).delete_all(LINKS.starting_with(link_position(owner, "")))
 
+    async def empty_trash(self, key: str) -> None:
+        await self.calendars.collections.empty_trash(key)
+
     async def purge(self, key: str, *, is_urgent: bool) -> None:
         if is_urgent:
-            await self.calendars.collections.empty_trash(key)
             await self.calendars.collections.clean_up(key)
             await self.alarms.clean_up(key, is_urgent=True)
         await self._purging.purge(key)

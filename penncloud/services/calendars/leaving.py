@@ -30,6 +30,7 @@ from penncloud.services.calendars.view import (
     AUTHOR,
     COLOR,
     COMPONENTS,
+    LINK,
     ORGANIZER,
     SOURCE,
     BusyTimes,
@@ -37,6 +38,7 @@ from penncloud.services.calendars.view import (
 )
 from penncloud.services.collections.collections import (
     DEFAULT,
+    MAX_COLLECTIONS,
     BadCollection,
     Delete,
     NoSuchCollection,
@@ -93,6 +95,31 @@ async def _subscription_lines(views: list[CalendarView[Manage]]) -> AsyncIterato
     """List subscriptions for an export. URL passwords are omitted, since administrators can export too."""
     for each in filter(None, map(subscription_of, views)):
         yield f"{each.title}: {re.sub('://[^/]*@', '://', each.url, count=1)}\n".encode()
+
+
+async def check_transfer(calendars: Calendars, owner: str, heir: str) -> None:
+    """Raise BadCollection if an owner's data would appear in a calendar that the heir shares."""
+    own, of_heir = await calendars.owned_by(owner), await calendars.owned_by(heir)
+    has_birthdays = any(each.has_birthdays for each in own)
+    lacks_room = len(of_heir) + len(await _with_own_objects(calendars, owner)) > MAX_COLLECTIONS
+    for view in of_heir:
+        gets_birthdays = has_birthdays and view.has_birthdays
+        gets_events = lacks_room and view.collection.name == DEFAULT
+        if gets_birthdays or gets_events:
+            await _check_not_shared(calendars, view, owner)
+
+
+async def _check_not_shared(calendars: Calendars, target: CalendarView[Manage], owner: str) -> None:
+    if LINK in target.collection.properties or await calendars.grants_of(target.collection):
+        raise BadCollection(
+            tr(
+                "Data of {name} would appear in the calendar “{title}” of {heir}, which is shared or"
+                " published. End its shares and its link, or choose another new owner.",
+                name=owner,
+                title=target.shown_title,
+                heir=target.owner,
+            )
+        )
 
 
 async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str) -> None:
@@ -205,4 +232,6 @@ async def _inherited(
     try:
         return await calendars.as_owner(heir, name)
     except NoSuchCollection:
-        return await calendars.as_owner(heir)
+        default = await calendars.as_owner(heir)
+    await _check_not_shared(calendars, default, old.owner)
+    return default

@@ -32,10 +32,17 @@ class ChatConsequences:
         channel = await self._of_groups.find(action.name)
         if channel is None:
             return
-        if action.verb == "delete":
+        if action.heir:
             text = tr(
-                "The channel of {name} is always deleted, with all its messages.", name=action.name
+                "#{channel} becomes a private channel of {heir}, with all its messages. The other members"
+                " of {name} lose access to it.",
+                channel=channel.name,
+                heir=action.heir,
+                name=action.name,
             )
+            yield Consequence("loss", "channel", channel.name, text)
+        elif action.verb == "delete":
+            text = tr("The channel of {name} is deleted, with all its messages.", name=action.name)
             yield Consequence("loss", "channel", channel.name, text)
         for user in action.members:
             text = tr("{user} loses access to #{channel}.", user=user, channel=channel.name)

@@ -254,7 +254,15 @@ class ChatFeature(Feature):
         return [each async for each in found]
 
     def inheritance(self) -> Inheritance:
-        return Inheritance()  # The messages stay.
+        return (
+            Inheritance()
+        )  # A user's messages stay, and the preview tells about a group's channel.
+
+    async def check_transfer(self, owner: str, heir: str) -> int:
+        return 0  # Files in a channel count for their uploaders.
+
+    async def hand_over(self, owner: str, heir: str) -> None:
+        await self.of_groups.hand_over(owner, heir)
 
     async def delete(self, owner: str) -> None:
         await self._trash.forget_group(owner)
@@ -267,9 +275,11 @@ class ChatFeature(Feature):
         await self._indexer.request(self.lists.all_ever(owner))
         await super().delete(owner)
 
+    async def empty_trash(self, key: str) -> None:
+        await self._trash.purge(key)
+
     async def purge(self, key: str, *, is_urgent: bool) -> None:
         if is_urgent:
-            await self._trash.purge(key)
             if await self._common.jobs.find(CHANNEL_DELETION, key):
                 await self._common.job_runner.run_now(CHANNEL_DELETION, key)
             await self.attachments.blobs.collect_now(channel_row(self._table, key))

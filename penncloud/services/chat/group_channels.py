@@ -1,4 +1,4 @@
-"""The channel of a group: creating it, listing it for the members, and deleting it with the group.
+"""The channel of a group: creating it, listing it for the members, and transferring or deleting it.
 
 Access follows from the cell of the group. So nothing is written when the channel is switched off: the
 messages and the members' read positions stay, and are not shown.
@@ -11,10 +11,12 @@ from itertools import count
 from typing import Final
 
 from attrs import frozen
+from msgspec.structs import replace
 
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import MARK
 from penncloud.services.base.rights import SYSTEM
-from penncloud.services.chat.access import find_access
+from penncloud.services.chat.access import find_access, open_channel
 from penncloud.services.chat.channels.channels import Channels
 from penncloud.services.chat.channels.lists import Lists
 from penncloud.services.chat.deletion import ChannelDeletion
@@ -22,12 +24,15 @@ from penncloud.services.chat.model import (
     BY_GROUP,
     CHANNEL_ROWS,
     DIRECTORY,
+    INFO,
     MESSAGES,
+    REMOVALS,
     BadChannel,
     Channel,
     ChannelNameTaken,
     channel_row,
 )
+from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.groups import find_group, group_members
 from penncloud.services.identity.rows import Group
 from penncloud.store.table import Table
@@ -79,6 +84,35 @@ class GroupChannels:
                 await self._list(user, channel)
             else:
                 await self._lists.remove_if_listed(user, channel.id)
+
+    async def hand_over(self, group: str, heir: str) -> None:
+        """Turn a deleted group's channel into a private channel of the new owner, or of its members."""
+        channel = await self.find(group)
+        if channel is None:
+            return
+        members: tuple[str, ...] = (heir,)
+        managers = members
+        if receiver := await find_group(self._table, heir):
+            members, managers = receiver.members, receiver.managers
+        await self._detach(channel.id, managers)
+        access = await open_channel(self._table, SYSTEM, channel.id)
+        for user in members:
+            with suppress(
+                BadChannel, NoSuchAccount
+            ):  # The user is in too many channels, or deleted.
+                await self._channels.add(access, [user])
+        for user in await group_members(self._table, group):
+            if user not in members:
+                await self._channels.drop_member(access.channel, user)
+        await self._channels.release(BY_GROUP[group], channel.id)
+
+    @retry_on_conflict
+    async def _detach(self, channel_id: str, managers: tuple[str, ...]) -> None:
+        row = channel_row(self._table, channel_id)
+        info = await row.read(INFO)
+        if info.value is not None and info.value.group:
+            detached = replace(info.value, group="", managers=managers)
+            await row.mutate([*info.replace(detached), REMOVALS.add(1)])
 
     async def _ensure_channel(self, group: Group) -> Channel:
         """Return a group's channel, creating it under the group's name or, if taken, NAME-2 and so on."""

@@ -155,9 +155,10 @@ class ContactsFeature(Feature):
                     target = keys.get(key, keys[DEFAULT])
                 await add_missing(target, _puts(book), Ledger(), ignores_quota=True)
 
+    async def empty_trash(self, key: str) -> None:
+        await self.books.collections.empty_trash(key)
+
     async def purge(self, key: str, *, is_urgent: bool) -> None:
-        if is_urgent:
-            await self.books.collections.empty_trash(key)
         await self.books.collections.clean_up(key)
         await expire_undo(self._table, key, math.inf)
         if await self._jobs.find(BIRTHDAYS, key):

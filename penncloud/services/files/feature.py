@@ -35,6 +35,10 @@ from penncloud.services.files.home.addresses import HEIR_ROW, add_heir, address_
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance, legacy
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
+from penncloud.services.files.lifecycle.earlier_transfers import (
+    EARLIER_TRANSFERS,
+    end_exposing_links,
+)
 from penncloud.services.files.lifecycle.export import export_files
 from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore
 from penncloud.services.files.link_administration import FileLinks
@@ -133,6 +137,7 @@ class FilesFeature(Feature):
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {
             CLEANUP: self._clean_up,
+            EARLIER_TRANSFERS: partial(end_exposing_links, self._trees),
             INDEXING: self._index,
             PASSING_ON: self._audience_folders.run,
             SAVING: self.documents.look_after,

@@ -209,9 +209,10 @@ class FormsFeature(Feature):
         await LINK_ROW.open(self._table).delete_all(LINKS.starting_with(f"{owner} "))
         await super().delete(owner)
 
+    async def empty_trash(self, key: str) -> None:
+        await self._trash.purge(key)
+
     async def purge(self, key: str, *, is_urgent: bool) -> None:
-        if is_urgent:
-            await self._trash.purge(key)
         await self._upkeep.clean(key)
 
     async def further_purge_keys(self) -> list[str]:

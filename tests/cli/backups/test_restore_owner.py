@@ -87,6 +87,13 @@ class WholeOwnerTests(ChatCase):
         self.release("lab")
         self.create_lab(*members)
 
+    def test_nothing_is_restored_into_an_account_that_waits_to_be_erased(self):
+        restore = self.back_up()
+        self.do(self.cloud.deletions.start("anna", actor="admin"))
+        with contextlib.redirect_stderr(io.StringIO()) as errors:
+            restore("--user=anna", code=1)
+        self.assertIn("user delete anna --cancel", errors.getvalue())
+
     def test_the_next_owner_of_a_name_gets_nothing_without_the_option(self):
         self.create_lab("berta")
         self.say("Secret", "berta", channel="lab")

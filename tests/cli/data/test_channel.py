@@ -49,6 +49,7 @@ class ChannelTests(CommandCase):
         self.assertEqual(json.loads(self.channel("trash", "--json")), {"channels": []})
         self.assertRaises(CannotRestore, self.channel, "restore", "hiring")
         self.channel("delete", "hiring", "--yes")
+        self.successResultOf(self.world.cloud.chat.empty_trash(shown["channel"]["id"]))
         self.successResultOf(self.world.cloud.chat.purge(shown["channel"]["id"], is_urgent=True))
         left = self.successResultOf(self.world.table.scan(CHANNEL_ROWS.row(shown["channel"]["id"])))
         self.assertFalse(left.cells)

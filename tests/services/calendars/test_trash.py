@@ -402,6 +402,7 @@ class BackupTests(TrashCase):
         await self.add("moved")
         changed = await self.add("changed", "LOCATION:New")
         await self.delete_work()
+        await self.feature.empty_trash("ada")
         await self.feature.purge("ada", is_urgent=True)
         await self.calendars.create("ada", "Other", name="work")
         await self.sent()

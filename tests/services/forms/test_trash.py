@@ -79,6 +79,7 @@ class TrashTests(FormsCase):
     def test_each_end_leaves_nothing(self):
         def purge():
             for key in self.do(self.feature.further_purge_keys()):
+                self.do(self.feature.empty_trash(key))
                 self.do(self.feature.purge(key, is_urgent=True))
 
         for end in (

@@ -110,6 +110,12 @@ async def _check_owner(cloud: Common, saved: Common, owner: str) -> None:
             f"the cloud has no user or group {owner}; create it first, after `penncloud user release`"
             " if it was deleted, and then restore with --into-new-owner"
         )
+    if (present := await find_owner(cloud.table, owner)) and present.is_leaving:
+        # The restored data would be erased with the rest.
+        raise NoSuchAccount(
+            f"{owner} has been deleted. Undo that with `penncloud user delete {owner} --cancel`; or erase,"
+            " release and create the name, and then restore with --into-new-owner"
+        )
 
 
 async def _check_same_person(cloud: Common, saved: Common, owner: str) -> None:
