@@ -16,7 +16,6 @@ from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import LoopingCall
 from twisted.logger import Logger
 
-from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster, Role, Smtp
 from penncloud.platform.connections.floating_ports import FloatingPorts
 from penncloud.platform.connections.listening import PortTaken, listen, port_of
@@ -82,11 +81,13 @@ class SmtpNode:
         *,
         directory: ServerDirectory | None = None,
         waits_for_port: bool = False,
+        may_be_private: bool = True,
     ) -> None:
         """Create the server.
 
         directory: the directory in which it registers as a server of its own, if any.
         waits_for_port: start although another process uses the port, and take it over when it is free.
+        may_be_private: False if the configuration of the web servers shows that others can reach the cloud.
         """
         self._environment = environment
         self._cluster = cluster
@@ -95,6 +96,7 @@ class SmtpNode:
         config = self._with_hostname(role)
         self._dns = DnsClient(configured_resolver(environment.reactor, config.resolver))
         self.cloud = cloud = Cloud(table, environment, cluster, role)
+        cloud.authenticator.is_private &= may_be_private
         mail = cloud.mail
         local_delivery, outbox = mail.delivery, mail.outbox
         rspamd = Rspamd(environment, config.rspamd, config.rspamd_controller)
@@ -113,7 +115,7 @@ class SmtpNode:
             virus_scanner=cloud.virus_scanner,
             old_server=self._old_server,
             reports=mail.report_intake(self._dns, config.hostname),
-            is_private=is_loopback(role.host),
+            is_private=cloud.authenticator.is_private,
         )
         self._server = SmtpServer(environment, inbound, registry, config, cluster.max_message_bytes)
         self._submission = SubmissionService(
@@ -132,6 +134,7 @@ class SmtpNode:
             queue=mail.queue,
             bodies=mail.bodies,
             outbox=outbox,
+            delayed=mail.delayed,
             signer=Signer(
                 environment, [mail.dkim_keys(self._dns, each) for each in cluster.domains]
             ),

@@ -44,6 +44,7 @@ from penncloud.services.mail.queue.items import (
     Queue,
     Recipient,
 )
+from penncloud.services.mail.sending.delayed import DelayedMail
 from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.services.mail.storage.bodies import Bodies, NoSuchMessage
 from penncloud.services.mail.trace.recorder import Traced
@@ -92,6 +93,7 @@ class QueueRunner:
     _queue: Queue
     _bodies: Bodies
     _outbox: Outbox
+    _delayed: DelayedMail
     _signer: Signer
     _relay: Relay
     _notifier: StatusNotifier
@@ -231,7 +233,7 @@ class QueueRunner:
                 if claimed.item.domain or claimed.item.is_deleted:
                     await self._send(claimed, lease)
                 else:
-                    await lease.run_last(lambda: self._outbox.process(claimed))
+                    await lease.run_last(lambda: self._delayed.process(self._outbox, claimed))
         finally:
             lease.stop()
 
@@ -245,7 +247,7 @@ class QueueRunner:
         timeline = await self._retention.timeline()
         replies = await self._attempt(claimed, item, is_stored=head is not None)
         now = self._environment.now()
-        age_s = timeline.age_s(item.created)
+        age_s = timeline.age_s(item.released or item.created)
         failed: list[Recipient] = []
         delayed: list[Recipient] = []
         for recipient in item.recipients:

@@ -134,6 +134,7 @@ class RunnerCase(TestCase):
             queue,
             world.bodies,
             world.outbox_of(queue),
+            world.mail.delayed,
             Signer(world.environment, [self.keys]),
             used,
             StatusNotifier(world.environment, world.local_delivery, world.outbox, "mx.penncloud"),

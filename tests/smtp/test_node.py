@@ -48,6 +48,7 @@ class NodeTests(TestCase):
         port: int,
         waits_for_port: bool = False,
         acme_names: Sequence[str] = (),
+        may_be_private: bool = True,
         **keys: Any,
     ) -> SmtpNode:
         role = Smtp(
@@ -70,6 +71,7 @@ class NodeTests(TestCase):
             CollectorRegistry(),
             directory=MemoryDirectory(),
             waits_for_port=waits_for_port,
+            may_be_private=may_be_private,
         )
 
     async def tearDown(self) -> None:  # type: ignore[override]
@@ -87,6 +89,19 @@ class NodeTests(TestCase):
         await deferToThread(send)
         ((received,), _) = await self.world.local_delivery.mailbox("bob").page("inbox")
         self.assertEqual(received.entry.subject, "in")
+
+    async def test_mail_from_this_machine_is_checked_unless_the_cloud_is_private(self) -> None:
+        def send() -> None:
+            with smtplib.SMTP("127.0.0.1", self.node.port, timeout=PATIENCE_S) as client:
+                client.sendmail("x@y.org", ["bob@penncloud"], "From: alice@penncloud\r\n\r\nx\r\n")
+
+        await deferToThread(send)
+        await self.node.stop()
+        self.node = self.make(0, may_be_private=False)
+        await self.node.start()
+        await deferToThread(send)
+        for folder in ("inbox", "junk"):
+            self.assertEqual(len((await self.world.mail.mailbox("bob").page(folder))[0]), 1)
 
     async def test_report_without_proof_is_refused_with_the_reason(self) -> None:
         def send() -> None:

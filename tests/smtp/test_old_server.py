@@ -68,7 +68,7 @@ class OldServerCase(ForwardingCase):
     async def passed_on(self):
         """Send the queue, and return the messages for the old server by their recipients."""
         world, self.old.messages = self.world, {}
-        parts = world.environment, world.queue, world.bodies, world.outbox
+        parts = world.environment, world.queue, world.bodies, world.outbox, world.mail.delayed
         signer, notifier = Signer(world.environment, [self.keys]), self.delivery.notifier
         retention = world.cloud.jobs.retention
         runner = QueueRunner(

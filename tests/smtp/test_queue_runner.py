@@ -274,6 +274,18 @@ class AdministratorTests(RunnerCase):
         self.relay.replies.clear()
         return item.id
 
+    async def test_released_message_gets_the_whole_time_for_attempts(self) -> None:
+        self.runner()
+        item_id = await self.delayed()
+        await self.world.queue.hold(item_id)
+        self.pass_time(10 * 86400, 3600)
+        self.relay.replies["b@x.org"] = LATER
+        await self.world.queue.release(item_id)
+        self.pass_time(1)
+        self.assertEqual((await self.world.queue.has(item_id), self.inbox()), (True, []))
+        self.pass_time(5 * 86400, 3600)
+        self.assertFalse(await self.world.queue.has(item_id))
+
     async def test_held_message_is_not_sent_and_does_not_expire(self) -> None:
         """Another server respects the hold, too. A released message is tried at least once."""
         runner = self.runner()

@@ -74,6 +74,7 @@ from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.results import MAIL, MailResults
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.sending.calendar_mail import CalendarMail
+from penncloud.services.mail.sending.delayed import DelayedMail
 from penncloud.services.mail.sending.drafts import Drafts
 from penncloud.services.mail.sending.notices import Notices
 from penncloud.services.mail.sending.outbox import Outbox
@@ -176,6 +177,7 @@ class MailFeature(Feature):
         )
         self.calendar_mail = CalendarMail(environment, self.addresses, self.outbox)
         self.drafts = Drafts(common.quotas, cluster.max_message_bytes)
+        self.delayed = DelayedMail(common, self.mailbox, self.queue, self.outbox, self.notices)
         self.scheduling = Scheduling(
             common=common,
             mailbox=self.mailbox,
@@ -294,6 +296,8 @@ class MailFeature(Feature):
         return found
 
     async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
+        if PENDING_WORK_KEY not in kept:
+            await self.delayed.revoke(user)
         mailbox = self.mailbox(user)
         if not await mailbox.row.is_in_use():
             return {}

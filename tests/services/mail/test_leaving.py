@@ -342,10 +342,11 @@ class InterruptionTests(LeavingCase):
 
 
 class QueuedMailTests(RunnerCase):
-    """Alice has sent a message that waits for the time in which she can undo that."""
+    """Alice has sent a message that waits in the queue, or for the time in which she can undo that."""
 
-    async def send_then_leave(self, owner, heir, *recipients):
-        await self.world.outbox.send("t", evolve(self.world.submission(*recipients), delay_s=10.0))
+    async def send_then_leave(self, owner, heir, *recipients, delay_s=10.0):
+        submission = evolve(self.world.submission(*recipients), delay_s=delay_s)
+        await self.world.outbox.send("t", submission)
         await lock(self.world, owner, heir)
         await leave(self.world.mail, owner, heir)
         await self.world.accounts.delete(owner)
@@ -358,13 +359,13 @@ class QueuedMailTests(RunnerCase):
 
     async def test_it_is_sent_after_she_has_left(self):
         self.refuse("x@x.org")
-        await self.send_then_leave("alice", "", "x@x.org", "y@y.org")
+        await self.send_then_leave("alice", "", "x@x.org", "y@y.org", delay_s=0.0)
         self.assertEqual(len(self.relay.attempts), 2)
         self.assertEqual(self.world.rows(b"mail/") + self.world.rows(b"message/"), [])
 
     async def test_her_heir_gets_the_bounce(self):
         self.refuse("x@x.org")
-        await self.send_then_leave("alice", "carol", "x@x.org")
+        await self.send_then_leave("alice", "carol", "x@x.org", delay_s=0.0)
         self.assertEqual(self.world.rows(b"mail/"), [b"mail/carol"])
         [bounce] = self.inbox("carol")
         self.assertIn(b"No such user", self.raw(bounce))

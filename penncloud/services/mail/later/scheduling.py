@@ -48,6 +48,7 @@ from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage, Ope
 from penncloud.services.mail.mailbox.row import LATER, MAX_AHEAD_S, waiting_folders
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.headers import select_fields
+from penncloud.services.mail.sending.delayed import DISABLED, REVOKED
 from penncloud.services.mail.sending.drafts import AlreadySent, Drafts
 from penncloud.services.mail.sending.notices import Notices
 from penncloud.services.mail.sending.outbox import Outbox, Submission, sent_mark
@@ -60,8 +61,6 @@ MAX_SCHEDULED: Final = 200
 # The outbox remembers a token for two days. After this time, a repetition might send a second message.
 _CLAIM_S: Final = 86_400.0
 _REVOCATION_PAUSE_S: Final = 30.0
-_REVOKED: Final = tr("your password was reset, or other access to your account was revoked")
-_DISABLED: Final = tr("your account was disabled")
 _RESTORED: Final = tr(
     "the cloud was restored from a backup. You may have sent or canceled the message before that"
 )
@@ -159,7 +158,7 @@ class Scheduling:
         try:
             await account_for(self._common.table, user, requester)
         except AccessChanged:  # The revocation may have missed the plan.
-            await self._end(mailbox, entry.id, _REVOKED)
+            await self._end(mailbox, entry.id, REVOKED)
             raise
         finally:
             await self._common.jobs.schedule(LATER, user)
@@ -212,10 +211,10 @@ class Scheduling:
 
     async def revoke(self, user: str) -> int:
         """Return all scheduled messages of a user to Drafts. Return their number."""
-        return await self._end_all(user, _REVOKED)
+        return await self._end_all(user, REVOKED)
 
     async def follow_disabling(self, user: str) -> None:
-        await self._end_all(user, _DISABLED)
+        await self._end_all(user, DISABLED)
 
     async def count(self, user: str) -> int:
         """Return the number of a user's messages that wait to be sent."""
@@ -318,9 +317,9 @@ class Scheduling:
                     await self._tell(user, message.entry, plan)
                 await self._to_drafts(mailbox, message)
             elif account.disabled or account.has_lapsed(now):
-                return await self._fail(mailbox, message, _DISABLED)
+                return await self._fail(mailbox, message, DISABLED)
             elif plan.revocation != await revocation_id(self._common.table, user):
-                return await self._fail(mailbox, message, _REVOKED)
+                return await self._fail(mailbox, message, REVOKED)
             elif plan.claimed is not None and plan.claimed < now - _CLAIM_S:
                 return await self._fail(mailbox, message, _UNCONFIRMED)
             elif (kept := await _if_kept(mailbox, message)) is not None:

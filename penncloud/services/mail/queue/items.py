@@ -134,6 +134,8 @@ class Item(Stored, frozen=True):
     ticket: str | msgspec.UnsetType = msgspec.UNSET
     # All recipients get it through the SMTP server of the user's account at `sender`. `domain` is its domain.
     is_from_other_account: bool | msgspec.UnsetType = msgspec.UNSET
+    # Unix time at which it was last taken off hold. The time until it expires begins again then.
+    released: float | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def lane(self) -> str:
@@ -401,7 +403,8 @@ class Queue:
         def change(item: Item) -> Item:
             if not item.is_held:
                 raise NotChanged(tr("the message is not on hold"))
-            return replace(item, is_held=False, due=self._environment.now())
+            now = self._environment.now()
+            return replace(item, is_held=False, due=now, released=now)
 
         return await self._change_idle(item_id, change)
 

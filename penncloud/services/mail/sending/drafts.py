@@ -17,13 +17,14 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit
 from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.identity.quotas import Quotas
+from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import DRAFT, SEEN, Revision
 from penncloud.services.mail.mailbox.editor import StoredVersion
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.message.compose import address_field
 from penncloud.services.mail.message.summary import Summary
-from penncloud.services.mail.queue.items import LeaseLost
+from penncloud.services.mail.queue.items import Item, LeaseLost
 from penncloud.services.mail.sending.outbox import Outbox, TooLarge
 
 _MESSAGE_ID: Final = re.compile(rb"(?<=\r\nMessage-ID: )[^\r\n]*")
@@ -56,16 +57,8 @@ class Drafts:
         ReplacedMeanwhile, Unavailable; then the previous version still exists.
         """
         async with mailbox.storing(self.limited(mailbox.name, content)) as new_entry:
-            return await mailbox.editor.replace(
-                DRAFTS,
-                evolve(
-                    new_entry,
-                    summary=_in_thread(new_entry.summary),
-                    flags=frozenset({DRAFT, SEEN}),
-                    revision=revision,
-                ),
-                expected=expected,
-            )
+            draft = evolve(_as_draft(new_entry), revision=revision)
+            return await mailbox.editor.replace(DRAFTS, draft, expected=expected)
 
     async def limited(self, user: str, content: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
         """Yield a message's content, enforcing size limit and quota. Raises TooLarge, QuotaExceeded."""
@@ -89,16 +82,24 @@ class Drafts:
         claimed = await outbox.claim_unsent(user, token)
         if claimed is None:
             raise AlreadySent
-        item = claimed.item
-        bcc = address_field("Bcc", parse_address_list(item.bcc)) + b"\r\n" if item.bcc else b""
-        content = mailbox.bodies.read(item.message_id)
-        uid = await self.save(mailbox, _with_fields(content, message_id.encode(), bcc))
+        uid = await self.save(mailbox, _draft_content(mailbox, claimed.item, message_id))
         try:
-            await outbox.cancel(claimed)
+            await outbox.cancel(claimed, "Sending was undone")
         except LeaseLost as error:
             await mailbox.editor.delete(DRAFTS, [uid])
             raise AlreadySent from error
         return uid
+
+
+async def save_unsent(mailbox: Mailbox[Edit], item: Item, message_id: str) -> str:
+    """Save a submission as the draft with this Message-ID, even above the quota. Return its subject."""
+    async with mailbox.storing(_draft_content(mailbox, item, message_id)) as new_entry:
+        await mailbox.editor.replace(DRAFTS, _as_draft(new_entry))
+    return new_entry.summary.subject
+
+
+def _as_draft(entry: NewEntry) -> NewEntry:
+    return evolve(entry, summary=_in_thread(entry.summary), flags=frozenset({DRAFT, SEEN}))
 
 
 def _in_thread(draft: Summary) -> Summary:
@@ -107,11 +108,13 @@ def _in_thread(draft: Summary) -> Summary:
     return evolve(draft, in_reply_to=draft.in_reply_to or forwarded)
 
 
-async def _with_fields(
-    content: AsyncIterator[bytes], message_id: bytes, bcc: bytes
+async def _draft_content(
+    mailbox: Mailbox[Edit], item: Item, message_id: str
 ) -> AsyncIterator[bytes]:
-    """Yield a message from `compose` with a new `Message-ID` and the `Bcc` header."""
+    """Yield a submitted message from `compose` with a new `Message-ID` and the `Bcc` header."""
+    bcc = address_field("Bcc", parse_address_list(item.bcc)) + b"\r\n" if item.bcc else b""
+    content = mailbox.bodies.read(item.message_id)
     first = await anext(content)  # Pieces are larger than the header section.
-    yield bcc + _MESSAGE_ID.sub(lambda _: message_id, first, count=1)
+    yield bcc + _MESSAGE_ID.sub(lambda _: message_id.encode(), first, count=1)
     async for piece in content:
         yield piece

@@ -9,7 +9,8 @@ The message is accepted with step 2. If this server fails afterwards, another on
 when its lease has expired; each part of step 3 can be repeated. If step 2 comes so late that the body has
 been deleted as garbage, it fails and the user has to send the message again (see `bodies`).
 
-For messages that can be undone, mail servers do step 3 after a delay, and `Drafts.undo_send` cancels it.
+For messages that can be undone, mail servers do step 3 after a delay (see `delayed`), and `Drafts.undo_send`
+cancels it.
 """
 
 from __future__ import annotations
@@ -326,16 +327,22 @@ class Outbox:
         """Take the lease on a delayed message, so that it is not sent. Return None if it is too late."""
         return await self._queue.claim_unsent(submission_id(user, token))
 
-    async def cancel(self, claimed: Claimed) -> None:
-        """Delete a message claimed with `claim_unsent`. Raises LeaseLost if another server has sent it."""
+    async def has_begun(self, item: Item) -> bool:
+        """Return whether `process` has begun with a submission that keeps a copy."""
+        delivered = self._local_delivery.mailbox(item.user).additions.delivered
+        return await delivered.find(_sent_token(item.id)) is not None
+
+    async def cancel(self, claimed: Claimed, detail: str) -> None:
+        """Delete a claimed submission, with a `detail` for the mail log. Raises LeaseLost."""
         item = claimed.item
         traced = await self.trace.identify(item.message_id, item.sender)
         # Before the last reference to the queue is gone, because this server may fail at any time.
         await self._bodies.collect_later(item.message_id)
         await self._queue.finish(claimed)
-        self.trace.record_queued("canceled", traced, item, "Sending was undone")
+        self.trace.record_queued("canceled", traced, item, detail)
         limits = SendingLimits(self._local_delivery.mailbox(item.user))
-        await limits.count_recipients(-len(item.recipients), self.max_recipients_per_day)
+        with suppress(MailboxClosed):
+            await limits.count_recipients(-len(item.recipients), self.max_recipients_per_day)
 
     async def send_notice(
         self,
