@@ -142,7 +142,7 @@ class PostTests(ListCase):
             )
             self.assertTrue(raw.endswith(b"\r\n\r\n" + body))
 
-    async def test_doubtful_posts_are_held_and_their_senders_get_no_mail(self):
+    async def test_doubtful_posts_are_held_and_only_verified_senders_get_mail(self):
         await self.receive("team", message=post("eve@y.org"), sender="eve@y.org")
         await self.receive("team", message=post(KIM), sender=KIM, client=STRANGER)
         await self.receive("team", message=signed(post(to="bob")), client=STRANGER)
@@ -153,7 +153,36 @@ class PostTests(ListCase):
         self.assertIn("junk", await self.refusal("team", message=post(), client=STRANGER))
         self.assertEqual((await self.copies(), await self.counts("bob")), ({}, [0]))
         await self.world.run_jobs(15 * DAY_S)
-        self.assertEqual((await self.held(), self.world.rows(b"message/")), ([], []))
+        self.assertEqual(await self.held(), [])
+        self.assertEqual(await self.recipients(), [ANN, "eve@y.org"])  # They are verified.
+        await self.world.run_jobs(31 * DAY_S)
+        [reminder] = self.inbox("alice")  # of the notifications that she has missed
+        self.assertEqual(self.world.rows(b"message/"), [f"message/{reminder.entry.id}".encode()])
+
+    async def test_expired_post_goes_to_the_trash_of_the_managers_who_are_told(self):
+        await self.receive("team", message=post(KIM, "lost?"), sender=KIM, client=STRANGER)
+        await self.world.run_jobs(15 * DAY_S)
+        self.assertEqual(await self.counts("alice", "bob", folder="trash"), [1, 0])
+        [notification] = (await self.world.cloud.notifications.news("alice")).notifications
+        self.assertIn("lost?", notification.text)
+        self.assertEqual(await self.sent(), [])  # The sender may be forged.
+
+    async def test_author_is_told_of_a_discarded_post(self):
+        await self.write("carol")
+        await self.distribute()
+        [held] = (await self.list.overview()).held
+        await self.list.decide(held.id, is_approved=False)
+        await self.distribute()
+        subjects = [each.entry.subject for each in self.inbox("carol")]
+        self.assertIn("Your post to team was not sent", subjects)
+        self.assertEqual(await self.counts("alice", folder="trash"), [0])
+
+    async def test_author_is_told_of_a_post_that_expires_while_the_list_is_off(self):
+        await self.receive("team", message=post())
+        await self.world.cloud.groups.update("team", is_list=False)
+        await self.world.run_jobs(15 * DAY_S)
+        self.assertEqual(await self.recipients(), [ANN])
+        self.assertEqual(await self.counts("alice", folder="trash"), [1])
 
     async def test_signed_mail_with_added_fields_is_held(self):
         private = b"Cc: team@penncloud\r\n" + signed(post(to="bob"))
@@ -215,6 +244,7 @@ class PostTests(ListCase):
         [held] = (await other.overview()).held
         await other.decide(held.id, is_approved=False)
         await self.distribute("other")
+        self.assertEqual(await self.recipients(), ["eve@y.org"])
         await self.world.bodies.collect_later(held.id)
         await self.world.mail.garbage_collector.collect_all()
         await self.list.decide(held.id, is_approved=True)

@@ -41,6 +41,7 @@ from penncloud.services.mail.lists.rows import (
     Post,
 )
 from penncloud.services.mail.lists.subscriptions import Subscriptions
+from penncloud.services.mail.lists.unsent_posts import hand_to_moderators, tell_author
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import SEEN
 from penncloud.services.mail.mailbox.references import mailbox_reference
@@ -101,7 +102,8 @@ class Distribution:
                 times.append(now)
             except Exception as error:  # noqa: BLE001 - raised after the other posts have had their turn
                 failures.append(error)
-                if now > _expiry(each.value) and not isinstance(error, Unavailable):
+                can_expire = each.value.stage != "done" and not isinstance(error, Unavailable)
+                if can_expire and now > await self._expiry(each.value):
                     await self._give_up(each)
         if await self._answer_requests():
             times.append(now)
@@ -144,8 +146,9 @@ class Distribution:
             told = replace(post, is_announced=True, managers_digest=digest)
             await self._row.mutate(stored.replace(told))
         elif post.stage == "held" or not self._list.group.is_list:
-            if now < _expiry(post):
-                return min(_expiry(post), now + _DAY_S)  # The managers may change.
+            expiry = await self._expiry(post)
+            if now < expiry:
+                return min(expiry, now + _DAY_S)  # The managers may change.
             await self._give_up(stored)
         elif not post.copy:
             await self._roster.follow_group()
@@ -160,18 +163,28 @@ class Distribution:
                 await self._bodies.collect_later(post.copy)
         return now
 
+    async def _expiry(self, post: Post) -> float:
+        timeline = await self._list.common.jobs.retention.timeline()
+        return timeline.end(post.time, WAITING_DAYS * _DAY_S)
+
     async def _give_up(self, stored: _Stored) -> None:
-        await self._row.mutate(stored.replace(replace(stored.value, stage="done")))
+        expired = replace(stored.value, stage="done", has_expired=True)
+        await self._row.mutate(stored.replace(expired))
 
     async def _record(self, event: Event, post: Post, detail: str) -> None:
         trace = self._delivery.trace
         trace.record(event, await trace.identify(post.id, ""), self._list.address(), detail)
 
     async def _delete(self, stored: _Stored) -> None:
-        if not stored.value.copy:
-            await self._record("discarded", stored.value, "Rejected by a manager, or expired")
-        await release_bodies(self._delivery, self._list.reference, stored.value)
-        if stored.value.reason:  # It was held, so the managers have notifications about it.
+        post = stored.value
+        if post.has_expired:
+            await hand_to_moderators(self._list, self._delivery, post)
+        if post.has_expired or not post.copy:
+            await tell_author(self._list, post)
+            detail = "Not sent in time" if post.has_expired else "Discarded by a manager"
+            await self._record("discarded", post, detail)
+        await release_bodies(self._delivery, self._list.reference, post)
+        if post.reason:  # It was held, so the managers have notifications about it.
             for user in await self._list.moderators():
                 await self._list.common.notifications.purge(user)
         await self._row.mutate(stored.replace(None))
@@ -297,10 +310,6 @@ class Distribution:
     async def _share(self, message_id: str, reference: str) -> None:
         if not await self._bodies.share(message_id, self._list.reference, reference):
             raise MessageExpired
-
-
-def _expiry(post: Post) -> float:
-    return post.time + WAITING_DAYS * _DAY_S
 
 
 async def release_bodies(delivery: LocalDelivery, reference: str, post: Post) -> None:

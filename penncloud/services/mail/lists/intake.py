@@ -1,7 +1,7 @@
 """Receives the mail for a mailing list: posts, subscribe and unsubscribe requests, and bounces.
 
 A post is stored for the job, or held for the managers. Its sender may be forged, so a refusal is a reply in
-SMTP, and never a mail.
+SMTP, and never a mail. Only a proven author is told later that a post was not sent.
 
 Anybody can write any address into From. `Origin.author` is the author as far as a login or the checks of the
 sender prove it. An unproven request only causes a mail that asks for confirmation.
@@ -248,6 +248,12 @@ class Intake(ListReceiver):
         author = comparable(entry.author or _from_address(entry))
         return [(PER_AUTHOR, f"{mailing_list.name} {author}"), (PER_LIST, mailing_list.name)]
 
+    def _verified_author(self, entry: NewEntry, origin: Origin, reason: HoldReason | None) -> str:
+        """Return the proven address of a person at another server who has written a post, or ""."""
+        if origin.is_submitted or reason == "junk" or _is_from_program(entry):
+            return ""
+        return self._address_of(origin.author)
+
     def _address_of(self, author: Author) -> str:
         return f"{author.user}@{self._delivery.domain}" if author.user else author.address
 
@@ -319,6 +325,7 @@ class Intake(ListReceiver):
             time=self._common.environment.now(),
             reason=reason,
             own_author=self._address_of(origin.author) if origin.is_submitted else "",
+            verified_author=self._verified_author(entry, origin, reason),
         )
         # The guard fails if another post was stored since the checks above.
         conditions = [*guard.replace(True), tombstone.if_unchanged()]

@@ -51,6 +51,13 @@ class NoSuchSubscriber(PennCloudError):
         super().__init__(tr("{address} is not on the list", address=address[:100]))
 
 
+class PrefixTooLong(PennCloudError):
+    def __init__(self) -> None:
+        super().__init__(
+            tr("a subject prefix can have at most {limit} characters", limit=MAX_PREFIX_CHARS)
+        )
+
+
 class ListSubscriber(msgspec.Struct, frozen=True):
     """An address of a mailing list. Only `active` ones get posts. A `member` belongs to the group."""
 
@@ -119,8 +126,10 @@ class ManagedList:
         subject_prefix: str | None,
         base: Base = NO_BASE,
     ) -> None:
-        """Change the settings that are not None. Raises EditConflict."""
-        prefix = subject_prefix and clean_text(subject_prefix)[:MAX_PREFIX_CHARS].strip()
+        """Change the settings that are not None. Raises EditConflict, PrefixTooLong."""
+        prefix = subject_prefix and clean_text(subject_prefix).strip()
+        if prefix and len(prefix) > MAX_PREFIX_CHARS:
+            raise PrefixTooLong
 
         def change(stored: ListSettings | None) -> ListSettings:
             old = stored or ListSettings()
@@ -186,6 +195,11 @@ class ManagedList:
             raise NotAllowed(tr("{address} has left, and has to subscribe again", address=address))
         await roster.resume(address)
         await self._record(f"resume {address} in list")
+
+    async def held(self, post_id: str) -> HeldPost:
+        """Return a post that waits for approval. Raises NoSuchPost."""
+        post, _ = await self._held(post_id)
+        return _public(post)
 
     async def download(self, post_id: str) -> AsyncGenerator[bytes, None]:
         """Return the message of a held post. Raises NoSuchPost."""

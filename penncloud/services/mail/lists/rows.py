@@ -74,6 +74,8 @@ class Post(Stored, frozen=True, omit_defaults=True):
     time: float  # time of its arrival or approval, in Unix seconds
     reason: HoldReason | None = None
     own_author: str = ""  # the address of the user who has sent it after a login
+    verified_author: str = ""  # otherwise, the address to tell if it is not sent
+    has_expired: bool = False  # It is done, because it has waited for `WAITING_DAYS`.
     is_announced: bool = False  # the managers know that it is held
     managers_digest: int = 0  # identifies the notified managers, so new ones are notified too
     copy: str = ""  # the id of the body that subscribers get
