@@ -30,6 +30,7 @@ from penncloud.cli._command import (
 )
 from penncloud.cli.data import _mail_log, _mail_reports, _mail_rules
 from penncloud.platform.config import parse_address
+from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.dns_report import read_dns_report
@@ -69,6 +70,7 @@ _CHANGES: Final = {
     ),
 }
 _CONCURRENT_CHANGES: Final = 16
+_MAX_NAMED: Final = 20
 
 
 def add_to(commands: Any) -> None:
@@ -92,6 +94,7 @@ def add_to(commands: Any) -> None:
             command.add_argument(
                 "--no-notice", action="store_true", help="do not notify the senders"
             )
+            command.add_argument("--yes", action="store_true", help="confirm --all")
         add_cluster_options(command)
     _mail_log.add_to(actions)
     _mail_rules.add_to(actions)
@@ -161,7 +164,10 @@ def _run_change(arguments: argparse.Namespace) -> int:
         queue, notify = cloud.mail.queue, not arguments.no_notice
         ids = arguments.ids
         if arguments.all:
-            ids = [item.id async for item in queue.all() if _applies(arguments.change, item)]
+            items = [item for item in await queued(queue) if _applies(arguments.change, item)]
+            if items and arguments.change == "delete" and not arguments.yes:
+                raise _not_confirmed(items)
+            ids = [item.id for item in items]
         problems: list[str] = []
 
         async def change_one(item_id: str) -> None:
@@ -184,6 +190,16 @@ def _run_change(arguments: argparse.Namespace) -> int:
         return FAILED if problems else DONE
 
     return with_cloud(arguments, change)
+
+
+def _not_confirmed(items: Sequence[Item]) -> ConfigurationError:
+    lines = [f"  {item.envelope_text}" for item in items[:_MAX_NAMED]]
+    if len(items) > _MAX_NAMED:
+        lines.append(f"  and {len(items) - _MAX_NAMED:,} more, which `penncloud mail queue` lists")
+    listed = "\n".join(lines)
+    return ConfigurationError(
+        f"this would delete the queued mail from\n{listed}\nAdd --yes to confirm"
+    )
 
 
 def _applies(change: str, item: Item) -> bool:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import shlex
+import sys
+from collections.abc import Sequence
 from typing import Any
 
-from penncloud.cli._cloud import change_cloud, with_cloud
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_cluster, get_user_names
 from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.cloud import Cloud
@@ -44,17 +47,28 @@ def _put(arguments: argparse.Namespace) -> int:
     targets = get_user_names(arguments, arguments.targets)
 
     async def run(cloud: Cloud) -> None:
-        await cloud.mail.admin.put_alias(
-            actor(), arguments.address, cloud.renamed.keys(targets), domains
-        )
+        previous = await cloud.mail.aliases.find(arguments.address)
+        keys = cloud.renamed.keys(targets)
+        await cloud.mail.admin.put_alias(actor(), arguments.address, keys, domains)
+        if not set(previous) <= set(keys):
+            _print_way_back(cloud, arguments.address, previous)
 
     return with_cloud(arguments, run)
 
 
 def _remove(arguments: argparse.Namespace) -> int:
-    return change_cloud(
-        arguments, lambda cloud, by: cloud.mail.admin.delete_alias(by, arguments.address)
-    )
+    async def run(cloud: Cloud) -> None:
+        previous = await cloud.mail.aliases.find(arguments.address)
+        await cloud.mail.admin.delete_alias(actor(), arguments.address)
+        if previous:
+            _print_way_back(cloud, arguments.address, previous)
+
+    return with_cloud(arguments, run)
+
+
+def _print_way_back(cloud: Cloud, address: str, previous: Sequence[str]) -> None:
+    words = shlex.join([address, *map(cloud.renamed.username, previous)])
+    print(f"To undo this, run: penncloud alias set {words}", file=sys.stderr)
 
 
 def _list(arguments: argparse.Namespace) -> int:

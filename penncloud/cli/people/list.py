@@ -67,7 +67,11 @@ def add_to(commands: Any) -> None:
     add("export", "print the subscribers as CSV", _export)
     for parser in (
         add("approve", "approve and send a held post", partial(_decide, is_approved=True)),
-        add("discard", "delete a held post", partial(_decide, is_approved=False)),
+        add(
+            "discard",
+            "delete a held post",
+            partial(_decide, is_approved=False),
+        ),
     ):
         parser.add_argument("id", metavar="ID", help="from `penncloud list show`")
 

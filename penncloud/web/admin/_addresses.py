@@ -100,6 +100,8 @@ class AddressPages(AdminPages):
         name = self._user_name(name) if kind == "group" else bare_address(name)
         base = read_base(form)
         try:
+            if (action, kind) == ("delete", "alias") and not form.text("confirmed", ""):
+                return await self._ask_to_delete_alias(request, name)
             members = [] if action == "delete" else self._cloud.renamed.parse_list(typed_members)
             await self._change(request.login.name, f"{action} {kind}", name, members, base)
         except NotConfirmed:
@@ -119,6 +121,13 @@ class AddressPages(AdminPages):
         return see_other(
             request, "/admin/addresses?" + urlencode({"done": action, **_starts(request)})
         )
+
+    async def _ask_to_delete_alias(self, request: WebRequest, name: str) -> bytes:
+        targets = await self._cloud.mail.aliases.find(name)
+        if not targets:
+            raise BadAlias(tr("there is no alias {text}", text=name))
+        starts = _starts(request)
+        return self._page(request, "delete_alias", name=name, targets=targets, starts=starts)
 
     async def _change(
         self, actor: str, action: str, name: str, members: list[str], base: Base

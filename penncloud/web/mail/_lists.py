@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.rights import SYSTEM, NotAllowed
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.formats.csv_tables import NotATable
@@ -14,9 +14,11 @@ from penncloud.services.mail.list_feature import ListsFeature
 from penncloud.services.mail.lists.management import (
     MAX_PREFIX_CHARS,
     AddedSubscribers,
+    HeldPost,
     ManagedList,
     NoSuchPost,
     NoSuchSubscriber,
+    PrefixTooLong,
 )
 from penncloud.services.mail.lists.member_files import MAX_FILE_BYTES
 from penncloud.services.mail.lists.notifications import REASONS
@@ -41,6 +43,7 @@ _ERRORS: Final[ErrorStatuses] = {
     NoSuchPost: 404,
     NoSuchSubscriber: 404,
     NotAllowed: 403,
+    PrefixTooLong: 400,
     TooManySubscribers: 409,
 }
 _POSTERS: Final[Mapping[Posters, str]] = {
@@ -216,7 +219,21 @@ class _ManagerPages(Pages):
         if "resume" in form.fields:
             await managed.resume(form.text("resume"))
             return _back(request, name, "resume")
-        await managed.remove(form.text("remove"))
+        address = form.text("remove")
+        if not form.text("confirmed", ""):
+            return self._ask(
+                request,
+                name,
+                "subscribers",
+                {"remove": address},
+                question=tr("Remove {address} from the list?", address=address),
+                effect=tr(
+                    "The list forgets this address. If its owner has unsubscribed, an import can "
+                    "subscribe it again."
+                ),
+                button=tr("Remove"),
+            )
+        await managed.remove(address)
         return _back(request, name, "remove")
 
     async def held(self, request: WebRequest, name: str, post_id: str) -> bytes:
@@ -238,12 +255,39 @@ class _ManagerPages(Pages):
 
     async def decide(self, request: WebRequest, name: str, post_id: str) -> bytes:
         managed = await self._open(request, name)
-        is_approved = request.form().text("action") == "approve"
+        form = request.form()
+        is_approved = form.text("action") == "approve"
         try:
+            if not (is_approved or form.text("confirmed", "")):
+                return self._ask_to_discard(request, name, await managed.held(post_id))
             await managed.decide(post_id, is_approved=is_approved)
         except NoSuchPost as error:
             return await self.show(request, name, sentence(error))
         return _back(request, name, "approve" if is_approved else "discard")
+
+    def _ask_to_discard(self, request: WebRequest, name: str, post: HeldPost) -> bytes:
+        subject = post.subject or tr("(no subject)")
+        return self._ask(
+            request,
+            name,
+            f"held/{post.id}",
+            {"action": "discard"},
+            question=tr("Discard the post “{subject}”?", subject=subject),
+            effect=tr(
+                "The post from {sender} is permanently deleted. Its author is told, if the address "
+                "is verified.",
+                sender=post.sender,
+            ),
+            button=trc("a held post", "Discard"),
+        )
+
+    def _ask(
+        self, request: WebRequest, name: str, path: str, fields: Mapping[str, str], **texts: str
+    ) -> bytes:
+        """Show a page that asks before it posts `fields` to a `path` below the list's page."""
+        back = f"/account/groups/{name}/list"
+        values = {"entry": "profile", "action": f"{back}/{path}", "back": back, **texts}
+        return self._context.page(request, "mail/confirm_removal.html", fields=fields, **values)
 
     async def _open(self, request: WebRequest, name: str) -> ManagedList:
         login = request.login

@@ -91,7 +91,10 @@ async def add_subscribers(call: Call, name: Name, body: NewSubscribers) -> Added
 
 @api.route("DELETE", _LIST + "/subscribers/{address}", *_REFUSALS, _NO_SUBSCRIBER)
 async def remove_subscriber(call: Call, name: Name, address: Name) -> None:
-    """Unsubscribe an address from a mailing list. It must not be a member of the list's group."""
+    """Remove an address from a mailing list, which also forgets that it has unsubscribed.
+
+    It must not be a member of the list's group.
+    """
     await (await _open(call, name)).remove(address)
 
 
@@ -103,7 +106,7 @@ async def approve_post(call: Call, name: Name, post: Name) -> None:
 
 @api.route("DELETE", _LIST + "/held/{post}", *_REFUSALS, _NO_POST)
 async def discard_post(call: Call, name: Name, post: Name) -> None:
-    """Delete a post that is held for moderation. Its sender is not notified."""
+    """Delete a post that is held for moderation. Its author is told, if the address is verified."""
     await (await _open(call, name)).decide(post, is_approved=False)
 
 

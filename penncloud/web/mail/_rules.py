@@ -125,6 +125,8 @@ class RulePages(SettingsPages):
         if applied := _decode(form.text("apply", "")):
             return await self._apply(request, applied)
         if deleted := _decode(form.text("delete", "")):
+            if not form.text("confirmed", ""):
+                return self._ask_to_delete(request, deleted)
             await self._change_filters(request, lambda now: [x for x in now if x != deleted])
             return to_settings(request, "filters")
         if moved := _decode(form.text("up", "")):
@@ -183,6 +185,21 @@ class RulePages(SettingsPages):
         if form.text("existing", ""):
             return await self._apply(request, merged)
         return to_settings(request, "filters")
+
+    def _ask_to_delete(self, request: WebRequest, deleted: MailFilter) -> bytes:
+        settings = f"{place_of(request).url}/settings"
+        words = ", ".join(each.text for each in deleted.conditions)
+        return self._context.page(
+            request,
+            "mail/confirm_removal.html",
+            entry="mail",
+            question=tr("Delete the filter for “{words}”?", words=words),
+            effect=tr("Mail that it has already filtered is not changed."),
+            button=tr("Delete"),
+            action=f"{settings}/filters",
+            fields={"delete": request.form().text("delete")},
+            back=f"{settings}#filters",
+        )
 
     async def _change_filters(
         self, request: WebRequest, change: Callable[[list[MailFilter]], list[MailFilter]]

@@ -9,6 +9,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli.data import mail
+from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.mail.queue.items import Item
 from tests.harness.memory_connector import MemoryConnector
@@ -93,7 +94,10 @@ class QueueTests(SynchronousTestCase):
     def test_delete(self) -> None:
         """The senders are notified, unless the option says otherwise."""
         self.assertEqual(self.mail("delete", self.first), (0, ["1 message deleted"]))
-        self.assertEqual(self.mail("delete", "--all", "--no-notice"), (0, ["1 message deleted"]))
+        with self.assertRaisesRegex(ConfigurationError, "(?s)alice@penncloud to y@b.org.*--yes"):
+            self.mail("delete", "--all")
+        deleted = self.mail("delete", "--all", "--no-notice", "--yes")
+        self.assertEqual(deleted, (0, ["1 message deleted"]))
         self.assertEqual(
             [(item.is_deleted, item.user) for item in self.items()], [(True, "alice"), (True, "")]
         )

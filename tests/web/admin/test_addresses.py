@@ -69,7 +69,11 @@ class AddressPagesTests(FrontendCase):
         self.assertEqual(await self.receivers("info@example.net"), ["ada"])
         page = (await self.admin.get("/admin/addresses")).text
         self.assertIn("All other addresses in all domains", page)
-        await self.post("alias", "delete", "info@example.net")
+        asked = await self.post("alias", "delete", "info@example.net")
+        self.assertIn("Its mail no longer goes to ada.", asked.text)
+        self.assertEqual(await self.receivers("info@example.net"), ["ada"])
+        confirmed = {"action": "delete", "name": "info@example.net", "confirmed": "yes"}
+        await self.admin.post("/admin/addresses/alias", confirmed)
         self.assertEqual(await self.receivers("info@example.net"), ["grace"])
 
     async def test_refused_changes(self) -> None:

@@ -36,7 +36,9 @@ class SettingEditTests(MailCase):
 
     async def test_deleted_filter_returns_only_on_request(self):
         phone, computer = await self.filter_forms()
-        await self.bob.post(phone.action, {"delete": phone.value("old")})
+        deletion = {"delete": phone.value("old")}
+        self.assertIn("Delete the filter for", (await self.bob.post(phone.action, deletion)).text)
+        await self.bob.post(phone.action, {**deletion, "confirmed": "yes"})
         answer = await computer.fill("text", "band").submit()
         self.assertEqual(
             [each.conditions[0].text for each in (await self.settings()).filters], ["bank"]

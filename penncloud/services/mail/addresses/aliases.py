@@ -77,6 +77,10 @@ class Aliases:
         later = ALIASES.after((local, domain) if at else (address, ""))
         return [Alias(*each.key, each.value) for each in await self._row.take(later, limit)]
 
+    async def find(self, text: str) -> tuple[str, ...]:
+        """Return the targets of exactly this alias; empty if it does not exist. Raises BadAlias."""
+        return await self._row.get(ALIASES[_parse(text)], ())
+
     @retry_on_conflict
     async def put(
         self,
@@ -122,7 +126,7 @@ class Aliases:
             raise BadAlias(tr("an alias needs at least one user, group or address"))
         for target in targets:
             await self._check_target(target)
-        await self._row.mutate([*conditions, column.put(tuple(targets))])
+        await self._row.mutate([*conditions, column.put(tuple(dict.fromkeys(targets)))])
         # A rename claims its name before it looks for aliases, so one of the two notices the other.
         if await find_renamed(self._table, local):
             await self._row.mutate([column.put(stored.value) if stored.value else column.delete()])
