@@ -33,6 +33,8 @@ def is_loopback_only(cluster: Cluster, role: Role) -> bool:
 def host_names(cluster: Cluster, http: Http) -> list[str]:
     """Return the configured names under which users open the cloud, starting with that of `lb_url`."""
     names = [*http.host_names, *cluster.acme_names]
+    if not is_loopback(http.public_host):
+        names.append(http.public_host)
     try:
         return [urlsplit(http.lb_url).hostname or "localhost", *names]
     except ValueError:

@@ -13,7 +13,7 @@ from penncloud.cli._cluster import add_cluster_options, http_section
 from penncloud.cli._command import add_command, add_group, add_json_option, format_json, print_list
 from penncloud.platform.stored import known_fields
 from penncloud.services.applications.admission import Admission, admission_of, read_settings
-from penncloud.services.applications.clients import Clients, base_of
+from penncloud.services.applications.clients import BadApplication, Clients, base_of
 from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.applications.rows import Client, ClientSettings
 from penncloud.services.cloud import Cloud
@@ -30,7 +30,8 @@ def add_to(commands: Any) -> None:
         "add",
         "add an application, and print its client ID and secret",
         _add,
-        details="Without --group, all users can log in to it. The secret is not shown again.",
+        details="If the cloud has groups, choose who can log in with --group or --all-users. Otherwise, all"
+        " users can. The secret is not shown again.",
         example="penncloud app add Wiki --redirect-uri https://wiki.example.org/callback",
     )
     set_ = add_command(
@@ -210,14 +211,20 @@ def _list(arguments: argparse.Namespace) -> int:
 def _add(arguments: argparse.Namespace) -> int:
     async def add(cloud: Cloud, by: str) -> str:
         defaults = await _clients(cloud).defaults()
-        defaults = replace(defaults, name=arguments.name.strip(), allows_all_users=True)
+        defaults = replace(defaults, name=arguments.name.strip())
         settings = _with_options(defaults, arguments)
+        if not (settings.allows_all_users or settings.allows_guests or arguments.group):
+            raise BadApplication("choose who can log in, with --group or --all-users")
         groups = [await cloud.groups.get(each) for each in _groups(arguments)]
         # A failure after the change would lose the secret.
         planned = Client("", "", settings, tuple(each.identity for each in groups))
         admission = await _admission(arguments, cloud, planned)
         client, secret = await _clients(cloud).add(
-            by, settings, _groups(arguments), is_public=arguments.public
+            by,
+            settings,
+            _groups(arguments),
+            is_public=arguments.public,
+            http=http_section(arguments),
         )
         if not arguments.json:
             # Scripts read the credentials from the standard output.
@@ -237,7 +244,7 @@ def _set(arguments: argparse.Namespace) -> int:
         if arguments.group or arguments.all_users:
             groups = _groups(arguments)
         settings = _with_options(client.settings, arguments)
-        await clients.change(by, client.id, settings, groups, base)
+        await clients.change(by, client.id, settings, groups, base, http=http_section(arguments))
         changed = await clients.get(client.id)
         admission = await _admission(arguments, cloud, changed)
         _warn(admission)

@@ -13,8 +13,7 @@ import msgspec
 from attrs import Factory, frozen
 
 from penncloud.platform.config import Http
-from penncloud.platform.exposure import is_private
-from penncloud.platform.http.public_address import PublicAddress
+from penncloud.platform.exposure import host_names, is_private
 from penncloud.platform.i18n import Listed, tr, trc
 from penncloud.services.applications.rows import Client
 from penncloud.services.base.findings import Finding
@@ -76,6 +75,7 @@ class AdmissionSettings:
     directory: DirectoryScope | None
     groups: Mapping[Identity, Group]
     renamed: RenamedUsers = Factory(RenamedUsers)
+    host_names: Sequence[str] = ()
 
     @property
     def provider(self) -> Rules | None:
@@ -108,6 +108,7 @@ async def read_settings(
         directory=await common.offered(DirectoryScopes).read(),
         groups={each.identity: each for each in groups},
         renamed=common.renamed,
+        host_names=host_names(common.cluster, http) if http else (),
     )
 
 
@@ -198,17 +199,12 @@ def _access_warnings(client: Client, kinds: set[RouteKind]) -> Iterator[Finding]
 
 
 def _cookie_warnings(client: Client, cloud: AdmissionSettings) -> Iterator[Finding]:
-    """Warn of an application on the cloud's host, because cookies ignore ports (RFC 6265, 8.5)."""
-    own = PublicAddress.of(cloud.http.lb_url) if cloud.http else None
-    settings = client.settings
-    uris = (*settings.redirect_uris, *settings.post_logout_redirect_uris, settings.home_url)
-    hosts = {each.host for each in map(PublicAddress.of, uris) if each}
-    if own and own.host in hosts:
+    if host := client.settings.host_shared_with(cloud.host_names):
         text = tr(
-            "{name} shares the host name {host} with the cloud, so it receives session cookies"
-            " and can act as its users",
+            "nobody can log in to {name}, because it shares the host name {host} with the cloud and"
+            " would receive session cookies",
             name=client.name,
-            host=own.host,
+            host=host,
         )
         advice = tr("give it a host name of its own; another port is not enough")
         yield _warning(client, "host", text, advice)

@@ -11,7 +11,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.addresses import is_loopback
+from penncloud.platform.config import Http
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.exposure import host_names
 from penncloud.platform.http.public_address import PublicAddress
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import known_fields
@@ -102,8 +104,31 @@ class Clients:
         return {each.key: each.value async for each in self._row.scan(FAILURES)}
 
     async def defaults(self) -> ClientSettings:
-        """Return the settings with which a new application starts."""
-        return ClientSettings(uses_directory_address=True)
+        """Return the settings with which a new application starts.
+
+        In a cloud with groups, the administrator has to choose who can log in.
+        """
+        has_groups = bool(await self._common.groups.following("", 1))
+        return ClientSettings(allows_all_users=not has_groups, uses_directory_address=True)
+
+    def shared_host(self, settings: ClientSettings, http: Http | None = None) -> str:
+        """Return a host name that an application shares with the cloud, or "". No user may be sent there.
+
+        A command passes the frontends' configuration as `http`, if it knows it.
+        """
+        cluster, role = self._common.cluster, self._common.role
+        http = role if isinstance(role, Http) else http
+        return settings.host_shared_with(host_names(cluster, http) if http else cluster.acme_names)
+
+    def _check_host(self, settings: ClientSettings, http: Http | None) -> None:
+        if host := self.shared_host(settings, http):
+            raise BadApplication(
+                tr(
+                    "an application at {host} would receive the cloud's session cookies; give it a host"
+                    " name of its own, because another port is not enough",
+                    host=host,
+                )
+            )
 
     async def add(
         self,
@@ -112,10 +137,12 @@ class Clients:
         groups: Sequence[str],
         *,
         is_public: bool = False,
+        http: Http | None = None,
     ) -> tuple[Client, str]:
         """Register an application, and return it with its client secret, which is "" if it is public."""
         common = self._common
         _check(settings, groups)
+        self._check_host(settings, http)
         client_id = common.environment.entropy(12).hex()
         secret = "" if is_public else common.environment.entropy(32).hex()
         secret_hash = hash_token(secret) if secret else ""
@@ -134,12 +161,15 @@ class Clients:
         settings: ClientSettings,
         groups: Sequence[str],
         base: Base,
+        *,
+        http: Http | None = None,
     ) -> None:
         """Change an application's settings and groups, merging concurrent edits (see `base_of`).
 
         Raises EditConflict.
         """
         _check(settings, groups)
+        self._check_host(settings, http)
         typed = dict(zip(groups, await self._identities(groups), strict=True))
 
         def merge(old: Client) -> Client:

@@ -54,7 +54,8 @@ class Logins:
     async def open_to(self, user: str) -> list[Client]:
         """Return the applications that a user may use, and that have a site to link to."""
         standing = await find_standing(self._common, user)
-        linked = [each for each in await self._clients.all() if each.url]
+        clients = await self._clients.all()
+        linked = [x for x in clients if x.url and not self._clients.shared_host(x.settings)]
         return [each for each in linked if standing and standing.may_use(each)]
 
     async def used_by(self, user: str) -> list[Use]:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 from urllib.parse import urljoin
 
 import msgspec
 
+from penncloud.platform.addresses import url_host
+from penncloud.platform.http.public_address import PublicAddress
 from penncloud.platform.stored import Stored
 from penncloud.services.applications import redirects
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind
@@ -24,6 +27,16 @@ class ClientSettings(Stored, frozen=True):
     allows_all_users: bool = False
     allows_guests: bool = False
     uses_directory_address: bool = False  # for `email`, instead of the account's address
+
+    def host_shared_with(self, cloud_hosts: Iterable[str]) -> str:
+        """Return one of the cloud's host names to which this application would send browsers, or "".
+
+        It would get their session cookies there, because cookies ignore ports (RFC 6265, 8.5).
+        """
+        uris = (*self.redirect_uris, *self.post_logout_redirect_uris, self.home_url)
+        hosts = {each.host for each in map(PublicAddress.of, uris) if each}
+        addresses = (PublicAddress.of(f"https://{url_host(each)}") for each in cloud_hosts)
+        return next((each.host for each in addresses if each and each.host in hosts), "")
 
 
 class Client(Stored, frozen=True, omit_defaults=True):

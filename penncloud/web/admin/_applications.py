@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from attrs import frozen
-from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.services.applications.admission import admission_of, read_settings
@@ -88,9 +87,7 @@ class ApplicationPages(AdminPages):
         return self._page(request, "applications", clients=listed, labels=_LABELS)
 
     async def new(self, request: WebRequest) -> bytes:
-        has_groups = bool(await self._cloud.groups.following("", 1))
-        settings = replace(await self._clients.defaults(), allows_all_users=not has_groups)
-        return await self._form(request, _Fields(settings))
+        return await self._form(request, _Fields(await self._clients.defaults()))
 
     async def add(self, request: WebRequest) -> bytes:
         typed, actor = _read(request.form()), request.login.name

@@ -144,6 +144,13 @@ class Authorization(_Visits):
             raise WebError(
                 400, tr("The cloud does not know this application. Please tell an administrator.")
             )
+        if self._provider.clients.shared_host(client.settings):
+            text = tr(
+                "{name} needs a host name of its own before you can log in to it. Please tell an"
+                " administrator.",
+                name=client.name,
+            )
+            raise WebError(400, text)
         uri = query.text("redirect_uri", "")
         registered = client.settings.redirect_uris
         # Only plain OAuth lets a client leave out its single URI (RFC 6749, 3.1.2.3).
@@ -295,7 +302,11 @@ class Logout(_Visits):
             await self._cloud.sessions.end(session)
             request.set_cookie(SESSION_COOKIE, "", 0)
         uri = fields.text("post_logout_redirect_uri", "")
-        if client is None or not client.has_post_logout_redirect_uri(uri):
+        if (
+            client is None
+            or not client.has_post_logout_redirect_uri(uri)
+            or self._provider.clients.shared_host(client.settings)
+        ):
             return see_other(request, "/guest/login" if session and session.is_guest else "/login")
         url = with_query(uri, {"state": fields.text("state", "")})
         return self._leave_by_page(request, client, url)

@@ -6,7 +6,9 @@ import re
 from msgspec.structs import replace
 
 from penncloud.services.applications.admission import admission_of, read_settings
+from penncloud.services.applications.clients import BadApplication
 from penncloud.services.applications.feature import ApplicationsFeature
+from penncloud.services.applications.rows import CLIENTS, PROVIDER_ROW
 from penncloud.services.identity.cloud_settings import GUEST_MODES, SIGN_UP_MODES
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.services.ldap.server import DirectoryCase
@@ -136,9 +138,30 @@ class WarningTests(ProviderCase):
         for text in (finding.text, "Members of lab: ada", "Anybody, by signing up"):
             self.assertIn(text, page)
 
-    async def test_another_port_of_the_host_gets_the_session_cookie(self):
-        await self.change_wiki(redirect_uris=("https://Cloud.test:8443/callback",))
-        [finding] = await self.provider.findings()
-        self.assertIn("receives session cookies", finding.text)
+    async def test_another_port_of_the_host_is_refused(self):
+        own = "https://Cloud.test:8443/callback"
+        for changes in (
+            {"redirect_uris": (own,)},
+            {"post_logout_redirect_uris": (own,)},
+            {"home_url": own},
+        ):
+            with self.assertRaisesRegex(BadApplication, "host name of its own"):
+                await self.change_wiki(**changes)
         await self.change_wiki(redirect_uris=("https://wiki.cloud.test/callback",))
         self.assertEqual(await self.provider.findings(), [])
+
+    async def test_nobody_is_sent_to_an_application_that_is_already_on_the_host(self):
+        own = "https://cloud.test:8443/callback"
+        settings = replace(
+            WIKI, redirect_uris=(own,), post_logout_redirect_uris=(own,), home_url=own
+        )
+        row = PROVIDER_ROW.open(self.cloud.table)
+        await row.put(CLIENTS[self.wiki.id], replace(self.wiki, settings=settings))
+        [finding] = await self.provider.findings()
+        self.assertIn("nobody can log in to Wiki", finding.text)
+        self.assertEqual(await self.provider.logins.open_to("ada"), [])
+        refusal = await self.authorize(redirect_uri=own)
+        self.assertEqual((refusal.status, "host name of its own" in refusal.text), (400, True))
+        fields = {"client_id": self.wiki.id, "post_logout_redirect_uri": own}
+        logout = await self.browser.post("/oauth/logout/confirm", fields)
+        self.assertEqual(logout.header("location"), "/login")
