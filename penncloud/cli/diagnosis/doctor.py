@@ -98,6 +98,7 @@ def run(arguments: argparse.Namespace) -> int:
             lb_url=http.lb_url,
             host_names=http.host_names,
             sign_up=http.sign_up,
+            admin_name=http.admin_name,
         )
     )
     return with_cloud(arguments, examine, needs_directory=True, checks_version=False, http=keys)

@@ -14,6 +14,7 @@ from penncloud.services.common import Common
 from penncloud.services.health.server_findings import CERTIFICATE_WARN_S
 from penncloud.services.identity.accounts import ADMIN
 from penncloud.services.identity.feature import IdentityFeature
+from penncloud.services.identity.logins.published_passwords import DEMO_USERS
 from penncloud.services.identity.oidc.errors import CHECK_SETTINGS, ProviderError
 from penncloud.services.identity.oidc.provider import Provider
 
@@ -115,19 +116,21 @@ def check_public_certificate(
 
 
 async def check_password(common: Common) -> list[Finding]:
-    """Check whether the publicly known default password is in use. Raises Unavailable."""
-    if not await common.accounts.has_default_password(ADMIN):
-        return []
-    advice = tr("change it with `penncloud user passwd {name}`", name=ADMIN)
+    """Check for accounts that are marked as having a publicly known password. Raises Unavailable."""
+    text = tr("has the default password")
+    if not common.is_private:
+        text = tr("has a publicly known password, and therefore cannot log in")
     return [
         Finding(
             level="warn",
-            subject=ADMIN,
-            text=tr("has the default password"),
-            advice=advice,
+            subject=name,
+            text=text,
+            advice=tr("change it with `penncloud user passwd {name}`", name=name),
             key="password",
-            url="/account",
+            url="/account" if common.is_private else "",
         )
+        for name in dict.fromkeys([ADMIN, common.http.admin_name, *DEMO_USERS])
+        if await common.accounts.has_default_password(name)
     ]
 
 
