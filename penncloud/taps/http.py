@@ -109,8 +109,8 @@ def _standby_mail_server(
         connect_table(environment, options.cluster),
         registry,
         waits_for_port=True,
+        may_be_private=options.is_private(),
     )
-    node.cloud.authenticator.is_private = options.is_private()
     return [node]
 
 

@@ -27,8 +27,8 @@ def create_server(options: RoleOptions) -> RoleServer:
             server.registry,
             directory=connect_directory(environment, cluster, table),
             waits_for_port=options.other_section("http").smtp_standby,
+            may_be_private=options.is_private(),
         )
-        node.cloud.authenticator.is_private = options.is_private()
         return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail)]
 
     return RoleServer(options, build)
