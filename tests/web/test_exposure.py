@@ -11,6 +11,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.lb.node import LbNode
 from penncloud.platform.config import Cluster, Http, Lb
 from penncloud.services.base.rights import SYSTEM
+from penncloud.services.health.data_findings import check_password
 from penncloud.services.identity.logins.published_passwords import mark_demo_users
 from penncloud.store.client.directory import NodeInfo
 from tests.harness.memory_table import MemoryTable
@@ -135,6 +136,11 @@ class ExposureTests(TestCase):
         await self.cloud.accounts.set_password("admin", "correct horse")
         self.assertEqual((await browser.log_in("admin")).status, 303)
 
+    async def test_a_common_first_password_works_only_while_the_cloud_is_private(self):
+        await self.cloud.accounts.set_password("admin", "admin123", may_be_common=True)
+        for frontend, status in ((self.private, 303), (self.start(**PUBLIC), 403)):
+            self.assertEqual((await frontend.browser().log_in("admin", "admin123")).status, status)
+
     async def test_sessions_of_published_passwords_give_no_access_from_outside(self):
         public = self.start(**PUBLIC)
         for name, password in PUBLISHED.items():
@@ -154,7 +160,8 @@ class ExposureTests(TestCase):
         app_passwords, tokens = self.cloud.authenticator.app_passwords, self.cloud.api_tokens
         app_password = await app_passwords.create("ada", "x", requester=SYSTEM)
         token, _ = await tokens.create("ada", "x", ["account"], actor="ada", requester=SYSTEM)
-        browser = self.start(**PUBLIC).browser()
+        public = self.start(**PUBLIC)
+        browser = public.browser()
 
         async def statuses():
             logins = basic("ada", app_password), {"Authorization": f"Bearer {token}"}
@@ -163,5 +170,9 @@ class ExposureTests(TestCase):
         self.assertEqual(await statuses(), [200, 200])
         await mark_demo_users(accounts)
         self.assertEqual(await statuses(), [401, 401])
+        findings = await check_password(public.context.cloud)
+        self.assertEqual(
+            [x.subject for x in findings if "cannot log in" in x.text], ["admin", "ada"]
+        )
         self.assertIsNone(await self.cloud.sessions.find(stolen.cookie))
         self.assertIsNotNone(await self.cloud.sessions.find(own.cookie))

@@ -56,7 +56,7 @@ def check_password(name: str, password: str, *, may_be_common: bool = False) -> 
         )
     if password.casefold() in (name.casefold(), DEFAULT_PASSWORD):
         raise BadPassword(tr("This password is too easy to guess."))
-    if not may_be_common and _is_common(password.lower()):
+    if not may_be_common and is_common(password):
         raise BadPassword(
             tr(
                 "This password is too easy to guess: it is one of the most common. Try a few "
@@ -65,7 +65,8 @@ def check_password(name: str, password: str, *, may_be_common: bool = False) -> 
         )
 
 
-def _is_common(password: str) -> bool:
+def is_common(password: str) -> bool:
+    password = password.lower()
     if password in _RUNS or password[::-1] in _RUNS or _REPETITION.fullmatch(password):
         return True
     return f"\n{password}\n" in _common_passwords()

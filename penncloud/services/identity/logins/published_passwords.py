@@ -12,8 +12,9 @@ from typing import Final
 from twisted.logger import Logger
 
 from penncloud.platform.i18n import tr
-from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.logins.ways import LoginRefused
+from penncloud.services.identity.passwords import is_common
 
 DEMO_USERS: Final = ("ada", "grace", "linus", "margaret")
 DEMO_PASSWORD: Final = "sample-cloud"
@@ -21,8 +22,14 @@ DEMO_PASSWORD: Final = "sample-cloud"
 _log = Logger()
 
 
-def is_demo_login(name: str, password: str) -> bool:
-    return name in DEMO_USERS and password == DEMO_PASSWORD
+def is_published(account: Account, password: str) -> bool:
+    """Return whether everybody knows the password of an account that may lack the mark.
+
+    A private cloud lets its first administrator have one from the lists of common passwords.
+    """
+    if account.is_admin and is_common(password):
+        return True
+    return account.name in DEMO_USERS and password == DEMO_PASSWORD
 
 
 def refusal(name: str, address: str) -> LoginRefused:

@@ -17,7 +17,7 @@ from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.identity.accounts import Account, Accounts
-from penncloud.services.identity.logins.published_passwords import is_demo_login
+from penncloud.services.identity.logins.published_passwords import is_published
 from penncloud.services.identity.logins.two_factor import TwoFactor
 from penncloud.services.identity.logins.ways import (
     Checker,
@@ -88,7 +88,7 @@ class TypedPasswords(Checker[TypedPassword]):
         )
         if account is None or not is_right:
             return None
-        if is_demo_login(name, password):
+        if is_published(account, password):
             account = replace(account, default_password=True)
         return Proof(account)
 
