@@ -322,7 +322,7 @@ class Campus:
         """Both applications are public. The forum is removed after olga has used it."""
         outputs = self._cloud.run_all(
             *(
-                f"app add {name.title()} --public --redirect-uri={_CALLBACK.format(name)} --json"
+                f"app add {name.title()} --public --all-users --redirect-uri={_CALLBACK.format(name)} --json"
                 for name in ("notes", "forum")
             )
         )

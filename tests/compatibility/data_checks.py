@@ -187,7 +187,7 @@ class ChecksSince08(ChecksSince05):
         self.check_early_cancellation()
         # This fails unless the removed application of this name has known the user.
         self.cloud.run_all(
-            "app add Forum --redirect-uri=https://forum.test/", "app release Forum olga"
+            "app add Forum --all-users --redirect-uri=https://forum.test/", "app release Forum olga"
         )
 
     def check_addresses(self):

@@ -54,7 +54,7 @@ class Office:
         self._admin.post("/users", name="jana", password=password_of("jana"))
         token, application = self._cloud.run_all(
             "token create jana --scope=files,forms,calendars,contacts,chat,notifications",
-            f"app add Wiki --redirect-uri={_CALLBACK} --json",
+            f"app add Wiki --all-users --redirect-uri={_CALLBACK} --json",
         )
         api = Api(self._cloud, token.strip())
         api.patch("/notifications/settings", missed_mail="off")

@@ -35,7 +35,7 @@ systemctl disable --now penncloud-single
 rm -r /var/lib/penncloud
 
 penncloud up --single --data /var/lib/penncloud --host 0.0.0.0 --advertise cloud.example.org \
-    --domain example.org --base-port 80 --smtp-port 25 --detach --admin-password-stdin <<<"$password"
+    --domain example.org --base-port 443 --smtp-port 25 --detach --admin-password-stdin <<<"$password"
 penncloud down --data /var/lib/penncloud
 penncloud install --single /var/lib/penncloud --now
 eventually systemctl is-active penncloud-single
