@@ -13,15 +13,18 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 from msgspec.structs import replace
 from twisted.logger import Logger
 
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.base.rights import Manage
 from penncloud.services.files.documents.pasted_pictures import PastedPictures
 from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.history.past import with_owner
 from penncloud.services.files.history.trash import Trash, all_trashed
+from penncloud.services.files.history.versions import add_version
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.audience_index import (
@@ -35,13 +38,14 @@ from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.cells import TREE
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Item, if_exists
 from penncloud.services.files.tree.rows import FILES
+from penncloud.services.files.tree.tree import Storage, Tree
 from penncloud.services.files.writing.copying import Copier
 from penncloud.services.files.writing.document_moves import DocumentMoves
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.audiences import AUDIENCE
 from penncloud.services.identity.grants import CannotGrant, Grant
-from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.identity.quotas import Quotas
 from penncloud.services.identity.rows import is_guest
 
 PASSING_ON: Final = JobKind(
@@ -53,6 +57,13 @@ PASSING_ON: Final = JobKind(
 _PERIOD_S: Final = 3600.0
 # This many members are tried, because some may have no space.
 _MAX_SUCCESSORS: Final = 20
+
+
+class _NoQuotas(Quotas):
+    """Lets a copy exceed the quota, because members must not lose their documents for lack of space."""
+
+    async def quota(self, owner: str) -> int:
+        return 0
 
 
 @frozen
@@ -84,7 +95,7 @@ class AudienceFolders:
         for grant in await self._abandoned(owner):
             try:
                 await self._pass_on(grant)
-            except FilesError as error:  # The next run tries again.
+            except (CannotGrant, FilesError) as error:  # The next run tries again.
                 self._log.warn(
                     "the documents of {audience} stay with {owner}: {error}",
                     audience=grant.audience,
@@ -124,31 +135,42 @@ class AudienceFolders:
                 await self._erase_original(grant)
             return
         folder = found[1]
-        async with aclosing(self._successors(grant)) as successors:
-            async for user in successors:
-                # With another actor, the copy deletes none of the user's versions to make room.
-                copier = Copier(source, self._trees.as_owner(user, grant.owner), is_move=True)
-                if copy := await self._share_copy(copier, folder, grant):
-                    await self._replace_original(copier, folder, copy, grant)
-                    return
+        if successor := await self._choose_successor(grant, await source.with_size(folder)):
+            target: Tree[Manage] = Tree(self._storage_without_quotas(), successor, grant.owner)
+            copier = Copier(source, target, is_move=True)
+            copy = await self._share_copy(copier, folder, grant)
+            await self._replace_original(copier, folder, copy, grant)
 
-    async def _share_copy(self, copier: Copier, folder: Entry, grant: Grant) -> Entry | None:
-        """Copy a folder with its versions, and share the copy. Return None if it does not fit."""
+    async def _choose_successor(self, grant: Grant, folder: Entry) -> str:
+        """Return the first member who has space for a folder, or else the first member."""
+        users = [each async for each in self._successors(grant)]
+        for user in users:
+            if (await self._trees.storage.quotas.room(user)).can_store(folder.size):
+                return user
+        return users[0] if users else ""
+
+    def _storage_without_quotas(self) -> Storage:
+        storage = self._trees.storage
+        common = storage.common
+        return evolve(storage, quotas=_NoQuotas(storage.table, common.features, common.settings))
+
+    async def _share_copy(self, copier: Copier, folder: Entry, grant: Grant) -> Entry:
+        """Copy a folder with its versions, and share the copy. Raises CannotGrant, FilesError."""
         target = copier.target
         await unmount(target, folder.id)
         name = await target.distinct_name(ROOT, folder.name, "folder")
         try:
             copy = await copier.copy(Item(folder.folder, folder.name), ROOT, name, overwrite=False)
-            if await copier.copy_versions():
-                moved = replace(grant, owner=target.user, item=copy.id)
-                await self._trees.grants.put_back(FILES, moved)
-                await add_folder(self._trees.table, grant.audience, (target.user, copy.id))
-                return copy
-        except (QuotaExceeded, CannotGrant):
-            pass
-        if await target.find(ROOT, name):
-            await Home(self._trees, target.user).delete_forever(Item(ROOT, name))
-        return None
+            await _copy_versions(copier)
+            await self._trees.grants.give_to_audience(
+                FILES, target.user, copy.id, grant.audience, grant.terms.label
+            )
+        except (CannotGrant, FilesError):
+            if await target.find(ROOT, name):
+                await Home(self._trees, target.user).delete_forever(Item(ROOT, name))
+            raise
+        await add_folder(self._trees.table, grant.audience, (target.user, copy.id))
+        return copy
 
     async def _replace_original(
         self, copier: Copier, folder: Entry, copy: Entry, grant: Grant
@@ -172,3 +194,14 @@ class AudienceFolders:
         ids = [each.id async for each in all_trashed(source) if each.entry.id == grant.item]
         await Trash(source).delete_forever(ids)
         await self._trees.shares(grant.owner).unshare(grant.item, AUDIENCE)
+
+
+async def _copy_versions(copier: Copier) -> None:
+    """Copy the versions of the moved files with their moments, so that the same people see them."""
+    source = copier.source
+    for original_id, copy in copier.moved.items():
+        _, original = await source.find_id(original_id)
+        for version in await source.versions(original):
+            moment = await with_owner(source, version.moment_in(original_id))
+            if copy:
+                await add_version(copier.target, copy.id, replace(version, moment=moment))

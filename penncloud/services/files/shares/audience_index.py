@@ -9,6 +9,8 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.store.table import Table
 
+_MAX_MOVES: Final = 100
+
 AUDIENCE_INDEX: Final = RowKind(
     "audience-folders", "The folders with the documents of channels and events."
 )
@@ -21,7 +23,7 @@ MOVED_ROW: Final = RowKind(
     "moved-documents", "Where the documents of channels and events are after their owner has left."
 )
 _MOVED: Final = MOVED_ROW.columns(
-    "ID", json_of(tuple[str, str]), "the present owner and id of the file that had this id"
+    "ID", json_of(tuple[str, str]), "the next owner and id of the file or folder that had this id"
 )
 
 
@@ -32,19 +34,19 @@ async def add_folder(table: Table, audience: str, folder: tuple[str, str]) -> No
 
 async def record_moves(table: Table, owner: str, new_ids: Mapping[str, str]) -> None:
     """Record that files have moved to an owner. `new_ids` has their new ids by their old ones."""
-    row = MOVED_ROW.open(table)
-    earlier = {
-        each.key: new_ids[each.value[1]]
-        async for each in row.scan(_MOVED)
-        if each.value[1] in new_ids
-    }
-    for old_id, new_id in {**earlier, **new_ids}.items():
-        await row.put(_MOVED[old_id], (owner, new_id))
+    for old_id, new_id in new_ids.items():
+        await MOVED_ROW.open(table).put(_MOVED[old_id], (owner, new_id))
 
 
 async def find_moved(table: Table, entry_id: str) -> tuple[str, str] | None:
-    """Return the present owner and id of a file that `record_moves` has recorded."""
-    return await MOVED_ROW.open(table).get(_MOVED[entry_id])
+    """Return the present owner and id of a file or folder that `record_moves` has recorded."""
+    latest = None
+    for _ in range(_MAX_MOVES):
+        moved = await MOVED_ROW.open(table).get(_MOVED[entry_id])
+        if moved is None:
+            break
+        latest, entry_id = moved, moved[1]
+    return latest
 
 
 @retry_on_conflict
