@@ -217,12 +217,14 @@ class FormsTests(ApiCase):
         self.assertNotIn("my essay", page)
 
     async def test_a_user_changes_an_anonymous_answer_only_with_its_link(self):
-        await self.make(anonymous="on")
+        await self.make(anonymous="on", **{"places-s-a": ""})
         await self.visitor.log_in("grace")
         own = (await self.send(anonymous="1")).header("location")
         self.assertIn("Edit response", (await self.visitor.get(own)).text)
         self.assertIn("already responded", (await self.visitor.get(self.path)).text)
         self.assertEqual((await self.send(anonymous="1", nonce="2")).status, 409)
+        await self.owner.get(self.path)
+        await self.owner.post(f"{self.path}/closed", {"closed": "1", "confirmed": "1"})
         self.assertEqual(
             (await self.owner.get(f"{self.path}/answers.csv")).text, "\ufeffShift,Note\r\nLate,\r\n"
         )

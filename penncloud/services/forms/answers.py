@@ -338,6 +338,7 @@ class Answers:
     async def page(self, access: Access[Read], last: str, limit: int) -> tuple[list[Answer], str]:
         """Return a page of answers after `last`, oldest first, and the next cursor. Raises NotAllowed."""
         _check_sees_answers(access.sees_answers)
+        access.check_unsealed()
         row = self._forms.row(access.form.id)
         if access.form.design.is_anonymous:
             answers = (await row.take(ANSWERS.after(last[-ID_CHARS:]), limit + 1)).values()

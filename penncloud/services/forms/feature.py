@@ -26,7 +26,7 @@ from penncloud.services.forms.access_rules import ACCESS_RULES
 from penncloud.services.forms.answers import Answers, id_for
 from penncloud.services.forms.consequences import form_consequences
 from penncloud.services.forms.dates import DatePolls
-from penncloud.services.forms.forms import Access, Change, Forms
+from penncloud.services.forms.forms import SEALED, Access, Change, Forms
 from penncloud.services.forms.links import FormLinks
 from penncloud.services.forms.polls import AudiencePolls
 from penncloud.services.forms.rows import (
@@ -151,6 +151,9 @@ class FormsFeature(Feature):
             if not (is_outside and form.creator):
                 yield json_file(f"{form.id}/form.json", form.design)
             if is_outside:
+                continue
+            if access.is_sealed:
+                yield json_file(f"{form.id}/answers-withheld.json", {"reason": translate(SEALED)})
                 continue
             yield ExportedFile(f"{form.id}/answers.csv", self.as_csv(access, UTC))
             async for each in self.forms.row(form.id).scan(FILES):

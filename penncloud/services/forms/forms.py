@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final, Generic, TypeVar, cast
 
-from attrs import define, field, frozen
+from attrs import define, evolve, field, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
@@ -74,6 +74,13 @@ _OPENED_AT_ONCE: Final = 16
 # The time in which a new poll has to be posted.
 _POSTING_S: Final = 3600.0
 
+SEALED: Final = tr("The responses to an anonymous form are shown after it has closed.")
+
+
+def is_sealed(form: Form, now: float) -> bool:
+    """Return whether nobody may see a form's answers, since each could be identified by its arrival."""
+    return form.design.is_anonymous and form.is_open(now)
+
 
 class NoSuchForm(PennCloudError):
     def __init__(self) -> None:
@@ -89,6 +96,7 @@ class Access(Generic[Checked]):
     """A form as it was read for a user, with the user's right. The user None is not logged in.
 
     is_insider: the owner, or any member of the owning group.
+    is_sealed: only the number of the answers may be shown, see the function of this name.
     """
 
     form: Form
@@ -96,6 +104,7 @@ class Access(Generic[Checked]):
     user: str | None
     right: Right
     is_insider: bool = False
+    is_sealed: bool = False
 
     @property
     def can_edit(self) -> bool:
@@ -108,6 +117,11 @@ class Access(Generic[Checked]):
     @property
     def sees_answers(self) -> bool:
         return self.is_insider or (self.sees_totals and self.form.kind != "form")
+
+    def check_unsealed(self) -> None:
+        """Raise NotAllowed while nobody may see the answers."""
+        if self.is_sealed:
+            raise NotAllowed(SEALED)
 
     def require(self, level: type[Level]) -> Access[Level]:
         """Check that the user has a permission level on the form, and return `self` typed with that level.
@@ -221,7 +235,7 @@ class Forms:
         found = await self.as_system(form_id)
         if found is None:
             return None
-        form, totals = found.form, found.totals
+        form = found.form
         if form.audience and not (user and await self._audiences.includes(form.audience, user)):
             return None
         if form.audience and await self._audiences.is_archived(form.audience):
@@ -238,10 +252,10 @@ class Forms:
         else:
             right = member_right(owner, user) if user else Right.NONE
         if right:
-            return Access(form, totals, user, right, is_insider=True)
+            return evolve(found, form=form, user=user, right=right)
         has_link = bool(secret) and hmac.compare_digest(secret, form.link_secret)
         if form.audience or has_link or (user and await find_account(self._table, user)):
-            return Access(form, totals, user, Right.READ)
+            return evolve(found, form=form, user=user, right=Right.READ, is_insider=False)
         return None
 
     async def open(self, user: str | None, address: str) -> Access[Read]:
@@ -256,7 +270,14 @@ class Forms:
         form, totals = await self.row(form_id).read_many((FORM, TOTALS))
         if form.value is None:
             return None
-        return Access(form.value, totals.value_or(Totals()), None, Right.EDIT, is_insider=True)
+        return Access(
+            form=form.value,
+            totals=totals.value_or(Totals()),
+            user=None,
+            right=Right.EDIT,
+            is_insider=True,
+            is_sealed=is_sealed(form.value, self._common.environment.now()),
+        )
 
     async def all_of(self, owner: str) -> AsyncIterator[Access[Edit]]:
         """Yield all forms of an owner, like `as_system`."""
@@ -312,7 +333,11 @@ class Forms:
         async def apply(change: Change) -> Form:
             old = change.form
             merged = self.checked(merge_designs(base, design, old.design)) if base else design
-            new = revised(old.design, merged, change.totals.used_tallies)
+            used = change.totals.used_tallies
+            if used and old.design.is_anonymous:
+                # Otherwise removing an option would tell whether somebody has chosen it.
+                used |= old.design.all_tallies
+            new = revised(old.design, merged, used)
             if new == old.design:
                 return old
             if not base and revision not in (None, old.revision):
@@ -328,7 +353,10 @@ class Forms:
         return await self.change(access.form.id, apply)
 
     async def set_closed(self, access: Access[Edit], *, is_closed: bool, outcome: str = "") -> Form:
-        """Close or reopen a form. The first `outcome` stays until it is reopened. Raises NotAllowed."""
+        """Close or reopen a form. The first `outcome` stays until it is reopened.
+
+        Raises BadForm, NotAllowed.
+        """
 
         async def apply(change: Change) -> Form:
             if change.form.event and not is_closed:
@@ -396,6 +424,7 @@ class Forms:
         change = Change(row, form.value, totals)
         result = await apply(change)
         if change.form is not form.value:
+            self._check_stays_closed(form.value, change)
             written = FORM.put(change.form)
             change.operations.append(written)
             totals.size_bytes += len(written.value) - form.size
@@ -406,6 +435,14 @@ class Forms:
             if totals.untold or change.leaves_garbage:
                 await self._common.jobs.schedule_within(UPKEEP, form_id, 1.0)
         return result
+
+    def _check_stays_closed(self, old: Form, change: Change) -> None:
+        """Refuse to reopen an anonymous form. Comparing its results would identify later answers."""
+        now = self._common.environment.now()
+        if change.totals.answers and is_sealed(change.form, now) and not old.is_open(now):
+            raise BadForm(
+                tr("An anonymous form with responses cannot be reopened. Make a copy instead.")
+            )
 
     async def enlist(self, form: Form) -> None:
         """Add a form to its owner's list. This precedes storing it, so that a deletion finds all rows."""

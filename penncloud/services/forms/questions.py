@@ -191,6 +191,12 @@ class Design(Stored, frozen=True, omit_defaults=True):
         of_options = {f"{x.id}/{y.id}": y.places for x in self.asked for y in x.offered}
         return {k: v for k, v in {"": self.places, **of_options}.items() if v is not None}
 
+    @property
+    def all_tallies(self) -> set[str]:
+        """The names of the counters of all questions and options, see `tallies`."""
+        options = {f"{x.id}/{y.id}" for x in self.questions for y in x.options}
+        return options | {each.id for each in self.questions}
+
     def tallies(self, values: Values) -> tuple[str, ...]:
         """Return the names of the counters that an answer adds to: "", `QUESTION`, and `QUESTION/VALUE`."""
         tallied = (x.id for x in self.questions if x.is_tallied)
@@ -219,11 +225,11 @@ def checked_design(design: Design, new_id: Callable[[], str]) -> Design:
         raise bad_places()
     if not 0 <= (design.closes_s or 0) < _MAX_UNIX_S:
         raise BadForm(tr("The last day is not a valid date."))
-    if design.is_anonymous and (files or design.has_waiting_list):
+    if design.is_anonymous and (files or design.has_waiting_list or design.limits.keys() - {""}):
         raise BadForm(
             tr(
-                "An anonymous form cannot have files or a waiting list, which can reveal who "
-                "has responded."
+                "An anonymous form cannot have files, a waiting list or spots for single options, "
+                "which can reveal who has responded."
             )
         )
     return _within_limits(design)

@@ -129,7 +129,10 @@ class ChosenDate(msgspec.Struct, frozen=True):
 
 
 class PublicForm(msgspec.Struct, frozen=True):
-    """A form or poll. People answer it at `path`. `results` is null unless you may see them."""
+    """A form or poll. People answer it at `path`. `results` is null unless you may see them.
+
+    Nobody sees those of an anonymous form before it has closed, and then it cannot be reopened.
+    """
 
     id: str
     kind: FormKind
@@ -296,7 +299,7 @@ async def list_form_answers(call: Call, form: str, paging: Paging) -> Page[FormA
 @api.route("GET", "/forms/{form}/export", _MISSING, _NOT_ALLOWED)
 async def export_form_answers(call: Call, form: str) -> FileResponse:
     """Download the answers as CSV."""
-    await open_answers(_feature(call).forms, call.user, form)
+    (await open_answers(_feature(call).forms, call.user, form)).check_unsealed()
     return FileResponse(partial(ResultPages(call.context, _feature(call)).send_table, address=form))
 
 
@@ -350,7 +353,7 @@ def _public(access: Access[Read]) -> PublicForm:
         is_closed=form.is_closed,
         design=FormDesign(**fields, closes=None if closes_s is None else utc_time(closes_s)),
         results=FormResults(totals.count(), len(totals.waiting), counts)
-        if access.sees_totals
+        if access.sees_totals and not access.is_sealed
         else None,
         chosen_option=form.outcome or None,
     )

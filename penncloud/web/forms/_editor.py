@@ -124,7 +124,12 @@ class EditorPages:
 
     async def set_closed(self, request: WebRequest, address: str) -> bytes:
         access = await self._open(request, address)
-        await self._forms.set_closed(access, is_closed=request.form().text("closed") == "1")
+        fields = request.form()
+        is_closed = fields.text("closed") == "1"
+        is_final = is_closed and access.is_sealed and access.totals.answers > 0
+        if is_final and not fields.text("confirmed", ""):
+            return form_page(self._context, request, "close.html", access)
+        await self._forms.set_closed(access, is_closed=is_closed)
         return see_other(request, f"{path_of(access)}/results")
 
     async def delete(self, request: WebRequest, address: str) -> bytes:

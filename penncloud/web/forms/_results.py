@@ -44,6 +44,8 @@ class ResultPages:
         access = await open_form(self._feature.forms, request, address)
         if not access.sees_totals:
             raise NotAllowed(tr("Only the owner can see the responses."))
+        if access.is_sealed:
+            return await self._page(request, "sealed.html", access, tab="/results")
         if access.form.kind == "date":
             return await self._show_times(request, access)
         quoted: dict[str, list[str]] = {}
@@ -86,6 +88,8 @@ class ResultPages:
 
     async def show_table(self, request: WebRequest, address: str) -> bytes:
         access = await self._open(request, address)
+        if access.is_sealed:
+            return await self._page(request, "sealed.html", access, tab="/answers")
         answers, last = await self._feature.answers.page(
             access, request.query.text("after", ""), _PAGE
         )
@@ -103,6 +107,7 @@ class ResultPages:
 
     async def send_table(self, request: WebRequest, address: str) -> None:
         access = await self._open(request, address)
+        access.check_unsealed()
         self._begin_download(
             request, address, f"{access.form.design.title[:60]}.csv", "text/csv; charset=utf-8"
         )
