@@ -55,6 +55,11 @@ def add_dav_command(sources: Any) -> None:
         metavar="URL",
         help="URL that the same server had during a previous import, so that nothing is added twice",
     )
+    parser.add_argument(
+        "--ignore-permissions",
+        action="store_true",
+        help="import a team folder that has advanced permissions, so that all members see all its files",
+    )
     add_check_option(parser)
     add_cluster_options(parser)
 
@@ -77,6 +82,7 @@ def _import(arguments: argparse.Namespace) -> int:
             names=names,
             former_urls=former,
             requires_former=bool(former),
+            ignores_permissions=arguments.ignore_permissions,
         )
 
     return run_origin(arguments, arguments.user, make)

@@ -352,10 +352,18 @@ async def _report(arguments: argparse.Namespace, cloud: Cloud, move_id: str) -> 
             print(format_json(move=status))
         else:
             progress.print(_text(status))
-    has_failed = status.stage == "cancelled" or any(
-        each.problem or any(x.failed for x in each.counts.values()) for each in status.people
-    )
-    return FAILED if arguments.wait and has_failed else DONE
+    return FAILED if arguments.wait and _has_failed(status) else DONE
+
+
+def _has_failed(status: MoveStatus) -> bool:
+    return status.stage == "cancelled" or any(map(_has_failed_for, status.people))
+
+
+def _has_failed_for(person: MoveProgress) -> bool:
+    if person.problem or any(each.failed for each in person.counts.values()):
+        return True
+    check = person.check
+    return check is not None and not check.is_outdated and not check.counts.has_arrived
 
 
 def _text(status: MoveStatus) -> str:

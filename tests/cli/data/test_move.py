@@ -121,6 +121,13 @@ class CheckCommandTests(CommandCase):
         self.assertEqual(code, 0)
         self.assertRegex(output, r"^bob, checked .*: Everything has arrived\. Found here: 11\.\n$")
 
+    def test_waiting_fails_after_a_check_that_has_missed_something(self):
+        self.absent = [Skipped("a", "too large", verdict="refused")]
+        self.check()
+        self.connector = MemoryConnector(self.world.cloud)
+        self.patch(sys, "stdout", io.StringIO())
+        self.assertEqual(self.connector.call("move", "show", self.move_id, "--wait"), 1)
+
     def test_it_succeeds_if_something_was_only_deleted_here(self):
         self.absent = [Skipped("a", "gone", verdict=each) for each in ("deleted", "expiring")]
         code, output = self.check()

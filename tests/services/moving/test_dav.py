@@ -146,6 +146,20 @@ class DiscoveryTests(DavCase):
         self.copy(f"old.test{FILES}/Team", "lab")
         self.assertEqual(self.files("lab"), {"lab/x": b"1"})
 
+    def test_a_group_gets_a_folder_with_advanced_permissions_only_on_request(self):
+        self.old.folder(f"{FILES}/Team")
+        self.old.file(f"{FILES}/Team/x", b"1")
+        self.old.properties[f"{FILES}/Team/x"] += tag("nc:acl-enabled", 1)
+        self.do(self.cloud.groups.update("lab", has_folder=True))
+        url = f"old.test{FILES}/Team"
+        self.assertIn("--ignore-permissions", str(self.copy(url, "lab", error=SourceError)))
+        self.assertEqual(self.files("lab"), {})
+        origin = DavOrigin(
+            self.cloud.environment, self.old, url, "a@old.test", "pw", ignores_permissions=True
+        )
+        self.do(origin.copy_to(self.destination("lab")))
+        self.assertEqual(self.files("lab"), {"lab/x": b"1"})
+
 
 class TransferTests(DavCase):
     def test_folders_keep_their_times_after_a_break_until_they_change_here(self):

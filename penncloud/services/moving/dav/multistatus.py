@@ -46,6 +46,7 @@ class Resource(msgspec.Struct, frozen=True, gc=False):
     # Only Nextcloud and ownCloud have these:
     permissions: str
     is_encrypted: bool
+    has_own_permissions: bool  # it is in a team folder with "advanced permissions"
     owner: str
     invited: tuple[tuple[str, bool], ...]  # principals, and whether they can write
 
@@ -171,6 +172,7 @@ def _resource(base: str, response: Element) -> Resource:
         homes=(*urls("cal:calendar-home-set"), *urls("card:addressbook-home-set")),
         permissions=texts.get("permissions", ""),
         is_encrypted=texts.get("is-encrypted") in ("1", "true"),
+        has_own_permissions=texts.get("acl-enabled") in ("1", "true"),
         owner=texts.get("owner-principal", ""),
         invited=tuple(
             (x.findtext("{DAV:}href", ""), bool(x.findall("oc:access/oc:read-write", NAMESPACES)))

@@ -57,6 +57,8 @@ class DavOrigin:
 
     `former_urls` are earlier URLs of the same server, the latest first. With `requires_former`, the
     owner must have imported from one of them.
+
+    `ignores_permissions`: a group may get a team folder whose items have permissions of their own.
     """
 
     def __init__(
@@ -70,6 +72,7 @@ class DavOrigin:
         names: Mapping[str, str] | None = None,
         former_urls: Sequence[str] = (),
         requires_former: bool = False,
+        ignores_permissions: bool = False,
     ) -> None:
         self._environment = environment
         self._client = DavClient(environment, http, url, login, password)
@@ -77,6 +80,7 @@ class DavOrigin:
         self._names = names or {}
         self._former_urls = former_urls
         self._requires_former = requires_former
+        self._ignores_permissions = ignores_permissions
 
     async def survey(self) -> Mapping[Kind, Amount]:
         account = await discover(self._client)
@@ -115,12 +119,25 @@ class DavOrigin:
         source = key_of(server, *who)
         top = account.folder
         if top and await find_group(destination.common.table, destination.owner):
+            if not (destination.is_check or self._ignores_permissions):
+                await self._check_no_permissions(account.files)
             # The folder becomes the team folder, whichever member's login reads it.
             source = key_of(server, "", *top)
             top = ()
         await self._copy_files(account.files, top, destination, source, is_wary=is_wary)
         if account.nextcloud_url and not account.folder:
             await self._copy_shares(account, destination, server, source)
+
+    async def _check_no_permissions(self, folder: Resource) -> None:
+        """Raise SourceError if a team folder can hide some of its items from some members."""
+        listing = await self._client.listing(folder.url, "nc:acl-enabled")
+        if any(each.has_own_permissions for each in listing.resources):
+            raise SourceError(
+                tr(
+                    "this team folder has advanced permissions, but all members here would see all its "
+                    "files; import it for one user, or run `penncloud import dav` with `--ignore-permissions`"
+                )
+            )
 
     async def _identify_server(self, destination: Destination) -> str:
         """Return the server's id in the owner's import marks, which is the same for all its URLs."""
