@@ -8,7 +8,8 @@ from typing import Any, get_args
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import add_command, add_group, add_json_option, print_list
-from penncloud.services.calendars.scheduling.rooms import RoomKind
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.calendars.scheduling.rooms import RoomHasBookings, RoomKind
 from penncloud.services.cloud import Cloud
 
 
@@ -34,6 +35,7 @@ def add_to(commands: Any) -> None:
         actions, "remove", "remove a room or piece of equipment with its bookings", _remove
     )
     remove.add_argument("name", metavar="NAME")
+    remove.add_argument("--yes", action="store_true", help="confirm that its bookings are deleted")
     list_ = add_command(actions, "list", "list all rooms and equipment", _list)
     add_json_option(list_)
     for parser in (put, remove, list_):
@@ -46,9 +48,13 @@ def _put(arguments: argparse.Namespace) -> int:
 
 
 def _remove(arguments: argparse.Namespace) -> int:
-    return change_cloud(
-        arguments, lambda cloud, by: cloud.scheduling.rooms.delete(by, arguments.name)
-    )
+    async def remove(cloud: Cloud, by: str) -> None:
+        try:
+            await cloud.scheduling.rooms.delete(by, arguments.name, with_bookings=arguments.yes)
+        except RoomHasBookings as error:
+            raise ConfigurationError(f"{error}; add --yes to confirm") from error
+
+    return change_cloud(arguments, remove)
 
 
 def _list(arguments: argparse.Namespace) -> int:

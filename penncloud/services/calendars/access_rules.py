@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from penncloud.services.base.access_rules import AccessRule, Comparison, Difference
 from penncloud.services.calendars.calendars import link_position
 from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS
-from penncloud.services.calendars.sharing import LINK_MAKER, LINK_RIGHT
-from penncloud.services.calendars.view import LINK
+from penncloud.services.calendars.sharing import LINK_MAKER
+from penncloud.services.calendars.view import LINK, LINK_RIGHT
 from penncloud.services.collections.cells import COLLECTIONS, TRASHED_COLLECTIONS
 from penncloud.services.collections.collections import Collection
 from penncloud.services.identity.access_rules import was_deleted

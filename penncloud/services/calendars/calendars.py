@@ -41,6 +41,7 @@ from penncloud.services.calendars.view import (
     COLOR,
     DESCRIPTION,
     LINK,
+    LINK_RIGHT,
     SEPARATOR,
     TITLE,
     BusyTimes,
@@ -149,6 +150,13 @@ class Calendars:
         settings = await self._common.notifications.settings(user)
         person = await self._common.people.get(user)
         return find_zone(person.time_zone or settings.browser_zone) or person.zone
+
+    async def shows_events(self, view: CalendarView[Manage]) -> bool:
+        """Return whether a calendar is shared or published with more than free/busy access."""
+        calendar = view.collection
+        if LINK in calendar.properties and calendar.properties.get(LINK_RIGHT) == "read":
+            return True
+        return await self._common.grants.has_grants(FEATURE, view.owner, calendar.id)
 
     async def owned_by(self, owner: str) -> list[CalendarView[Manage]]:
         """Return the calendars of a user or group with all rights, as their owner sees them."""

@@ -70,7 +70,9 @@ async def import_file(
     """Import a file's objects, skipping existing UIDs. Return the titles of the target calendars.
 
     Without a `target`, a calendar with a name goes into the user's own of that name, which is created if
-    necessary, and one without into the default calendar. Raises BadImport, NotAllowed, QuotaExceeded.
+    necessary, and one without into the default calendar. It is left out if others can see the events there.
+
+    Raises BadImport, NotAllowed, QuotaExceeded.
     """
     chosen = target.require(Edit) if target else None
     titles: list[str] = []
@@ -78,9 +80,7 @@ async def import_file(
     async for name, file in calendar_files(calendars.collections.environment, data, ledger):
         title = title_of(name, file)
         try:
-            view = chosen or await calendar_titled(
-                calendars, user, title, file.description, file.color
-            )
+            view = chosen or await _private_calendar(calendars, user, title, file)
         except BadCollection as error:
             _fail(ledger, title, error)
             continue
@@ -99,6 +99,21 @@ async def import_file(
         for note in notes:
             ledger.leave_out("events", Skipped(name[:200], note, is_failure=False, is_warning=True))
     return titles
+
+
+async def _private_calendar(
+    calendars: Calendars, owner: str, title: str, file: CalendarFile
+) -> CalendarView[Manage]:
+    """Return the calendar for a file whose user has chosen none. Raises BadCollection."""
+    view = await calendar_titled(calendars, owner, title, file.description, file.color)
+    if await calendars.shows_events(view):
+        raise BadCollection(
+            tr(
+                "others can see the events in “{title}”; to import into it, choose that calendar",
+                title=view.shown_title,
+            )
+        )
+    return view
 
 
 def title_of(name: str, file: CalendarFile) -> str:

@@ -16,8 +16,8 @@ from penncloud.services.base.trash import LINK_ACCESS, LINK_REVOKED, FormerAcces
 from penncloud.services.calendars.calendars import FEATURE, busy_item, link_position
 from penncloud.services.calendars.cells import LINK_ROW, LINKS
 from penncloud.services.calendars.kept_shares import KeptShare, kept_shares
-from penncloud.services.calendars.sharing import LINK_RIGHT, is_active
-from penncloud.services.calendars.view import LINK
+from penncloud.services.calendars.sharing import is_active
+from penncloud.services.calendars.view import LINK, LINK_RIGHT
 from penncloud.services.collections.collections import Collection
 from penncloud.services.collections.trash import READS_AT_ONCE, Trashed
 from penncloud.services.common import Common

@@ -13,15 +13,15 @@ from penncloud.services.calendars.busy import busy_kind, is_of_other_member
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
-from penncloud.services.calendars.ical.fields import Alarm, Attendee, EventFields, person_property
+from penncloud.services.calendars.ical.fields import Attendee, EventFields, person_property
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series_changes import set_times
 from penncloud.services.calendars.ical.times import DAY_S, stamp_property
 from penncloud.services.calendars.preferences import (
     calendar_for_invitations,
+    default_alarms,
     opaque_calendars,
-    preferences_of,
 )
 from penncloud.services.calendars.scheduling import texts
 from penncloud.services.calendars.scheduling.addresses import Addresses
@@ -99,14 +99,13 @@ class CalendarPlanner(Planner):
             return
         people = await self._common.people.get_many(users)
         attendees = [Attendee(self._addresses.main(x), people[x].full_name) for x in users]
-        minutes = (await preferences_of(self._calendars, user)).reminder_minutes
         fields = EventFields(
             event.title,
             event.start,
             event.end,
             description=event.description,
             attendees=[*map(Attendee, addresses), *attendees],
-            alarms=[] if minutes is None else [Alarm(minutes)],
+            alarms=await default_alarms(self._calendars, user),
         )
         try:
             await self._editor.create(

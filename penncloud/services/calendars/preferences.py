@@ -17,7 +17,7 @@ from penncloud.services.base.declarations import ExportedFile, json_file
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.calendars import Calendars, SettingsChange
-from penncloud.services.calendars.ical.fields import MAX_ALARM_MINUTES
+from penncloud.services.calendars.ical.fields import MAX_ALARM_MINUTES, Alarm
 from penncloud.services.calendars.view import SOURCE, BusyTimes, CalendarView
 from penncloud.services.collections.collections import BadCollection
 
@@ -109,3 +109,9 @@ async def choose_for_invitations(calendars: Calendars, view: CalendarView[BusyTi
     """Set the calendar that receives a user's invitations. It must be one that `takes_invitations`."""
     default = await calendars.open(view.user)
     await calendars.update(default, properties={_INVITATIONS: view.collection.id})
+
+
+async def default_alarms(calendars: Calendars, user: str) -> list[Alarm]:
+    """Return the reminders of a user's new event with a time, unless the user chooses others."""
+    minutes = (await preferences_of(calendars, user)).reminder_minutes
+    return [] if minutes is None else [Alarm(minutes)]

@@ -33,7 +33,14 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.legacy import is_withheld
 from penncloud.services.calendars.notifications import SHARED, share_key
 from penncloud.services.calendars.reader_reminders import resume_reminders
-from penncloud.services.calendars.view import LINK, REMINDED, SEPARATOR, BusyTimes, CalendarView
+from penncloud.services.calendars.view import (
+    LINK,
+    LINK_RIGHT,
+    REMINDED,
+    SEPARATOR,
+    BusyTimes,
+    CalendarView,
+)
 from penncloud.services.collections.collections import Collection, NoSuchCollection, etag_of
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import find_account, is_valid_name
@@ -46,7 +53,6 @@ from penncloud.store.table import SubOperation, Table
 ShareRight = Literal["busy", "read", "write"]
 LinkRight = Literal["busy", "read"]
 LINK_PATH: Final = "/public/calendars/"
-LINK_RIGHT: Final = "link-right"
 LINK_MAKER: Final = "link-maker"  # a key of `Collection.properties`: `Maker` as JSON
 _TEXTS: Final = {
     "busy": tr("You can see its free/busy information."),

@@ -93,6 +93,7 @@ HIDDEN: Final = "hidden"  # "1" if the pages do not show its events
 COMPONENTS: Final = "components"  # the kinds that it takes, with commas; without it, all
 SOURCE: Final = "source"  # where its objects come from, if users cannot change them
 LINK: Final = "link"  # the secret of its public link
+LINK_RIGHT: Final = "link-right"
 REMINDED: Final = "reminded"  # "1" once somebody has `reader_reminders` in it
 TITLE: Final = "title"  # only in `CalendarView.personal`, like the next
 DESCRIPTION: Final = "description"

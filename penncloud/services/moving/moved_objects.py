@@ -248,17 +248,10 @@ class MovedObjects:
             taken = TAKEN[key_of(self._source, view.collection.id)]
             if key and await self._marks.get(taken) is not None:
                 continue
-            if not await self._is_shared(view):
+            if not await self._calendars.shows_events(view):
                 break
             beside = beside or view.collection.id
         return target_among("calendar", numbered, view, own, beside), False
-
-    async def _is_shared(self, view: CalendarView[Manage]) -> bool:
-        """Return whether a calendar is shared or published with more than free/busy access."""
-        sharing = self._common.feature(CalendarsFeature).sharing
-        link = await sharing.link(view)
-        is_public = link is not None and link.right != "busy"
-        return is_public or any(each.right != "busy" for each in await sharing.shares(view))
 
     async def _book(self, title: str, key: str) -> Target:
         """Return the local address book into which an old one is imported, creating it if necessary."""

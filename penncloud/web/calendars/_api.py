@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import replace
 
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.busy import Busy, busy_times
@@ -29,6 +30,7 @@ from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, instant, zone_of
 from penncloud.services.calendars.importing import BadImport, import_file
+from penncloud.services.calendars.preferences import default_alarms
 from penncloud.services.calendars.scheduling.participants import Answer
 from penncloud.services.calendars.scheduling.versions import taken_occurrences
 from penncloud.services.calendars.view import (
@@ -290,9 +292,14 @@ def _busy_page(paging: Paging, found: list[Busy]) -> Page[BusyTime]:
 async def create_calendar_event(
     call: Call, calendar: str, body: EventChange, idempotency_key: IdempotencyKey = ""
 ) -> CalendarEvent:
-    """Create an event, and invite its attendees, only once for each Idempotency-Key. It needs a `start`."""
+    """Create an event, and invite its attendees, only once for each Idempotency-Key. It needs a `start`.
+
+    Without `alarms`, an event with a time gets your default reminder.
+    """
     view = await call.cloud.calendars.open(call.user, calendar)
     fields = _fields(body, await _zone(call, body.time_zone))
+    if body.alarms is UNSET and isinstance(fields.start, datetime):
+        fields = replace(fields, alarms=await default_alarms(call.cloud.calendars, call.user))
     item = await _editor(call).create(view, fields, call.uid(idempotency_key))
     return _found_event(item, "")
 
@@ -393,7 +400,8 @@ class CalendarImport(msgspec.Struct):
 async def import_calendar(call: Call, file: FileBody, calendar: _Line = "") -> CalendarImport:
     """Import an iCalendar file, or a zip file with several. Repeating it adds nothing.
 
-    Without `calendar`, each goes into your calendar with its name, which is created if necessary.
+    Without `calendar`, each goes into your calendar with its name, which is created if necessary. If
+    others can see the events there, it fails instead.
     """
     if calendar:
         await call.cloud.calendars.open(call.user, calendar)

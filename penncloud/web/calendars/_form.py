@@ -20,7 +20,7 @@ from penncloud.services.calendars.ical.fields import Alarm, BadEvent, EventField
 from penncloud.services.calendars.ical.links import attachments_of, with_meeting
 from penncloud.services.calendars.ical.locations import place_of
 from penncloud.services.calendars.ical.series import Occurrence
-from penncloud.services.calendars.preferences import preferences_of
+from penncloud.services.calendars.preferences import default_alarms
 from penncloud.services.calendars.scheduling.participants import address_of
 from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import NoSuchObject, ObjectChanged
@@ -147,9 +147,7 @@ class EventForm(Pages):
     async def _default_reminders(self, request: WebRequest, when: When) -> tuple[Alarm, ...]:
         if request.login.is_guest or when.all_day:
             return ()
-        preferences = await preferences_of(self._cloud.calendars, request.login.name)
-        minutes = preferences.reminder_minutes
-        return () if minutes is None else (Alarm(minutes),)
+        return tuple(await default_alarms(self._cloud.calendars, request.login.name))
 
     async def duplicate(self, request: WebRequest, key: str, name: str) -> bytes:
         """Show the form of a new event with the values of another. Nothing is stored or sent yet."""

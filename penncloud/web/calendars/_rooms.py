@@ -7,7 +7,7 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 from penncloud.services.base.concurrency import both
-from penncloud.services.calendars.scheduling.rooms import Room, RoomKind
+from penncloud.services.calendars.scheduling.rooms import Room, RoomHasBookings, RoomKind
 from penncloud.services.collections.collections import BadCollection, NoSuchCollection
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
 from penncloud.web.calendars._sidebar import read_sidebar
@@ -58,10 +58,15 @@ async def set_room(call: Call, name: Name, body: RoomChange) -> Room:
     return await rooms.put(call.user, name, body.title, body.description, body.kind)
 
 
-@admin_api.route("DELETE", "/rooms/{name}", _NO_ROOM)
-async def delete_room(call: Call, name: Name) -> None:
-    """Delete a room or instrument with its bookings."""
-    await call.cloud.scheduling.rooms.delete(call.user, name)
+@admin_api.route(
+    "DELETE", "/rooms/{name}", _NO_ROOM, Refusal(409, "room_has_bookings", RoomHasBookings)
+)
+async def delete_room(call: Call, name: Name, with_bookings: bool = False) -> None:
+    """Delete a room or instrument permanently. If it has bookings, that needs `with_bookings`."""
+    try:
+        await call.cloud.scheduling.rooms.delete(call.user, name, with_bookings=with_bookings)
+    except RoomHasBookings as error:
+        raise RoomHasBookings(f"{error}; add ?with_bookings=true to confirm") from error
 
 
 def mount_rooms(app: Application, context: WebContext) -> None:

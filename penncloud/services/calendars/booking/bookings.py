@@ -54,11 +54,11 @@ from penncloud.services.calendars.booking.slots import Slots, uid_prefix
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Property
-from penncloud.services.calendars.ical.fields import Alarm, Attendee, EventFields, Visitor
+from penncloud.services.calendars.ical.fields import Attendee, EventFields, Visitor
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series_changes import set_times
 from penncloud.services.calendars.ical.times import DAY_S
-from penncloud.services.calendars.preferences import preferences_of
+from penncloud.services.calendars.preferences import default_alarms
 from penncloud.services.calendars.scheduling import texts
 from penncloud.services.calendars.scheduling.participants import (
     address_of,
@@ -440,7 +440,6 @@ class Bookings(ReplyListener):
         advice = translate(
             tr("To reschedule or cancel, open the link in the email with which you confirmed.")
         )
-        minutes = (await preferences_of(self._feature.calendars, host)).reminder_minutes
         # Scheduling writes a room into the location while it is booked.
         instrument = room.title if room and room.kind != "room" else ""
         return EventFields(
@@ -453,7 +452,7 @@ class Bookings(ReplyListener):
                 Visitor(visit.address, visit.name, language=language_tag(reader_locale.get())),
                 *([Attendee(room.address)] if room else []),
             ],
-            alarms=[] if minutes is None else [Alarm(minutes)],
+            alarms=await default_alarms(self._feature.calendars, host),
         )
 
     async def _is_personal(

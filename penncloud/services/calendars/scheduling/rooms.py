@@ -14,6 +14,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import Base, values_of
@@ -55,6 +56,10 @@ class Room(msgspec.Struct, frozen=True):
     description: str
     kind: RoomKind
     address: str
+
+
+class RoomHasBookings(PennCloudError):
+    """Deleting a room needs a confirmation, because its bookings cannot be restored."""
 
 
 class Rooms:
@@ -134,9 +139,14 @@ class Rooms:
         await self._calendars.edit(await self.calendar(name), merge)
         await self._common.audit.record(actor, "set room", name)
 
-    async def delete(self, actor: str, name: str) -> None:
-        """Delete a room with its bookings. Raises NoSuchCollection."""
-        await self._calendars.delete(await self.calendar(name))
+    async def delete(self, actor: str, name: str, *, with_bookings: bool = False) -> None:
+        """Delete a room permanently. Raises NoSuchCollection, and RoomHasBookings unless `with_bookings`."""
+        view = await self.calendar(name)
+        if view.collection.count and not with_bookings:
+            raise RoomHasBookings(
+                f"deleting {name} also deletes its bookings ({view.collection.count}) permanently"
+            )
+        await self._calendars.delete(view)
         await self._common.audit.record(actor, "delete room", name)
 
     async def shown(self, user: str) -> list[str]:

@@ -28,14 +28,13 @@ from penncloud.services.calendars.ical.components import MAX_LINES, TOO_MANY_LIN
 from penncloud.services.calendars.ical.fields import (
     MAX_ATTENDEES,
     OPTIONAL,
-    Alarm,
     answers_of,
     person_property,
     write_alarms,
 )
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import DAY_S, parse_time, time_text
-from penncloud.services.calendars.preferences import preferences_of
+from penncloud.services.calendars.preferences import default_alarms
 from penncloud.services.calendars.scheduling import outgoing, texts
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
 from penncloud.services.calendars.scheduling.assignments import note_assignment, tell_assignees
@@ -268,9 +267,9 @@ class Scheduling:
             and not event.named("VALARM")
         ]
         if lacking and view.is_own:
-            minutes = (await preferences_of(self._calendars, view.user)).reminder_minutes
+            alarms = await default_alarms(self._calendars, view.user)
             for event in lacking:
-                write_alarms(event, [] if minutes is None else [Alarm(minutes)], "")
+                write_alarms(event, alarms, "")
 
     async def _twin(self, change: Change, content: CalendarObject) -> Item | None:
         """Find a duplicate of an event in another calendar that the user can change, or return None.
