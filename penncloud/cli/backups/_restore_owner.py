@@ -28,7 +28,7 @@ from penncloud.services.base.restoration import Restoration
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.identity.groups import find_group
 
-# Scripts rely on the exit code for these. So they get the free space first, and others do not change it.
+# These get the free space first.
 _MAIN_PARTS: Final = ("files", "mail", "lists", "forms")
 _PARTS: Final = tuple(
     dict.fromkeys([*_MAIN_PARTS, *(x.name for x in DECLARATIONS if can_restore(x))])
@@ -110,7 +110,7 @@ def restore_owner(
             progress.print(
                 f"To let the members see it, run: penncloud group set {owner} {' '.join(switches)}"
             )
-        done = [each for name, each in parts.items() if arguments.only or name in _MAIN_PARTS]
+        done = parts.values()
         if folder and not any(each.restored or each.present or each.failed for each in done):
             progress.print(f"The backup has nothing in the folder “{'/'.join(folder)}” of {typed}.")
             if folder[0] != owner and await find_group(cloud.table, owner):

@@ -256,13 +256,13 @@ class WholeOwnerTests(ChatCase):
         output = restore("--user=anna", "--dry-run")
         self.assertRegex(output, r"notes.txt: .* gets the name “notes \(backup of [\d-]+\).txt”")
 
-    def test_a_channel_in_use_stays_and_fails_the_command_only_if_it_was_asked_for(self):
+    def test_a_channel_in_use_stays_and_fails_the_command(self):
         self.create_lab("anna")
         self.say("Old", channel="lab")
         restore = partial(self.back_up(), "--user=lab", "--into-new-owner")
         self.replace_lab("anna")
         self.say("New", channel="lab")
-        self.assertIn("Not restored: #lab", restore())
+        self.assertIn("Not restored: #lab", restore(code=1))
         restore("--only=chat", code=1)
         self.assertEqual(self.texts(self.open("anna", "lab").channel), ["New"])
 
