@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import signal
+import sys
 from contextlib import closing, suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -23,7 +24,15 @@ from penncloud.cli._backup_target import (
 )
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_cluster, with_table
-from penncloud.cli._command import DONE, actor, add_command, add_group, add_json_option, format_json
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    actor,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+)
 from penncloud.cli._progress import Progress, printable
 from penncloud.cli.backups._show_key import show_key
 from penncloud.cli.backups._source import (
@@ -33,14 +42,15 @@ from penncloud.cli.backups._source import (
     shares_disk,
     warn,
 )
+from penncloud.cli.running._questions import ask
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.process import end_with_parent
 from penncloud.platform.text.sizes import size_text
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.backups.plan.key_folders import key_folder, outer_target
 from penncloud.services.backups.plan.plan import HOURS, Plan, checked_plan, is_bucket
-from penncloud.services.backups.plan.plans import BackupStatus, NoPlan
+from penncloud.services.backups.plan.plans import BackupStatus, DeletesBackups, NoPlan
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.state import HOW_TO_CONFIRM, SHARES_DISK, StoredPlan
 from penncloud.services.backups.storage.files import BackupDamaged
@@ -80,6 +90,12 @@ def add_to(commands: Any) -> None:
         action="store_true",
         help="replace the recovery key; the old one is not needed, and still opens the earlier backups",
     )
+    add(
+        "--adopt",
+        action="store_true",
+        help="also apply the retention to the backups that `show` lists as not made by the plan",
+    )
+    add("--yes", action="store_true", help="do not ask before a change that deletes backups")
     add("--every", type=str.lower, choices=HOURS, help=f"how often (default: {_DEFAULTS.every})")
     add("--at", metavar="HH:MM", help=f"time of day (default: {_DEFAULTS.at})")
     add("--zone", metavar="NAME", help=f"its time zone (default: {_DEFAULTS.zone})")
@@ -110,8 +126,8 @@ def add_to(commands: Any) -> None:
         "run",
         "run the backup tasks that are due, in this process",
         _run,
-        details="The cloud runs this automatically. It creates a backup, verifies it, and removes old"
-        " ones.",
+        details="The cloud runs this automatically. It creates a backup, verifies it, and removes the"
+        " plan's old ones.",
         example="penncloud backup-plan run --now --check",
     )
     run.add_argument("--now", action="store_true", help="back up, even if it is not due")
@@ -124,6 +140,7 @@ def add_to(commands: Any) -> None:
     remove = add_command(
         actions, "remove", "delete the plan and its keys, but keep the backups", _remove
     )
+    remove.add_argument("--yes", action="store_true", help="do not ask before deleting the keys")
     for parser in (change, show, key, run, pause, resume, remove):
         add_cluster_options(parser)
 
@@ -138,7 +155,9 @@ def _set(arguments: argparse.Namespace) -> int:
         )
     key = None if path is None or is_new_key_file(path) else read_key(path)
 
-    async def run(cloud: Cloud) -> None:
+    failures: list[PennCloudError] = []
+
+    async def run(cloud: Cloud) -> int:
         stored, state = await cloud.backup_plans.read()
         old = stored.plan if stored else _DEFAULTS
         is_same_target = outer_target(old.target) == outer_target(target)
@@ -158,13 +177,21 @@ def _set(arguments: argparse.Namespace) -> int:
             target, key.id if key else key_id(stored.fingerprint)
         ):
             plan = msgspec.structs.replace(plan, target=old.target)
-        new = await cloud.backup_plans.set(
+        save = partial(
+            cloud.backup_plans.set,
             actor(),
             plan,
             key=chosen,
             credentials=_credentials(),
-            confirm=partial(_confirm, arguments, cloud),
+            confirm=partial(_confirm, arguments, cloud, failures),
+            adopts_backups=arguments.adopt,
+            confirmed_plan=await _confirmed_plan(arguments, cloud),
         )
+        try:
+            new = await save()
+        except DeletesBackups as refusal:
+            _agree_to_deletion(arguments, str(refusal))
+            new = await save(may_delete=refusal.names)
         if arguments.new_key and path is None:
             new = chosen
         if new is not None:
@@ -189,8 +216,26 @@ def _set(arguments: argparse.Namespace) -> int:
                 "The backups lack the configuration's passwords and private keys until the plan is"
                 f" confirmed: {HOW_TO_CONFIRM}"
             )
+        return FAILED if failures else DONE
 
     return with_cloud(arguments, run, needs_directory=True)
+
+
+async def _confirmed_plan(arguments: argparse.Namespace, cloud: Cloud) -> Plan | None:
+    """Return the plan whose retention also applies until this command replaces it."""
+    with suppress(CallFailed, ConfigurationError):  # Then the command cannot replace it, either.
+        async with open_confirmations(arguments, cloud) as confirmations:
+            return await confirmations.plan()
+    return None
+
+
+def _agree_to_deletion(arguments: argparse.Namespace, loss: str) -> None:
+    """Tell what a command deletes. Raises ConfigurationError unless the user agrees."""
+    if not (arguments.yes or sys.stdin.isatty()):
+        raise ConfigurationError(f"{loss}. Nothing was changed. Confirm with --yes")
+    warn(loss)
+    if not arguments.yes and ask("Continue? (yes or no)", "no").lower() not in ("y", "yes"):
+        raise ConfigurationError("nothing was changed")
 
 
 def _check_replacement(arguments: argparse.Namespace, used_here: str | None) -> None:
@@ -211,14 +256,19 @@ def _check_replacement(arguments: argparse.Namespace, used_here: str | None) -> 
 
 
 async def _confirm(
-    arguments: argparse.Namespace, cloud: Cloud, stored: StoredPlan, is_key_shown: bool
+    arguments: argparse.Namespace,
+    cloud: Cloud,
+    failures: list[PennCloudError],
+    stored: StoredPlan,
+    is_key_shown: bool,
 ) -> StoredPlan:
-    """Confirm the backup plan and return it. On failure, print why; the plan stays set but unconfirmed."""
+    """Confirm the backup plan and return it. An error is added to `failures`, and leaves it unconfirmed."""
     try:
         async with open_confirmations(arguments, cloud) as confirmations:
             return await confirmations.confirm(stored, is_key_shown)
     except (CallFailed, ConfigurationError) as error:
         print(f"The plan is not confirmed: {error}")
+        failures.append(error)
         return stored
 
 
@@ -247,6 +297,8 @@ def _print_status(status: BackupStatus) -> None:
     plan, latest, check = status.plan, status.latest, status.check
     lines = {"plan": "none"} if plan is None else _describe(plan, status)
     lines["last good"] = f"{latest.name}, {size_text(latest.bytes)}" if latest else "none"
+    if others := [each.name for each in status.backups if not each.is_automatic]:
+        lines["not pruned"] = f"{', '.join(others)} (not made by this plan)"
     if check is not None:
         lines["last check"] = f"{time(check.at)}, {check.name}: {check.problem or 'ok'}"
     if status.unconfirmed:
@@ -280,12 +332,29 @@ def _pause(arguments: argparse.Namespace) -> int:
     )
 
 
+async def _key_ids(arguments: argparse.Namespace, cloud: Cloud) -> list[str]:
+    with suppress(CallFailed, ConfigurationError):  # Then the command cannot delete them, either.
+        async with open_confirmations(arguments, cloud) as confirmations:
+            return [each.key.id for each in await confirmations.keys()]
+    return []
+
+
 def _remove(arguments: argparse.Namespace) -> int:
     async def remove(cloud: Cloud, name: str) -> None:
+        stored, state = await cloud.backup_plans.read()
+        if state.latest is not None and (ids := await _key_ids(arguments, cloud)):
+            _agree_to_deletion(
+                arguments,
+                f"this deletes the cloud's copy of the recovery keys {', '.join(ids)}, and nobody can"
+                " restore the backups without them. `penncloud backup-plan show-key ID` prints them",
+            )
         await cloud.backup_plans.remove(name)
-        with suppress(CallFailed, ConfigurationError):  # Then no plan could be confirmed, either.
+        try:
             async with open_confirmations(arguments, cloud) as confirmations:
                 await confirmations.forget()
+        except (CallFailed, ConfigurationError) as error:
+            if stored is not None and not stored.has_key:  # Otherwise it was never confirmed.
+                raise PennCloudError(f"the plan is deleted, but not its keys: {error}") from error
 
     return change_cloud(arguments, remove)
 
@@ -325,6 +394,12 @@ def _run(arguments: argparse.Namespace) -> int:
                 features=DECLARATIONS,
                 shares_disk=partial(shares_disk, arguments, environment, stored.plan.target),
             ).run(backup=arguments.now, check=arguments.check)
+        if arguments.check and not state.kept:
+            raise PennCloudError("the plan has no backup to verify yet; add --now")
+        if arguments.now and state.kept and state.kept[-1].missing:
+            raise PennCloudError(
+                f"{state.kept[-1].name} is incomplete: it lacks the contents that are listed above"
+            )
         if state.check is not None and state.check.problem:
             problem = f"{state.check.name} is damaged: {state.check.problem}"
             if not arguments.parent:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import shlex
 import unicodedata
+from collections.abc import Sequence
 from typing import Any, Final
 
 from penncloud.platform.i18n import tr, trc
 from penncloud.platform.stored import known_fields
 from penncloud.services.backups.plan.edits import PlanRemoved, edited_values
 from penncloud.services.backups.plan.plan import HOURS, BadPlan, Plan, checked_plan, is_bucket
-from penncloud.services.backups.plan.plans import NoPlan
+from penncloud.services.backups.plan.plans import DeletesBackups, NoPlan
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.backups.plan.state import advice_message, unconfirmed_message
 from penncloud.services.base.edits import NO_BASE, Base
@@ -62,8 +63,17 @@ class BackupPages(AdminPages):
         Section("key", tr("Recovery key"), ("test-key",)),
     )
 
-    async def show(self, request: WebRequest, problem: str = "", base: Base = NO_BASE) -> bytes:
-        """Show the backup status and plan. After a validation error, the form keeps its input."""
+    async def show(
+        self,
+        request: WebRequest,
+        problem: str = "",
+        base: Base = NO_BASE,
+        deleted: Sequence[str] = (),
+    ) -> bytes:
+        """Show the backup status and plan. After a validation error, the form keeps its input.
+
+        The form asks whether the backups in `deleted` may be deleted.
+        """
         plans = self._cloud.backup_plans
         status = await plans.status()
         plan = status.plan
@@ -89,6 +99,7 @@ class BackupPages(AdminPages):
             base=base or Base.of(edited_values(status.plan, status.access_key_id)),
             intervals=_INTERVALS,
             is_entered=is_entered,
+            deleted=deleted,
             machines=sorted({*machines, plan.machine} - {""}),
         )
 
@@ -105,7 +116,10 @@ class BackupPages(AdminPages):
                     is_new_key=bool(form.text("new_key", "")),
                     credentials=_read_credentials(form, before.access_key_id, base),
                     base=base,
+                    may_delete=form.text("delete_backups", "").split(),
                 )
+        except DeletesBackups as error:
+            return await self.show(request, sentence(error), base, error.names)
         except PlanRemoved as error:
             return await self.show(request, sentence(error))
         except (BadPlan, BadKey) as error:

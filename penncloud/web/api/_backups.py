@@ -7,7 +7,7 @@ from typing import Final, Literal
 import msgspec
 
 from penncloud.services.backups.plan.plan import BadPlan, Plan
-from penncloud.services.backups.plan.plans import BackupStatus, NoPlan
+from penncloud.services.backups.plan.plans import BackupStatus, DeletesBackups, NoPlan
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
 from penncloud.web.core.api import Call, Endpoints
@@ -22,7 +22,8 @@ class NewPlan(Plan, frozen=True, kw_only=True):
     """A backup plan with its secrets. Secrets that are null stay unchanged.
 
     `recovery_key` is the key of the backups that the target already has; `new_key` generates a key for a new
-    target. With an empty access key, a bucket is accessed with the machines' AWS credentials.
+    target. With an empty access key, a bucket is accessed with the machines' AWS credentials. A change that
+    would delete backups is refused with their names, unless `delete_backups` lists them all.
     """
 
     is_strict_input = True
@@ -31,6 +32,7 @@ class NewPlan(Plan, frozen=True, kw_only=True):
     new_key: bool = False
     access_key_id: str | None = None
     secret_access_key: str | None = None
+    delete_backups: tuple[str, ...] = ()
 
 
 class PlanSaved(msgspec.Struct):
@@ -51,6 +53,7 @@ async def get_backups(call: Call) -> BackupStatus:
 @api.route(
     "PUT",
     "/backups/plan",
+    Refusal(409, "deletes_backups", DeletesBackups),
     Refusal(409, "bad_plan", BadPlan),
     Refusal(409, "bad_key", BadKey),
 )
@@ -67,6 +70,7 @@ async def set_backup_plan(call: Call, body: NewPlan) -> PlanSaved:
         key=None if body.recovery_key is None else RecoveryKey.parse(body.recovery_key),
         is_new_key=body.new_key,
         credentials=credentials if has_credentials else None,
+        may_delete=body.delete_backups,
     )
     return PlanSaved(key.text if key else None)
 

@@ -17,12 +17,14 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.backups.plan.plan import Plan
 from penncloud.store.client.directory import NodeInfo
 from tests.cli.backups.case import LocalCloudCase
-from tests.cli.command_case import CommandCase
 
 BUCKET = "s3://saved/cloud?endpoint=http://127.0.0.1:1"
 
 
-class BackupPlanCommandTests(CommandCase):
+class BackupPlanCommandTests(LocalCloudCase):
+    def run_command(self, *command):
+        return super().run_command(*command, f"--data={self.layout.root}")
+
     def status(self):
         return json.loads(self.run_command("backup-plan", "show", "--json"))
 

@@ -117,7 +117,7 @@ class EarlierBackupTests(PlanCase):
         cloud, wait = self.world.cloud, self.successResultOf
         repository = Repository(Path(self.target), read_key(self.old))
         manifest = replace(repository.latest(), plan=wait(cloud.backup_plans.read())[0])
-        self.plan("remove")
+        self.plan("remove", "--yes")
         self.world.table.rows().pop(b"backup/cluster")
 
         async def adopt(arguments, cloud):

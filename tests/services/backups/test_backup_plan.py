@@ -4,7 +4,9 @@ import base64
 import errno
 import os
 import shutil
+from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -24,7 +26,7 @@ from penncloud.services.backups.plan.plan import (
     names_to_remove,
     next_time,
 )
-from penncloud.services.backups.plan.plans import BACKUP
+from penncloud.services.backups.plan.plans import BACKUP, DeletesBackups
 from penncloud.services.backups.plan.state import Made, State, StoredPlan, findings
 from penncloud.services.backups.storage import files
 from penncloud.services.backups.storage.create import create_backup
@@ -241,6 +243,26 @@ class AutomaticBackupTests(BackupTestCase):
         self.assertEqual(self.names(), [last, *later[-2:]])
         self.after(4 * DAY_S)
         self.assertNotIn(last, self.names())
+
+    def manual_backups(self, count):
+        self.recovery_key = self.run_now(self.plans.set("admin", self.plan))
+        with closing(Repository(self.root, self.recovery_key)) as self.repository:
+            self.repository.open_to_write()
+            return [self.save().name for _ in range(count)]
+
+    def test_manual_backups_stay_and_displace_no_automatic_ones(self):
+        manual = self.manual_backups(5)
+        automatic = [self.after(DAY_S).latest.name for _ in range(4)]
+        self.assertEqual(self.names(), [*manual, *automatic[-2:]])
+
+    def test_adopted_backups_are_named_before_they_are_deleted(self):
+        manual = self.manual_backups(3)
+        latest = self.after(DAY_S).latest.name
+        adopt = partial(self.plans.set, "admin", self.plan, adopts_backups=True)
+        self.assertEqual(self.failureResultOf(adopt(), DeletesBackups).value.names, manual[:2])
+        self.run_now(adopt(may_delete=manual[:2]))
+        newest = self.after(DAY_S).latest.name
+        self.assertEqual(self.names(), [latest, newest])
 
     def test_edit_of_the_plan_keeps_unknown_fields(self):
         self.start()

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.stored import decode_json
 from penncloud.services.backups.plan.permission import Permission, endpoint_of
+from penncloud.services.backups.plan.plan import Plan
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.plan.state import StoredPlan
@@ -96,6 +97,11 @@ class Confirmations:
         if endpoint_of(target) != endpoint_of(saved.plan.target):
             confirmed = replace(confirmed, credentials=None)
         return await self._write(saved, confirmed)
+
+    async def plan(self) -> Plan | None:
+        """Return the confirmed plan, without changing anything."""
+        confirmed = _decode((await read_record(self.records, RECORD)).value)
+        return confirmed.plan if confirmed else None
 
     async def keys(self) -> list[KnownKey]:
         """Return all recovery keys, beginning with the confirmed one, which no frontend can change or hide.

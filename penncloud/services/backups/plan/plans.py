@@ -7,7 +7,7 @@ has the recovery key and the credentials of the bucket until they are in `confir
 from __future__ import annotations
 
 import hmac
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from hashlib import sha256
 from typing import Final
@@ -20,7 +20,13 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.backups.plan.edits import PlanEdit
-from penncloud.services.backups.plan.plan import BadPlan, Plan, checked_plan, is_bucket
+from penncloud.services.backups.plan.plan import (
+    BadPlan,
+    Plan,
+    checked_plan,
+    is_bucket,
+    names_to_remove,
+)
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.state import (
     HOLDERS,
@@ -51,6 +57,16 @@ _MAX_CREDENTIAL_CHARACTERS: Final = 500
 class NoPlan(PennCloudError):
     def __init__(self) -> None:
         super().__init__(tr("automatic backups are not set up"))
+
+
+class DeletesBackups(BadPlan):
+    """A change of the plan would delete the backups `names`, and nobody has agreed to that."""
+
+    def __init__(self, names: Sequence[str]) -> None:
+        super().__init__(
+            tr("this change permanently deletes these backups: {names}", names=", ".join(names))
+        )
+        self.names = names
 
 
 class BackupStatus(msgspec.Struct, frozen=True):
@@ -135,12 +151,18 @@ class BackupPlans(BackupSetup):
         credentials: tuple[str, str] | None = None,
         confirm: Callable[[StoredPlan, bool], Awaitable[StoredPlan]] | None = None,
         base: Base = NO_BASE,
+        may_delete: Collection[str] = (),
+        adopts_backups: bool = False,
+        confirmed_plan: Plan | None = None,
     ) -> RecoveryKey | None:
         """Store a plan. Return the recovery key if this call generated it; it is never shown again.
 
         Without `key` or `credentials`, those of the current plan stay; two empty strings remove the
         credentials. With another target or key, a backup begins at once. Only commands can pass
-        `Confirmations.confirm`. Raises BadPlan, EditConflict.
+        `Confirmations.confirm`, and the `confirmed_plan` that it replaces.
+
+        With `adopts_backups`, the retention also applies to the listed backups that the plan has not made.
+        Raises BadPlan, EditConflict, and DeletesBackups unless `may_delete` has all that the change deletes.
         """
         plan = await self._with_machine(checked_plan(plan))
         credentials = credentials and _checked_credentials(credentials)
@@ -154,6 +176,12 @@ class BackupPlans(BackupSetup):
             has_access = is_bucket(edit.plan.target) and access != ("", "")
             secret = (edit.key or old or fresh).secret
             new = keep_unknown(old, StoredPlan(edit.plan, secret, access if has_access else None))
+            if old is not None and _is_current(new, cells):
+                state = _adopted(cells.state) if adopts_backups else cells.state
+                deleted = set(names_to_remove(new.plan, state.automatic_names))
+                deleted -= _overdue(cells.state, old.plan, confirmed_plan)
+                if not deleted.issubset(may_delete):
+                    raise DeletesBackups(sorted(deleted))
             if old is not None and new.fingerprint == old.fingerprint:
                 # A confirmed key that is typed into the console stays out of the table.
                 return new if confirm else replace(new, secret=old.secret)
@@ -172,6 +200,8 @@ class BackupPlans(BackupSetup):
         def change(cells: _Cells) -> _Cells:
             stored = confirmed or merged(cells)
             state = cells.state if _is_current(stored, cells) else State(cells.state.latest)
+            if adopts_backups:
+                state = _adopted(state)
             if confirmed and state.unconfirmed and not plan.paused:
                 state = replace(state, wants_backup=True, unconfirmed=())
             return _Cells(stored, replace(state, is_target_known=False))
@@ -259,7 +289,8 @@ class BackupPlans(BackupSetup):
     # -- what the process that makes backups reports -------------------------------------------------
 
     async def record_backup(self, made: Made, stored: StoredPlan | None = None) -> None:
-        """Record a completed backup, made either by the plan or from the command line."""
+        """Record a completed backup, made either by the plan `stored` or from the command line."""
+        made = replace(made, is_automatic=stored is not None)
 
         def change(cells: _Cells) -> _Cells:
             state = replace(cells.state, latest=made)
@@ -360,6 +391,16 @@ def _required(stored: StoredPlan | None) -> StoredPlan:
     if stored is None:
         raise NoPlan
     return stored
+
+
+def _adopted(state: State) -> State:
+    return replace(state, kept=tuple(replace(each, is_automatic=True) for each in state.kept))
+
+
+def _overdue(state: State, plan: Plan, confirmed: Plan | None) -> set[str]:
+    """Return the backups that the next run deletes even if the plan does not change."""
+    names = state.automatic_names
+    return set(names_to_remove(plan, names)).intersection(names_to_remove(confirmed or plan, names))
 
 
 def _place(plan: Plan) -> tuple[str, str]:

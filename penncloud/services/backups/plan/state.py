@@ -77,7 +77,8 @@ class Made(Stored, frozen=True):
     """The summary of a completed backup: its name, time, target and size.
 
     `at` is in Unix seconds; `missing` counts files and mails without contents. `shares_disk` tells whether
-    the target was on a disk with the only copy of some data; it is null if that is unknown.
+    the target was on a disk with the only copy of some data; it is null if that is unknown. `is_automatic`
+    tells that the plan has made or adopted the backup. The plan deletes no others.
     """
 
     name: str
@@ -87,6 +88,7 @@ class Made(Stored, frozen=True):
     new_bytes: int
     missing: int = 0
     shares_disk: bool | None = None
+    is_automatic: bool = False
 
 
 def is_in_future(at: float, now: float) -> bool:
@@ -116,8 +118,21 @@ class State(Stored, frozen=True):
     advice: tuple[str, ...] = ()  # about the settings of the target
 
     @property
+    def automatic_names(self) -> list[str]:
+        return [each.name for each in self.kept if each.is_automatic]
+
+    @property
     def is_damaged(self) -> bool:
         return self.check is not None and bool(self.check.problem)
+
+
+class ClosedAccess(Stored, frozen=True):
+    """The record of a restore that has closed all access at the Unix time `at`, and the choices since."""
+
+    backup: str
+    digest: str
+    at: float
+    reopened: tuple[str, ...] = ()
 
 
 CLUSTER_ID: Final = BACKUPS_ROW.column("id", TEXT, "a random id")
@@ -143,6 +158,11 @@ STOPPED: Final = BACKUPS_ROW.column(
 )
 JOURNAL: Final = BACKUPS_ROW.columns(
     "access/NUMBER", BYTES, "during a restore: a part of the replaced cloud's access cells and logs"
+)
+CLOSED: Final = BACKUPS_ROW.column(
+    "closed-access",
+    json_of(ClosedAccess),
+    "the latest restore could not tell what was revoked: its backup, and what was reopened",
 )
 # The store's client reads and writes it.
 BACKUPS_ROW.column("bucket", MARK, "the blobs are in S3")
@@ -220,6 +240,13 @@ def findings(plan: Plan | None, state: State, now: float) -> list[Finding]:
             "it is unknown whether {target} is on the same disk as the data", target=regular.target
         )
         add("ok", "disk-unknown", unknown, "")
+    if others := sum(not each.is_automatic for each in state.kept):
+        text: str = trn(
+            "{count} backup was not made by this plan, and stays until you delete it",
+            "{count} backups were not made by this plan, and stay until you delete them",
+            others,
+        )
+        add("ok", "others", text, "")
     if state.unconfirmed:
         text = tr(
             "until the plan is confirmed, {effects}", effects=unconfirmed_message(state.unconfirmed)

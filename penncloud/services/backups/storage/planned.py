@@ -166,7 +166,8 @@ class PlannedRun:
         latest = state.kept[-1].name
         # Backups with later names are from a clock that was wrong, and must not displace the others.
         earlier = [name for name in self.repository.names() if name <= latest]
-        removed = self._permission.names_to_remove(earlier)
+        automatic = [name for name in state.automatic_names if name in earlier]
+        removed = self._permission.names_to_remove(automatic)
         for name, successor in pairwise(earlier):
             if name in removed and self._is_needed_for_rollback(name, successor):
                 removed.remove(name)
