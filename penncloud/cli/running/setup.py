@@ -1,7 +1,8 @@
 """`penncloud setup`: set up a cloud for a domain on a new machine, or show what is still missing.
 
 It runs other commands (`up`, `install`) with options for a public cloud in one process, connects a provider
-of DNS, and checks the network, the records and the certificate. Every step is skipped if it is done.
+of DNS, and checks the network, the records and the certificate. Then it turns on backups. Every step is
+skipped if it is done.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from typing import Any, Final
 from penncloud.cli._cluster import with_table
 from penncloud.cli._command import DONE, FAILED, actor, add_command
 from penncloud.cli._default_cloud import SETUP_DATA
-from penncloud.cli.running import _setup_dns
+from penncloud.cli.running import _setup_backups, _setup_dns
 from penncloud.cli.running._growth import show_network
 from penncloud.cli.running._questions import ask
 from penncloud.cli.running._setup_checks import check_cloud
@@ -99,7 +100,7 @@ def add_to(commands: Any) -> None:
         run,
         details="Prompts for any value not given as an option, or uses the defaults if stdin is not a"
         " terminal. Run it again to continue, or to see what is still missing. The exit code is 1 if"
-        " anything is missing.",
+        " anything is missing, such as backups.",
         example="penncloud setup example.org",
     )
     parser.set_defaults(coordinators=None, config=None, tls_dir=None, timeout=60.0)
@@ -131,6 +132,7 @@ def add_to(commands: Any) -> None:
         help="also listen on IPv6 (default: yes, but a cloud that is already public keeps its setting)",
     )
     _setup_dns.add_dns_options(parser)
+    _setup_backups.add_backup_options(parser)
     add(
         "--email",
         metavar="ADDRESS",
@@ -160,6 +162,7 @@ def run(arguments: argparse.Namespace) -> int:
         _check_domain(layout, before, domain)
     present = None if is_new else read_topology(layout)
     _check_invite(arguments, present)
+    _setup_backups.check_backup_options(arguments)
     host = _host(arguments, present)
     provider = _setup_dns.given_provider(arguments)
     needs_service = (
@@ -208,7 +211,9 @@ def run(arguments: argparse.Namespace) -> int:
     if provider is None and is_new and not arguments.admin:
         provider = _setup_dns.ask_provider()
     code = _finish(arguments, provider, name, password)
-    has_options = bool(provider or arguments.invite)
+    if not _setup_backups.set_up_backups(arguments, _penncloud):
+        code = code or FAILED
+    has_options = bool(provider or arguments.invite or arguments.no_backup)
     _print_next_steps(layout, domain, is_complete=code == DONE, has_options=has_options)
     return code
 
@@ -306,12 +311,9 @@ def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool, has_opt
     if not is_complete:
         print(f"When you have corrected the problems above: penncloud setup {domain} {data}")
         if has_options:
-            print("Add your options for DNS and for invitations again.")
+            print("Add your options for DNS, backups and invitations again.")
     else:
-        print(
-            "Everything is set up. Next, invite users and make backups:"
-            f"\npenncloud user invite {data}\npenncloud backup-plan set DIRECTORY {data}"
-        )
+        print(f"Everything is set up. Next, invite users:\npenncloud user invite {data}")
 
 
 def _data_option(layout: Layout) -> str:

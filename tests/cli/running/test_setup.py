@@ -87,6 +87,12 @@ class SetupTests(SynchronousTestCase):
         [up] = self.commands
         self.assertLess({"--base-port=8443", "--set=lb.plain_port=8080", arguments[1]}, set(up))
 
+    def test_a_script_gets_no_backups_whose_key_is_only_in_its_log(self) -> None:
+        self.assertIn(
+            "needs --backup-key-file", self.setup_cloud("club.example", "--backup=/mnt/b")
+        )
+        self.assertEqual(self.commands, [])
+
     def test_invalid_names(self) -> None:
         """Nothing is written if the domain or the name of the machine is not a full name in DNS."""
         for arguments in (
