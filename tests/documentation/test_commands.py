@@ -144,6 +144,12 @@ EXECUTED_BY = {
         "tests.cli.backups.test_backup_plan.BackupPlanCommandTests"
     ),
     r"penncloud restore --user": "tests.cli.backups.test_restore_owner.WholeOwnerTests",
+    r"penncloud restore \S+ --key-file \S+ --access-only.*": (
+        "tests.processes.test_backup_bucket.DisasterTests"
+    ),
+    r"penncloud backup \S+ (--key-file \S+ --final|--cancel-final)": (
+        "tests.processes.test_backup.BackupTests"
+    ),
     r"backup-plan set --new-key": "tests.cli.backups.test_new_key.NewKeyTests",
     r"penncloud backup-plan show-key": "tests.cli.backups.test_backup_plan.LostKeyTests",
     r"penncloud (backup-plan run --now --check|restore \S+ --key-file \S+ --data \S+( --host \S+)?)": (

@@ -67,6 +67,31 @@ class BackupTests(SynchronousTestCase):
         alice.post_chat("fourth", os.urandom(16).hex())
         self.assertEqual(alice.chat_messages(), ["first", "second", "third", "fourth"])
 
+    def test_a_move_accepts_nothing_after_its_backup_and_closes_nothing(self) -> None:
+        directory = str(Path(self.mktemp()).absolute())
+        old, new = (RunningCluster(self.mktemp(), ["--single"]) for _ in range(2))
+        for each in (old, new):
+            self.addCleanup(each.kill_all)
+        old.start()
+        self.user(old).sign_up(PASSWORD)
+        old.penncloud("backup", directory, "--final")
+        self.assertFalse(old.is_listening("http-1") or old.is_listening("smtp-1"))
+        self.assertIn(b"--cancel-final", old.penncloud("node", "start", "smtp-1", expect=2).stderr)
+        old.stop()
+        self.assertIn(b"--cancel-final", old.penncloud("up", "--detach", expect=2).stdout)
+
+        new.penncloud("restore", directory)
+        self.user(new).log_in(PASSWORD)
+        new.stop()
+        # The new cloud has gone on, so the backup is no longer the last word.
+        again = new.command(["restore", directory, f"--data={self.mktemp()}", "--dry-run"])
+        self.assertIn(b"[account:alice]", again.stdout)
+        self.assertIn(
+            b"stop that cloud", old.penncloud("backup", directory, "--cancel-final").stderr
+        )
+        old.start()
+        self.user(old).log_in(PASSWORD)
+
     def user(self, cluster: RunningCluster, name: str = "alice") -> User:
         return User(f"http://localhost:{cluster.document.http[0].port}", name, timeout_s=PATIENCE_S)
 
@@ -75,7 +100,7 @@ class BackupTests(SynchronousTestCase):
         return cluster.command(command, timeout_s=180).stdout.decode()
 
     def restore(self, cluster: RunningCluster, directory: str) -> str:
-        command = ["restore", directory, "--replace", "--stop-frontends"]
+        command = ["restore", directory, "--replace", "--stop-frontends", "--reopen=all"]
         command.append(f"--data={cluster.layout.root}")
         output = cluster.command(command, timeout_s=300).stdout.decode()
         self.assertTrue(cluster.is_listening("http-1") and cluster.is_listening("smtp-1"))

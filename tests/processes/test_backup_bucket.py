@@ -101,7 +101,7 @@ class DisasterTests(SynchronousTestCase):
         self.assertIn(b"the backups lack smtp.smart_host_password", admin.get("/admin/backups"))
         saved = Repository(Path(first), RECOVERY_KEY).latest().configuration
         self.assertEqual(("example.test" in saved, SECRET in saved), (True, False))
-        old.penncloud("backup-plan", "remove")
+        old.penncloud("backup-plan", "remove", "--yes")
         old.command(["backup-plan", "set", url, key, f"--data={old.layout.root}"])
 
         wait_until(lambda: status(old)["check"], "no backup is checked", PATIENCE_S)
@@ -122,6 +122,9 @@ class DisasterTests(SynchronousTestCase):
         running.command(["restore", url, key, *options])
         for new in (empty, running):
             wait_until(lambda new=new: new.is_listening("http-1"), "no frontend", PATIENCE_S)
+            closed = new.penncloud("restore", url, key, "--access-only").stdout
+            self.assertIn(b"[password:alice]", closed)
+            new.penncloud("restore", url, key, "--access-only", "--reopen=all")
             self.user(new).log_in("alice's password")
             self.assertEqual(new.document.domain, "example.test")
             self.assertIn("relay_port = 2525", new.layout.configuration("smtp-1").read_text())

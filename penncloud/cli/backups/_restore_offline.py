@@ -13,7 +13,7 @@ from penncloud.cli._command import DONE, actor
 from penncloud.cli._connector import connector_of
 from penncloud.cli._preview import print_preview
 from penncloud.cli._progress import Progress
-from penncloud.cli.backups._restore_steps import accept_gaps, adopt_plan, naming_damage
+from penncloud.cli.backups._restore_steps import accept_gaps, adopt_plan, choices_of, naming_damage
 from penncloud.deploy.agents.backup_host import BackupHost
 from penncloud.deploy.data_directory.configuration import read_cluster
 from penncloud.deploy.data_directory.layout import Layout
@@ -25,7 +25,7 @@ from penncloud.platform.errors import DiskFull
 from penncloud.rpc.registration import DATA_VERSION, identity
 from penncloud.services.backups.plan.confirmations import Confirmations
 from penncloud.services.backups.plan.state import StoredPlan
-from penncloud.services.backups.storage.access import CREDENTIALS_LOST, NOTHING_KNOWN, audit_restore
+from penncloud.services.backups.storage.access import CREDENTIALS_LOST, AccessPlan, audit_restore
 from penncloud.services.backups.storage.ingestion import Ingestion
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.base.consequences import Preview
@@ -50,9 +50,9 @@ def restore_offline(
     identities = [identity("storage", x, x.port, 0, data_version=DATA_VERSION) for x in storages]
     on_gaps = partial(accept_gaps, progress, allow_missing=arguments.allow_missing)
 
-    async def finish(cloud: Cloud, servers: NewCluster) -> None:
-        print_preview(Preview.of([CREDENTIALS_LOST, NOTHING_KNOWN]), is_dry_run=False)
-        await audit_restore(cloud.audit, actor(), manifest, [NOTHING_KNOWN])
+    async def finish(cloud: Cloud, servers: NewCluster, plan: AccessPlan) -> None:
+        print_preview(Preview.of([CREDENTIALS_LOST, *plan.shown]), is_dry_run=False)
+        await audit_restore(cloud.audit, actor(), manifest, plan.shown)
         target = plan_target(arguments.target)
         confirmations = Confirmations(cloud.backup_plans, servers.records, _can_hide)
 
@@ -91,8 +91,10 @@ def restore_offline(
                     on_gaps=on_gaps,
                 )
                 with naming_damage(manifest):
-                    await ingestion.run(table, initial_tablets, environment.now())
-                await finish(cloud, servers)
+                    plan = await ingestion.run(
+                        table, initial_tablets, environment.now(), choices_of(arguments)
+                    )
+                await finish(cloud, servers, plan)
         finally:
             await disk.close()
         await servers.write(layout.unfinished_tables)

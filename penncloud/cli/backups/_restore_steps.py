@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import argparse
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 
 from penncloud.cli._progress import Progress
-from penncloud.platform.errors import ConfigurationError
+from penncloud.cli.backups._source import warn
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.backups.plan.state import Made, StoredPlan
 from penncloud.services.backups.storage.contents import ContentsMissing, Gap, describe_gaps
@@ -14,6 +16,7 @@ from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import CellName
 from penncloud.services.backups.storage.planned import made_of
 from penncloud.services.backups.storage.repository import Manifest, NoSuchBackup, Repository
+from penncloud.services.base.access_rules import Choices
 from penncloud.services.cloud import Cloud
 
 
@@ -26,6 +29,23 @@ def naming_damage(manifest: Manifest) -> Iterator[None]:
         raise BackupDamaged(
             f"{manifest.name} is damaged: {error}\nNothing was changed. --name selects another backup."
         ) from error
+
+
+def choices_of(arguments: argparse.Namespace) -> Choices:
+    typed = ",".join(arguments.reopen or ()).replace(",", " ").split()
+    return Choices({each.strip("[]") for each in typed}, arguments.new_passwords)
+
+
+def use_up_final(repository: Repository, manifest: Manifest) -> None:
+    """Make a restored final backup an ordinary one, because the new cloud goes on from it."""
+    try:
+        if repository.is_final(manifest.name):
+            repository.end_final()
+    except (OSError, PennCloudError) as error:
+        warn(
+            f"{manifest.name} is still marked as final ({error}). Delete its file FINAL, or another"
+            " restore of it reopens what you revoke from now on"
+        )
 
 
 def accept_gaps(progress: Progress, gaps: dict[CellName, Gap], *, allow_missing: bool) -> None:

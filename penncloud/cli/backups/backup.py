@@ -7,6 +7,7 @@ import os
 import sys
 from contextlib import closing
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
 
 from penncloud.cli._backup_target import (
@@ -23,9 +24,11 @@ from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credent
 from penncloud.cli._command import DONE, add_command, print_list
 from penncloud.cli._connector import connector_of
 from penncloud.cli._progress import Progress
+from penncloud.cli.backups._final import cancel_final, closed_for_move
 from penncloud.cli.backups._source import Source, shares_disk, warn
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backups.plan.plan import is_bucket, parse_target
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.plan.state import SHARES_DISK
 from penncloud.services.backups.storage.contents import describe_gaps, verify_backup
@@ -58,9 +61,25 @@ def add_to(commands: Any) -> None:
     )
     action.add_argument("--remove", metavar="NAME", help="delete a backup")
     action.add_argument(
+        "--cancel-final",
+        action="store_true",
+        help="cancel a move: allow the cloud to start again after its final backup in TARGET",
+    )
+    backup.add_argument(
+        "--final",
+        action="store_true",
+        help="for a move to another machine: stop accepting mail and changes for good, then create and"
+        " verify the last backup",
+    )
+    action.add_argument(
         "--allow-missing",
         action="store_true",
         help="create the backup even if the contents of some files or emails are lost",
+    )
+    backup.add_argument(
+        "--no-encryption",
+        action="store_true",
+        help="write to a bucket without --key-file, so that its provider can read all data",
     )
     backup.add_argument("--json", action="store_true", help="with --list: print JSON")
     add_cluster_options(backup)
@@ -69,9 +88,13 @@ def add_to(commands: Any) -> None:
 def run_backup(arguments: argparse.Namespace) -> int:
     if arguments.json and not arguments.list:
         raise ConfigurationError("--json needs --list")
-    if not (arguments.list or arguments.verify or arguments.remove):
+    if not (arguments.list or arguments.verify or arguments.remove or arguments.cancel_final):
         return _back_up(arguments)
+    if arguments.final:
+        raise ConfigurationError("--final creates a backup, so it takes no other action")
     with open_repository(arguments) as repository, Progress() as progress:
+        if arguments.cancel_final:
+            return cancel_final(arguments, repository)
         if arguments.list:
             return _list(arguments, repository)
         if arguments.verify:
@@ -89,9 +112,21 @@ def _back_up(arguments: argparse.Namespace) -> int:
             source = Source(arguments, environment, table, progress)
             setup = source.read_setup() if repository.key else None
             plan = await source.plan_for(repository)
-            manifest = await source.back_up(
-                repository, setup, plan, allow_missing=arguments.allow_missing
+            back_up = partial(
+                source.back_up, repository, setup, plan, allow_missing=arguments.allow_missing
             )
+            if arguments.final:
+                async with closed_for_move(arguments, environment, table, progress):
+                    manifest = await back_up()
+                    await environment.run_in_thread(repository.verify, manifest, progress.show)
+                    repository.mark_final(manifest.name)
+                progress.print(
+                    f"{manifest.name} is verified and final. This cloud accepts nothing more, and does"
+                    " not start again. Other mail servers keep its mail for some days. Now restore the"
+                    " backup on the new machine. To stay here instead, run this with --cancel-final."
+                )
+            else:
+                manifest = await back_up()
             is_shared = await shares_disk(arguments, environment, plan_target(arguments.target))
             for text in repository.advice():
                 warn(text)
@@ -116,7 +151,15 @@ def _find_key(arguments: argparse.Namespace, progress: Progress) -> RecoveryKey 
     """Return the key, which is created for the first backup."""
     path = arguments.key_file
     if path is None:
+        if is_bucket(parse_target(arguments.target)) and not arguments.no_encryption:
+            raise ConfigurationError(
+                "a backup in a bucket must be encrypted: add --key-file FILE, which the first backup in"
+                " an empty target creates. To let the bucket's provider read all data, add"
+                " --no-encryption. No backup was made"
+            )
         return None
+    if arguments.no_encryption:
+        raise ConfigurationError("--no-encryption contradicts --key-file")
     if not is_new_key_file(path):
         return read_key(path)
     with closing(open_target(arguments.target)) as files:

@@ -26,16 +26,24 @@ from penncloud.cli._cluster import (
     with_table,
 )
 from penncloud.cli._command import DONE, actor, add_command
+from penncloud.cli._connector import connector_of
 from penncloud.cli._preview import add_dry_run_option, print_preview
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups import _restore_new
+from penncloud.cli.backups._restore_access import restore_access
 from penncloud.cli.backups._restore_offline import restore_offline
 from penncloud.cli.backups._restore_owner import (
     add_owner_options,
     check_owner_options,
     restore_owner,
 )
-from penncloud.cli.backups._restore_steps import accept_gaps, adopt_plan, naming_damage
+from penncloud.cli.backups._restore_steps import (
+    accept_gaps,
+    adopt_plan,
+    choices_of,
+    naming_damage,
+    use_up_final,
+)
 from penncloud.cli.backups._source import open_confirmations, shares_disk
 from penncloud.cli.backups._writers import Pause, running_writers, wait_until_serving
 from penncloud.cli.running import _configuration
@@ -47,11 +55,12 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.backups.plan.state import StoredPlan, is_in_future
 from penncloud.services.backups.storage.access import (
     CREDENTIALS_LOST,
-    NOTHING_KNOWN,
     AccessCells,
+    SavedAccess,
     plan_access,
     restore_with_plan,
 )
+from penncloud.services.backups.storage.closed_access import is_reopenable
 from penncloud.services.backups.storage.contents import (
     verify_backup,
 )
@@ -64,7 +73,6 @@ from penncloud.services.backups.storage.restore import (
     check_data_version,
     check_empty,
 )
-from penncloud.services.base.access_rules import Choices
 from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.cluster.configuration import read_report
@@ -110,8 +118,14 @@ def add_to(commands: Any) -> None:
         "--reopen",
         action="append",
         metavar="KIND[:NAME]",
-        help="restore access that was revoked after the backup, such as account:ada, share, all:lab or all;"
-        " --dry-run lists it",
+        help="restore access that was or may have been revoked after the backup, such as account:ada,"
+        " share, all:lab or all; --dry-run lists it",
+    )
+    restore.add_argument(
+        "--access-only",
+        action="store_true",
+        help="after a restore on a new machine: list the access that it has closed, or give back what"
+        " --reopen names; no data is changed",
     )
     restore.add_argument(
         "--new-passwords",
@@ -128,6 +142,8 @@ def add_to(commands: Any) -> None:
 def run_restore(arguments: argparse.Namespace) -> int:
     check_owner_options(arguments)
     with open_repository(arguments) as repository, Progress() as progress:
+        if arguments.access_only:
+            return restore_access(arguments, repository)
         manifest = _find_manifest(repository, arguments.name)
         if repository.key and not arguments.name:
             _check_no_later_key(arguments.target, repository.key.id, manifest)
@@ -142,10 +158,7 @@ def run_restore(arguments: argparse.Namespace) -> int:
         # An offline restore has nothing to lose, so it checks the backup while it writes.
         access = [] if is_offline else _verify(arguments, repository, manifest, progress)
         if arguments.dry_run:
-            text = f"A new cloud starts in {arguments.data}, with the data of {manifest.name}."
-            new_cloud = Consequence("change", "cloud", manifest.name, text)
-            print_preview(Preview.of([new_cloud, CREDENTIALS_LOST, NOTHING_KNOWN]), is_dry_run=True)
-            return DONE
+            return _preview_new_cloud(arguments, repository, manifest, access)
         arguments.replace = arguments.stop_frontends = True
         setup = _setup_of_new_cloud(arguments, repository, manifest, progress)
         job = arguments, repository, manifest, progress
@@ -154,8 +167,32 @@ def run_restore(arguments: argparse.Namespace) -> int:
                 cloud.fill_offline(partial(restore_offline, *job))
             else:
                 cloud.fill_running(partial(_restore, *job, access, is_new=True))
+            use_up_final(repository, manifest)
         _report_withheld(setup, progress)
         return DONE
+
+
+def _preview_new_cloud(
+    arguments: argparse.Namespace,
+    repository: Repository,
+    manifest: Manifest,
+    access: Sequence[SavedCell],
+) -> int:
+    async def run(environment: Environment) -> int:
+        saved = SavedAccess(repository, manifest, DECLARATIONS, access)
+        plan = await saved.plan_without_cloud(choices_of(arguments), environment.now())
+        text = f"A new cloud starts in {arguments.data}, with the data of {manifest.name}."
+        new_cloud = Consequence("change", "cloud", manifest.name, text)
+        found = [
+            new_cloud,
+            CREDENTIALS_LOST,
+            *plan.consequences,
+            *_how_to_reopen(plan.consequences),
+        ]
+        print_preview(Preview.of(found), is_dry_run=True)
+        return DONE
+
+    return connector_of(arguments).run(run)
 
 
 def _setup_of_new_cloud(
@@ -252,7 +289,7 @@ def _restore(
         )
         async with started(directory):
             check_data_version(repository, manifest, target.features)
-            choices = _choices(arguments)
+            choices = choices_of(arguments)
             if arguments.dry_run:
                 if not arguments.replace:
                     await check_empty(target)
@@ -277,15 +314,17 @@ def _restore(
                 # Only now, because until the frontends have stopped, people can revoke more.
                 plan = await plan_access(repository, manifest, target, choices, access)
                 if is_new:
-                    preview = Preview.of([CREDENTIALS_LOST, *plan.consequences])
+                    preview = Preview.of([CREDENTIALS_LOST, *plan.shown])
                 else:
-                    preview = _preview(manifest, plan.consequences)
+                    preview = _preview(manifest, plan.shown)
                 print_preview(preview, is_dry_run=False)
                 async with started(target.loader):
                     await restore_with_plan(
                         repository, manifest, target, plan, audit=cloud.audit, actor=actor()
                     )
                 progress.print(f"Restored {manifest.name}")
+                if not is_new:
+                    use_up_final(repository, manifest)
                 await _adopt_plan(arguments, cloud, repository, manifest, progress)
             finally:
                 # Without its settings, a new cloud would send the waiting mail the wrong way.
@@ -300,11 +339,6 @@ def _restore(
         return DONE
 
     return with_table(arguments, run)
-
-
-def _choices(arguments: argparse.Namespace) -> Choices:
-    typed = ",".join(arguments.reopen or ()).replace(",", " ").split()
-    return Choices({each.strip("[]") for each in typed}, arguments.new_passwords)
 
 
 def _preview(manifest: Manifest, of_access: Sequence[Consequence]) -> Preview:
@@ -327,11 +361,11 @@ def _preview(manifest: Manifest, of_access: Sequence[Consequence]) -> Preview:
 
 
 def _how_to_reopen(of_access: Sequence[Consequence]) -> list[Consequence]:
-    closed = [x for x in of_access if x.text.endswith(f"[{x.kind}:{x.subject}]")]
+    closed = list(filter(is_reopenable, of_access))
     if not closed:
         return []
     text = (
-        "If one of these was a mistake, restore with --reopen and the name in its brackets, such as"
+        "To get one of these back, restore with --reopen and the name in its brackets, such as"
         f" `--reopen {closed[0].kind}:{closed[0].subject}`."
     )
     return [Consequence("change", "reopen", "", text)]

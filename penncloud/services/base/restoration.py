@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from attrs import define, field
 
-from penncloud.services.base.records import TEXT, Row, RowKind, Span
+from penncloud.services.base.records import MARK, TEXT, Row, RowKind, Span
 from penncloud.store.table import BACKUP_ROW, Table
 
 BACKUPS_ROW: Final = RowKind(
@@ -17,6 +17,12 @@ BACKUPS_ROW: Final = RowKind(
 RESTORED: Final = BACKUPS_ROW.column(
     "restored", TEXT, "the Unix time at which the latest restore began"
 )
+MOVED: Final = BACKUPS_ROW.column("moved", MARK, "the latest restore was that of a final backup")
+
+
+async def was_moved(table: Table) -> bool:
+    """Return whether the old cloud has done nothing since the backup that was restored last."""
+    return await BACKUPS_ROW.open(table).get(MOVED) is not None
 
 
 async def get_restore_id(table: Table) -> str:

@@ -48,7 +48,8 @@ class ComparisonTests(OfflineCase):
         cloud = Cloud(table, self.counting_environment(Clock()), Cluster(domain=domain))
         self.run_now(Migrations(table).advance(DataVersion(begun=DATA_VERSION)))
         target = evolve(self.target(table, 1), features=cloud.features)
-        plan = self.run_now(plan_access(repository, manifest, target, Choices(), []))
+        cells = repository.all_cells(manifest.name, manifest.tablets)
+        plan = self.run_now(plan_access(repository, manifest, target, Choices(), cells))
         self.run_now(
             restore_with_plan(repository, manifest, target, plan, audit=cloud.audit, actor=actor())
         )

@@ -10,11 +10,11 @@ from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges
 from tests.services.backups.case import MemorySnapshot
 
 
-def back_up(cloud, wait, directory):
+def back_up(cloud, wait, directory, **options):
     repository = Repository(directory)
     repository.open_to_write()
     saved = MemorySnapshot(cloud.table, 1), repository, cloud.environment
-    wait(create_backup(*saved, "c", lambda _: None, features=DECLARATIONS))
+    wait(create_backup(*saved, "c", lambda _: None, features=DECLARATIONS, **options))
     return repository
 
 

@@ -17,8 +17,8 @@ class RuleCase(SynchronousTestCase):
         for name in ("ada", "bob"):
             self.wait(self.cloud.accounts.create(name, PASSWORD))
 
-    def back_up(self):
-        self.repository = back_up(self.cloud, self.wait, Path(self.mktemp()))
+    def back_up(self, **options):
+        self.repository = back_up(self.cloud, self.wait, Path(self.mktemp()), **options)
         self.addCleanup(self.repository.close)
         self.servers.clock.advance(60)
 

@@ -204,11 +204,13 @@ class RevocationTests(SynchronousTestCase):
         self.assertFalse(self.can_log_in("ada"))
         self.assertNotIn("unfinished", [each.key for each in findings])
 
-    def test_another_cloud_revokes_nothing_and_says_so(self):
+    def test_another_cloud_closes_all_accounts_until_they_are_reopened(self):
         self.back_up()
         self.servers.table.rows().clear()
         self.wait(self.accounts.create("admin", NEW_PASSWORD, reserved_names=True))
-        self.assertEqual(self.restore(), {("access", "")})
+        self.assertLess({("access", ""), ("account", "ada")}, self.restore())
+        self.assertFalse(self.can_log_in("ada"))
+        self.restore(reopened={"all:ada"})
         self.assertTrue(self.can_log_in("ada"))
 
 

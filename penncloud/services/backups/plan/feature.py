@@ -12,6 +12,7 @@ from penncloud.services.backups.plan.agent_calls import BackupFailed, run_at_age
 from penncloud.services.backups.plan.plan import Plan, is_bucket
 from penncloud.services.backups.plan.plans import BACKUP, BackupPlans
 from penncloud.services.backups.plan.state import (
+    CLOSED,
     HOLDERS,
     RESTORE_ROWS,
     findings,
@@ -30,6 +31,7 @@ from penncloud.store.table import Unavailable
 
 # After a run that has left something due, for example because the agent's clock is behind.
 _PAUSE_S: Final = 60.0
+_CLOSED: Final = "/help/running/restore-access#when-the-old-cloud-is-gone"
 _INTERRUPTED: Final = "/help/running/restore-access#if-the-restore-is-interrupted"
 
 
@@ -94,6 +96,16 @@ class BackupPlanFeature(Feature):
             found.append(
                 Finding("bad", "restore", text, advice, key="unfinished", help=_INTERRUPTED)
             )
+        closed = await BACKUPS_ROW.open(self._table).get(CLOSED)
+        if closed is not None and not closed.reopened:
+            text = tr(
+                "the restore of {name} has closed all accounts, links and shares",
+                name=closed.backup,
+            )
+            advice = tr(
+                "`penncloud restore TARGET --access-only` lists them, and `--reopen` opens them"
+            )
+            found.append(Finding("warn", "restore", text, advice, key="closed", help=_CLOSED))
         if (
             plan is not None
             and plan.machine

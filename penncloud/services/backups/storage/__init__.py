@@ -14,6 +14,8 @@
 - `writing`: send those cells in batches
 - `ingestion`: write them as the tables of a cluster that does not run yet
 - `access`: find what was revoked since a backup, so that a restore keeps it revoked
+- `closed_access`: what counts as revoked if no cloud can tell
+- `reopening`: give that access back after the restore
 - `one_owner`: restore the data of one user or group
 - `trial_table`: a table that keeps the writes of a dry run to itself
 - `legacy`: read the backups of earlier releases

@@ -13,20 +13,28 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
-from contextlib import closing, suppress
+from contextlib import AbstractContextManager, closing, suppress
 from typing import Any, Final, TypeVar
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.stored import decode_json
 from penncloud.services.backups.plan.state import (
+    CLOSED,
     CLUSTER_ID,
     JOURNAL,
     JOURNAL_OF,
     UNFINISHED,
+    ClosedAccess,
     unfinished_restore,
+)
+from penncloud.services.backups.storage.closed_access import (
+    NOTHING_KNOWN,
+    assumption_for,
+    reworded,
+    summary,
 )
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.one_owner import SavedTable
@@ -37,14 +45,14 @@ from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.consequences import Consequence
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.migrations import MIGRATIONS_ROW, VERSION, DataTooNew, decode_version
-from penncloud.services.base.records import Declaration
-from penncloud.services.base.restoration import BACKUPS_ROW
+from penncloud.services.base.records import Codec, Declaration
+from penncloud.services.base.restoration import BACKUPS_ROW, MOVED
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import ACCOUNT, ADMIN, Account
 from penncloud.services.identity.cloud_settings import RENAMED_USERS, SETTINGS_ROW
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.server.backup_messages import SnapshotCell
-from penncloud.store.table import StorageFailed
+from penncloud.store.table import DeleteCell, PutCell, StorageFailed, Table
 
 _C = TypeVar("_C", SavedCell, SnapshotCell)
 _Address = tuple[bytes, bytes]  # row and column
@@ -53,14 +61,19 @@ _JOURNAL_CELL_BYTES: Final = 256 * 1024
 _DEADLINE_S: Final = 120.0
 _DECODER: Final = msgspec.msgpack.Decoder(list[tuple[bytes, bytes, bytes]])
 
-NOTHING_KNOWN: Final = Consequence(
+_FINAL: Final = Consequence(
+    "change",
+    "access",
+    "",
+    "This is the old cloud's final backup, so all access stays as it was, and queued mail is sent.",
+)
+
+_ALL_REOPENED: Final = Consequence(
     "unknown",
     "access",
     "",
-    "Nothing here tells what was revoked after the backup. Accounts that were disabled or deleted since, old"
-    " passwords, sessions, tokens, links, shares and roles work again, and the audit log ends at the backup."
-    " Repeat those changes; `penncloud user revoke NAME` ends a person's sessions and tokens. The old"
-    " servers' logs list the changes in lines with “audit:”.",
+    "All access in the backup works again, also what was revoked after it, and the audit log ends at the"
+    " backup. Repeat those changes; `penncloud user revoke NAME` ends a person's sessions and tokens.",
 )
 
 CREDENTIALS_LOST: Final = Consequence(
@@ -74,12 +87,30 @@ CREDENTIALS_LOST: Final = Consequence(
 
 @frozen
 class AccessPlan:
-    """What a restore writes instead of the backup's cells, and why. `present` is for the journal."""
+    """What a restore writes instead of the backup's cells, and why. `present` is for the journal.
+
+    `closed` is set if nothing tells what was revoked, and `is_move` if nothing was, after a final backup.
+    """
 
     substitutes: Substitutes
     consequences: Sequence[Consequence]
     present: _Cells
     kept_rows: frozenset[bytes] = frozenset()
+    closed: ClosedAccess | None = None
+    is_move: bool = False
+
+    @property
+    def shown(self) -> Sequence[Consequence]:
+        """The consequences for the output and the audit log of a restore."""
+        return list(summary(self.consequences)) if self.closed else self.consequences
+
+
+@frozen
+class Closure:
+    """What the rules have found: the cells to write instead of the backup's, and why."""
+
+    substitutes: Substitutes
+    consequences: Sequence[Consequence]
 
 
 class _Rules:
@@ -129,6 +160,98 @@ class AccessCells:
         self.found += self._rules.select(cells)
 
 
+class SavedAccess:
+    """The cells of a backup that have access rules. `cells` are all, or those from `AccessCells`."""
+
+    def __init__(
+        self,
+        repository: Repository,
+        manifest: Manifest,
+        features: Sequence[Feature | type[Feature]],
+        cells: Iterable[SavedCell],
+    ) -> None:
+        self._repository = repository
+        self._manifest = manifest
+        self._features = features
+        self.rules = _Rules(features)
+        self.cells = {(x.row, x.col): repository.value(x) for x in self.rules.select(cells)}
+
+    def table(self) -> AbstractContextManager[SavedTable]:
+        return closing(_table_of(self.cells))
+
+    def people(self) -> set[str]:
+        return {name for row, _ in self.cells for name in USER_ROWS.values_of(row) or ()}
+
+    def codec(self, row: bytes, column: bytes) -> Codec[Any]:
+        found = self.rules.find(row, column)
+        assert found is not None
+        return found[1].codec
+
+    async def compare(
+        self, present: _Cells, choices: Choices, now: float, *, only_logs: bool = False
+    ) -> Closure:
+        """Apply the rules. Raises ConfigurationError if a choice selects nothing."""
+        with self.table() as old, closing(_table_of(present)) as new:
+            comparison = Comparison(
+                saved=old,
+                present=new,
+                now=now,
+                choices=choices,
+                read_saved=_reader_of(self._repository, self._manifest),
+                namers={
+                    feature.name: rule.name_item
+                    for feature in self._features
+                    for rule in feature.access_rules
+                    if rule.name_item
+                },
+            )
+            substitutes = await _compare(
+                self.rules, comparison, self.cells, present, only_logs=only_logs
+            )
+            with suppress(msgspec.MsgspecError):  # `_compare` reports it.
+                comparison.consequences += await _current_names(comparison)
+        if unused := set(choices.reopened) - comparison.used_choices - {"all"}:
+            raise ConfigurationError(
+                f"--reopen {min(unused)} matches nothing that was revoked; --dry-run shows the names in"
+                " brackets. Nothing was changed"
+            )
+        return Closure(substitutes, comparison.consequences)
+
+    async def close(self, choices: Choices, now: float) -> Closure:
+        """Like `compare`, with a cloud in which everything was revoked. See `closed_access`."""
+        closure = await self.compare(self._assumed(now), Choices(choices.reopened), now)
+        return Closure(closure.substitutes, list(map(reworded, closure.consequences)))
+
+    async def plan_without_cloud(self, choices: Choices, now: float) -> AccessPlan:
+        """Plan a restore for which no cloud tells what was revoked. Raises as `compare`."""
+        manifest = self._manifest
+        if self._repository.is_final(manifest.name):
+            return AccessPlan({}, [_FINAL], {}, is_move=True)
+        closure = await self.close(choices, now)
+        note = _ALL_REOPENED if "all" in choices.reopened else NOTHING_KNOWN
+        closed = ClosedAccess(manifest.name, manifest.digest, now, tuple(sorted(choices.reopened)))
+        return AccessPlan(closure.substitutes, [*closure.consequences, note], {}, closed=closed)
+
+    def _assumed(self, now: float) -> _Cells:
+        assumptions = {
+            rule: assumption_for(feature.name, rule)
+            for feature in self._features
+            for rule in feature.access_rules
+        }
+        assumed = {}
+        for address, value in self.cells.items():
+            found = self.rules.find(*address)
+            assume = found and assumptions[found[0]]
+            if not (found and assume):
+                assumed[address] = value
+                continue
+            codec = found[1].codec
+            with suppress(ValueError, msgspec.MsgspecError):  # `_compare` reports it.
+                if (closed := assume(codec.decode(value), now)) is not None:
+                    assumed[address] = codec.encode(closed)
+        return assumed
+
+
 async def plan_access(
     repository: Repository,
     manifest: Manifest,
@@ -136,47 +259,24 @@ async def plan_access(
     choices: Choices,
     cells: Iterable[SavedCell],
 ) -> AccessPlan:
-    """Find what was revoked since a backup. This changes nothing.
-
-    `cells` are those of the backup: all, or those that `AccessCells` has found.
+    """Find what was revoked since a backup. This changes nothing. For `cells`, see `SavedAccess`.
 
     Raises ConfigurationError if a choice selects nothing, BackupDamaged, Unavailable.
     """
-    rules = _Rules(target.features)
-    saved = {(cell.row, cell.col): repository.value(cell) for cell in rules.select(cells)}
-    present, notes = await _read_present(target, rules)
-    is_related = _have_common_account(saved, present)
-    if not is_related:
-        notes.append(NOTHING_KNOWN)
-        if manifest.cluster != await BACKUPS_ROW.open(target.table).get(CLUSTER_ID):
-            return AccessPlan({}, notes, present)
-    with closing(_table_of(saved)) as old, closing(_table_of(present)) as new:
-        comparison = Comparison(
-            saved=old,
-            present=new,
-            now=target.now(),
-            choices=choices,
-            read_saved=_reader_of(repository, manifest),
-            namers={
-                feature.name: rule.name_item
-                for feature in target.features
-                for rule in feature.access_rules
-                if rule.name_item
-            },
-        )
-        substitutes = await _compare(rules, comparison, saved, present, only_logs=not is_related)
-        with suppress(msgspec.MsgspecError):  # `_compare` reports it.
-            notes += await _current_names(comparison)
-    unused = set(choices.reopened) - comparison.used_choices - {"all"}
-    if unused and is_related:
-        raise ConfigurationError(
-            f"--reopen {min(unused)} matches nothing that was revoked; --dry-run shows the names in"
-            " brackets. Nothing was changed"
-        )
-    notes += _lockout(saved, substitutes)
-    logs = [each for feature in target.features for each in feature.kept_in_restore]
-    kept_rows = frozenset(each.row() for each in logs if is_related)
-    return AccessPlan(substitutes, [*comparison.consequences, *notes], present, kept_rows)
+    saved = SavedAccess(repository, manifest, target.features, cells)
+    present, notes = await _read_present(target, saved.rules)
+    if _have_common_account(saved.cells, present):
+        closure = await saved.compare(present, choices, target.now())
+        notes += _lockout(saved.cells, closure.substitutes)
+        logs = frozenset(x.row() for feature in target.features for x in feature.kept_in_restore)
+        return AccessPlan(closure.substitutes, [*closure.consequences, *notes], present, logs)
+    plan = await saved.plan_without_cloud(choices, target.now())
+    substitutes = dict(plan.substitutes)
+    if manifest.cluster == await BACKUPS_ROW.open(target.table).get(CLUSTER_ID):
+        kept = await saved.compare(present, Choices(), target.now(), only_logs=True)
+        substitutes.update(kept.substitutes)
+    consequences = [*plan.consequences, *notes]
+    return evolve(plan, substitutes=substitutes, consequences=consequences, present=present)
 
 
 async def restore_with_plan(
@@ -205,9 +305,11 @@ async def restore_with_plan(
         kept_rows=plan.kept_rows,
         has_journal=True,
         min_begun=_begun_version(plan.present),
+        is_move=plan.is_move,
     )
-    await audit_restore(audit, actor, manifest, plan.consequences)
-    await row.mutate([UNFINISHED.delete(), JOURNAL_OF.delete()])
+    await audit_restore(audit, actor, manifest, plan.shown)
+    closed = CLOSED.put(plan.closed) if plan.closed else CLOSED.delete()
+    await row.mutate([closed, UNFINISHED.delete(), JOURNAL_OF.delete()])
     await row.delete_all(JOURNAL)
 
 
@@ -218,6 +320,16 @@ def _begun_version(cells: _Cells) -> int:
         return decode_version(value).begun if value else 0
     except DataTooNew:  # The cell is damaged.
         return 0
+
+
+async def apply_offline(table: Table, plan: AccessPlan) -> None:
+    """Write a plan over the backup's cells, in a store whose servers have never run."""
+    for (row, column), value in plan.substitutes.items():
+        await table.mutate(row, [DeleteCell(column) if value is None else PutCell(column, value)])
+    if plan.closed:
+        await BACKUPS_ROW.open(table).put(CLOSED, plan.closed)
+    if plan.is_move:
+        await BACKUPS_ROW.open(table).mark(MOVED)
 
 
 async def audit_restore(

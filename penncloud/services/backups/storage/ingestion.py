@@ -18,6 +18,12 @@ from attrs import define, field
 
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.rpc.registration import DATA_VERSION
+from penncloud.services.backups.storage.access import (
+    AccessCells,
+    AccessPlan,
+    SavedAccess,
+    apply_offline,
+)
 from penncloud.services.backups.storage.contents import Gap, GapSearch
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import CellName, Cursor, Run, SavedCell, keys_of
@@ -36,6 +42,7 @@ from penncloud.services.backups.storage.restore import (
     split_point,
 )
 from penncloud.services.backups.storage.scratch import Scratch
+from penncloud.services.base.access_rules import Choices
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
@@ -70,20 +77,24 @@ class Ingestion:
     _on_gaps: Callable[[dict[CellName, Gap]], None]
     _written_bytes: int = field(init=False, default=0)
 
-    async def run(self, table: OfflineTable, initial_tablets: int, now: float) -> None:
-        """Write, compare and repair all cells.
+    async def run(
+        self, table: OfflineTable, initial_tablets: int, now: float, choices: Choices
+    ) -> AccessPlan:
+        """Write, compare and repair all cells, and close the access that may have been revoked since.
 
-        Raises DataTooNew, BackupDamaged, VerificationFailed and the errors of `table`, which is then useless.
+        Raises DataTooNew, BackupDamaged, VerificationFailed, ConfigurationError if a choice selects nothing,
+        and the errors of `table`, which is then useless.
         """
         repository, manifest = self._repository, self._manifest
         check_data_version(repository, manifest, self._features)
         digest = Digest()
         owned = OwnedRows(self._features)
+        access = AccessCells(self._features)
         search = GapSearch([type(each) for each in self._features])
         with closing(search), closing(Scratch(SavedCell)) as scratch:
             cursor = Cursor(_sorted_runs(repository, manifest, scratch))
             for tablet in _tablets(manifest, initial_tablets):
-                runs = self._read(tablet, cursor, [search.add, owned.add])
+                runs = self._read(tablet, cursor, [search.add, owned.add, access.add])
                 version = minimum_version(manifest, tablet) + 1
                 written = await table.add_tablet(tablet.lo, tablet.hi, version, runs)
                 for cells in chunks(written, _COMPARED_CELLS):
@@ -92,9 +103,13 @@ class Ingestion:
             if gaps := search.finish(repository.value):
                 self._on_gaps(gaps)
         await BACKUPS_ROW.open(table).put(RESTORED, f"{now:f}")
+        saved = SavedAccess(repository, manifest, self._features, access.found)
+        plan = await saved.plan_without_cloud(choices, now)
+        await apply_offline(table, plan)
         # A new cloud has no upgrade to roll back.
         await Migrations(table).start_over(DATA_VERSION)
         await owned.repair()
+        return plan
 
     def _read(
         self,

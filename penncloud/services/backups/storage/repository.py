@@ -4,6 +4,7 @@
     LOCK                       held while the target is written to
     LATEST                     if encrypted: the name of the latest backup, so that its loss is noticed
     backups/NAME/manifest.json written last; a backup without it is incomplete
+    backups/NAME/FINAL         the cloud has accepted nothing since, and no restore has used the backup
     layers/NAME.ID.cells       the cells of tablet ID that backup NAME has added, see `layers`
     packs/NAME[.N].pack        values of at least `MIN_PACKED_BYTES` that backup NAME has added
     backups/NAME/ID.cells      all cells of tablet ID in a backup without layers, see `legacy`
@@ -392,6 +393,25 @@ class Repository:
         if recorded and recorded.decode() > max(names, default=""):
             raise BackupDamaged.of(self._files, _manifest_path(recorded.decode()), "missing")
 
+    def mark_final(self, name: str) -> None:
+        """Record that the cloud accepts nothing after a backup. Call `open_to_write` before."""
+        self.end_final()
+        write_file(self._files, _final_path(name), name.encode())
+
+    def is_final(self, name: str) -> bool:
+        """Return whether a backup is the latest, and has the mark of `mark_final`."""
+        with contextlib.suppress(BackupDamaged):
+            is_marked = read_file(self._files, _final_path(name)) == name.encode()
+            return is_marked and self.names()[-1] == name
+        return False
+
+    def end_final(self) -> bool:
+        """Remove the marks of `mark_final`, and return whether there was one. Raises as `Files`."""
+        marks = self._files.sizes("backups").keys() & set(map(_final_path, self.names()))
+        for path in marks:
+            self._files.delete(path)
+        return bool(marks)
+
     def _record_latest(self, name: str) -> None:
         if self.key is not None:
             write_file(self._files, _LATEST, name.encode())
@@ -550,6 +570,10 @@ def _totals_checksum(manifest: Manifest) -> str:
 
 def _manifest_path(name: str) -> str:
     return f"backups/{name}/manifest.json"
+
+
+def _final_path(name: str) -> str:
+    return f"backups/{name}/FINAL"
 
 
 def _pack_path(pack: str) -> str:

@@ -38,7 +38,7 @@ from penncloud.services.base import migrations
 from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.records import Row
-from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
+from penncloud.services.base.restoration import BACKUPS_ROW, MOVED, RESTORED
 from penncloud.store.client.loader import DEADLINE_S, Loader
 from penncloud.store.client.snapshot import Snapshot
 from penncloud.store.lsm.entry import DeleteEffect, PutEffect
@@ -100,11 +100,13 @@ async def restore_backup(
     kept_rows: Collection[bytes] = (),
     has_journal: bool = False,
     min_begun: int = 0,
+    is_move: bool = False,
 ) -> None:
     """Make the contents of the cluster equal to the backup, except for `substitutes` and `kept_rows`.
 
     No other client may write during that time. With `has_journal`, the journal is tied to this restore.
-    `min_begun` is the version of the data that an interrupted restore has deleted.
+    `min_begun` is the version of the data that an interrupted restore has deleted. For `is_move`, see
+    `was_moved`.
 
     Raises DataTooNew, and NotEmpty if the cluster contains data and `replace` is false. After BackupDamaged,
     VerificationFailed and Unavailable the cluster contains a part of the backup. Restoring again with
@@ -121,7 +123,8 @@ async def restore_backup(
     columns = [RESTORED, JOURNAL_OF] if has_journal else [RESTORED]
     restore_id = f"{target.now():f}"
     backups_row = BACKUPS_ROW.open(target.table).with_deadline(DEADLINE_S)
-    await backups_row.mutate([each.put(restore_id) for each in columns])
+    moved = MOVED.mark() if is_move else MOVED.delete()
+    await backups_row.mutate([moved, *(each.put(restore_id) for each in columns)])
     await _delete_contents(target, kept_rows)
     await _prepare_tablets(manifest, target)
     substitutes = substitutes or {}
@@ -172,8 +175,8 @@ class OwnedRows:
                 self._features.update((row, each) for each in self._all if each.has_owned_row(row))
 
     async def repair(self) -> None:
-        for row, feature in self._features.items():
-            await feature.repair_restored(row)
+        for row in sorted(self._features):
+            await self._features[row].repair_restored(row)
 
 
 def check_data_version(

@@ -1,0 +1,126 @@
+"""Without the old cloud, a restore closes all access until it is reopened, unless the backup is final."""
+
+from contextlib import closing
+from pathlib import Path
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backups.plan.feature import BackupPlanFeature
+from penncloud.services.backups.storage.access import SavedAccess
+from penncloud.services.backups.storage.closed_access import ASSUMPTIONS
+from penncloud.services.backups.storage.reopening import Reopening, find_closed
+from penncloud.services.base.restoration import was_moved
+from penncloud.services.cloud import DECLARATIONS
+from penncloud.services.identity.accounts import find_account
+from tests.rights.attempts import Attempt, _roles, try_attempts, world
+from tests.rights.rows import FEATURES
+from tests.rights.servers import Servers, Snapshot
+from tests.services.backups.restoring import back_up, restore
+from tests.services.backups.rule_case import RuleCase
+
+
+def reopen(cloud, wait, repository, *reopened):
+    manifest = repository.latest()
+    cells = repository.all_cells(manifest.name, manifest.tablets)
+    saved = SavedAccess(repository, manifest, cloud.features, cells)
+    reopening = Reopening(cloud.table, saved, wait(find_closed(cloud.table)))
+    return wait(reopening.reopen(reopened, cloud.audit, "root"))
+
+
+class WholeCloudTests(SynchronousTestCase):
+    """The oracle is the table of rights, and the cloud that was restored with all its access."""
+
+    def setUp(self):
+        earlier = Servers(world().earlier)
+        self.repository = back_up(earlier.cloud, earlier.wait, Path(self.mktemp()))
+        self.addCleanup(self.repository.close)
+
+    def restored(self, **choices):
+        servers = Servers(Snapshot({}))
+        self.found = restore(servers.cloud, servers.wait, self.repository, **choices)
+        return servers
+
+    def access_cells(self, servers):
+        with closing(back_up(servers.cloud, servers.wait, Path(self.mktemp()))) as repository:
+            manifest = repository.latest()
+            cells = repository.all_cells(manifest.name, manifest.tablets)
+            saved = SavedAccess(repository, manifest, DECLARATIONS, cells)
+        return {
+            address: saved.codec(*address).decode(value)
+            for address, value in saved.cells.items()
+            if not address[0].startswith(b"audit")
+        }
+
+    def test_no_right_that_has_ended_since_the_backup_works(self):
+        ended = [
+            Attempt(thing, row, role)
+            for feature in FEATURES
+            for section in feature.SECTIONS
+            for thing in section.things
+            for row in section.rows
+            if not (row.given or row.then)
+            for role in _roles(thing, row)
+            if role in thing.earlier_roles(row.may) and role not in thing.roles(row.may)
+        ]
+        faults = try_attempts(self.restored().snapshot(), ended[::20])
+        self.assertEqual([x for x in faults if "may not, but succeeds" in x], [])
+
+    def test_all_is_reopened_later_as_in_the_restore(self):
+        servers = self.restored()
+        kinds = {"account", "password", "session", "app-password", "token", "share", "link"}
+        self.assertLess(kinds, {each.kind for each in self.found})
+        for choice in ("account", "password", "all"):
+            self.assertEqual(reopen(servers.cloud, servers.wait, self.repository, choice), [])
+        expected = self.access_cells(self.restored(reopened={"all"}))
+        found = self.access_cells(servers)
+        self.assertEqual([x for x in found | expected if found.get(x) != expected.get(x)], [])
+
+    def test_each_assumption_belongs_to_a_rule(self):
+        rules = {(x.name, rule.pattern) for x in DECLARATIONS for rule in x.access_rules}
+        self.assertLess({(name, x) for name, some in ASSUMPTIONS.items() for x in some}, rules)
+
+
+class ReopeningTests(RuleCase):
+    def setUp(self):
+        super().setUp()
+        self.saved = self.account("ada")
+        self.back_up()
+        self.table.rows().clear()
+
+    def account(self, name):
+        return self.wait(find_account(self.table, name))
+
+    def reopen(self, *reopened):
+        return reopen(self.cloud, self.wait, self.repository, *reopened)
+
+    def warnings(self):
+        return [x.key for x in self.wait(self.cloud.feature(BackupPlanFeature).findings())]
+
+    def test_one_person_is_reopened_and_the_others_still_get_their_mail(self):
+        self.restore()
+        self.assertIn("closed", self.warnings())
+        self.assertEqual(self.reopen("all:ada"), [])
+        ada, bob = map(self.account, ("ada", "bob"))
+        self.assertEqual((ada.disabled, ada.password_hash), (False, self.saved.password_hash))
+        self.assertEqual((bob.disabled, bob.has_password, bob.mail), (True, False, "keep"))
+        self.assertNotIn("closed", self.warnings())
+        self.assertRaisesRegex(ConfigurationError, "matches nothing", self.reopen, "all:eve")
+
+    def test_a_password_that_was_set_since_stays(self):
+        self.restore(reopened={"account"})
+        self.wait(self.cloud.accounts.set_password("ada", "another-horse-8"))
+        self.assertEqual(self.reopen("all"), ["user/ada account"])
+        self.assertNotEqual(self.account("ada").password_hash, self.saved.password_hash)
+        self.assertTrue(self.account("bob").has_password)
+
+    def test_a_final_backup_closes_nothing_while_it_is_the_latest(self):
+        name = self.repository.latest().name
+        self.repository.mark_final(name)
+        self.restore()
+        self.assertFalse(self.account("ada").disabled)
+        self.assertTrue(self.wait(was_moved(self.table)))
+        self.assertRaises(ConfigurationError, self.reopen, "all")
+        self.repository.close()
+        with closing(back_up(self.cloud, self.wait, Path(self.repository.label))):
+            self.assertFalse(self.repository.is_final(name))
