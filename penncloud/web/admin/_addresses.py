@@ -193,7 +193,7 @@ class RoomPages(AdminPages):
         kind: RoomKind = "instrument" if entered["kind"] == "instrument" else "room"
         try:
             if action == "delete":
-                await rooms.delete(actor, name)
+                await rooms.delete(actor, name, with_bookings=True)
             elif base := read_base(form):
                 typed = {key: entered[key] for key in _ROOM_FIELDS} | {"kind": kind}
                 with ask_on_conflict(_ROOM_FIELDS, form):
