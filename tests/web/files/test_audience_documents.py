@@ -7,6 +7,7 @@ from penncloud.services.chat.model import MEMBERS, channel_row
 from penncloud.services.cooperation import DOCUMENT_PATH
 from penncloud.services.files.audience_folders import PASSING_ON
 from penncloud.services.files.documents.access import read_file_state
+from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.home.upload_rights import find_destination
 from penncloud.services.files.tree.entries import if_exists
@@ -137,7 +138,9 @@ class ChannelTests(DocumentsCase):
         self.assertEqual(await self.editors(document), "ann sam")
         self.assertEqual((await self.dav("sam", 200, "GET", path)).body, b"second")
         _, file = await self.cloud.files.home("ann").find_address(document)
-        self.assertTrue(await self.cloud.files.tree("ann").versions(file))
+        for user, sees in (("ann", True), ("sam", True), ("bob", False), ("rita", False)):
+            versions = await visible_versions(self.cloud.files.trees.tree("ann", user), file)
+            self.assertEqual(bool(versions), sees, user)
         self.assertEqual(await self.names("bob"), ["lab"])
         self.assertFalse((await self.cloud.files.home("bob").trashed()).entries)
         self.assertEqual(await self.names("sam"), ["Documents of #plans"])
@@ -167,6 +170,14 @@ class ChannelTests(DocumentsCase):
         await self.run_jobs()
         self.assertEqual(await self.names("ann"), ["lab"])
         self.assertEqual(await self.editors(document), "ann sam")
+
+    async def test_the_documents_move_although_nobody_has_space(self):
+        document = await self.create("bob")
+        await self.dav("bob", 204, "PUT", "Documents%20of%20%23plans/Budget.md", b"x" * 100)
+        await self.cloud.accounts.set_quota("ann", 10)
+        await self.channels.remove(self.plans, "bob")
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document), "ann")
 
     async def test_the_documents_outlive_the_account_of_their_owner(self):
         document = await self.create("bob")

@@ -11,6 +11,7 @@ past of the group, however late they joined.
 from __future__ import annotations
 
 import math
+import sys
 from collections import defaultdict
 from collections.abc import Sequence
 
@@ -18,6 +19,7 @@ from msgspec.structs import replace
 
 from penncloud.services.base.records import UNKNOWN, Identity, name_of
 from penncloud.services.base.rights import Read
+from penncloud.services.files.shares.audience_index import find_moved
 from penncloud.services.files.tree.entries import Entry, FileVersion, Folder, Moment
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
@@ -37,9 +39,12 @@ async def may_see(tree: Tree[Read], file_id: str, moments: Sequence[Moment]) -> 
     owners = {x: await _present_name(tree, x) for x in {each.owner for each in moments}}
     items: dict[str, set[str]] = defaultdict(set)
     placed: list[tuple[str, Moment]] = []
+    passed_on = await _passed_on_folders(tree, [x for x in moments if x.ids[-1] != file_id])
     for moment in moments:
         owner = owners[moment.owner]
-        if owner != tree.user and moment.ids[-1] == file_id:
+        if successor := next((passed_on[x] for x in moment.ids if x in passed_on), None):
+            placed.append(successor)
+        elif owner != tree.user and moment.ids[-1] == file_id:
             # Only an inheritance keeps the id. The heir gets the past, but its recipients do not.
             placed.append((tree.user, Moment.for_owner(file_id)))
         else:
@@ -80,6 +85,21 @@ async def with_owner(tree: Tree[Read], moment: Moment) -> Moment:
     is_own = tree.actor == tree.user
     owner = await tree.author() if is_own else await find_identity(tree.table, tree.user)
     return replace(moment, owner=owner)
+
+
+async def _passed_on_folders(
+    tree: Tree[Read], moments: Sequence[Moment]
+) -> dict[str, tuple[str, Moment]]:
+    """Return the present owner and a moment of the folders of channels and events that have moved.
+
+    Such a folder was shared from its creation, so its members see all that happened in it.
+    """
+    found = {}
+    for folder_id in sorted({each for moment in moments for each in moment.ids[:-1]}):
+        if moved := await find_moved(tree.table, folder_id):
+            owner, new_id = moved
+            found[folder_id] = owner, Moment((new_id,), sys.maxsize)
+    return found
 
 
 async def _present_name(tree: Tree[Read], owner: Identity) -> str:
