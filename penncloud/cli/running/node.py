@@ -28,6 +28,8 @@ from penncloud.cli.running._removal_preview import print_removal
 from penncloud.cli.running._server_actions import audited, may_stop
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
 from penncloud.deploy.cloud_access import CloudClient
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.machines.directory_lock import require_not_moved
 from penncloud.deploy.machines.machine_removal import parse_machine_name, unless_gone
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
@@ -119,6 +121,8 @@ def add_to(commands: Any) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if arguments.action in ("start", "restart"):
+        require_not_moved(Layout.at(arguments.data))
     if arguments.action in ("start", "stop", "restart"):
         return with_directory(arguments, partial(_control, arguments))
     if arguments.action == "remove" and arguments.dry_run:

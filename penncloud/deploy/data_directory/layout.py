@@ -55,6 +55,11 @@ class Layout:
         return self.restoring / "tables"
 
     @property
+    def moved(self) -> Path:
+        """Exists after the cloud's final backup, and keeps it from starting."""
+        return self.root / "MOVED"
+
+    @property
     def joining(self) -> Path:
         return self.root / "JOINING"
 

@@ -27,6 +27,7 @@ def lock_directory(layout: Layout) -> DirectoryLock:
             f"`penncloud restore` has not finished in {layout.root}, so it has no cloud yet. If it was"
             " interrupted, run the same command again"
         )
+    require_not_moved(layout)
     _require_disk(layout)
     layout.create()
     _end_interrupted_restore(layout)
@@ -39,6 +40,15 @@ def lock_directory(layout: Layout) -> DirectoryLock:
         ) from error
     layout.give_to_owner()
     return lock
+
+
+def require_not_moved(layout: Layout) -> None:
+    """Raise ConfigurationError if no server may start, because the cloud has made its final backup."""
+    if os.path.exists(layout.moved):
+        raise ConfigurationError(
+            f"the cloud in {layout.root} has made its final backup, so whatever it accepted now would be"
+            " lost. To cancel the move, run `penncloud backup TARGET --cancel-final`"
+        )
 
 
 def _require_disk(layout: Layout) -> None:
