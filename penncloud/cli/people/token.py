@@ -18,6 +18,7 @@ from penncloud.cli._command import (
 )
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import FEATURE_SCOPES, Cloud
+from penncloud.services.identity.logins.api_tokens import DEFAULT_DAYS
 
 
 def add_to(commands: Any) -> None:
@@ -46,10 +47,21 @@ def add_to(commands: Any) -> None:
     )
     create.add_argument("--label", default="Created by the administrator", help="name of the token")
     create.add_argument(
-        "--days", type=int, metavar="N", help="days until it expires (default: never)"
+        "--days",
+        type=_days,
+        default=DEFAULT_DAYS,
+        metavar="N",
+        help=f'days until it expires, or "never" (default: {DEFAULT_DAYS})',
     )
     add_json_option(list_)
     revoke.add_argument("id", metavar="ID", help="ID from `penncloud token list`")
+
+
+def _days(text: str) -> int | None:
+    try:
+        return None if text.strip().lower() == "never" else int(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError('give a number of days, or "never"') from error
 
 
 def _create(arguments: argparse.Namespace) -> int:

@@ -9,6 +9,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.logins.api_tokens import (
     ADMIN_SCOPE,
+    DEFAULT_DAYS,
     MAX_DAYS,
     NoSuchToken,
     TokenRefused,
@@ -62,6 +63,7 @@ class TokenPage(LoginSteps):
             "entered": Form({}),
             "now": self._context.environment.now(),
             "new_token": "",
+            "default_days": str(DEFAULT_DAYS),
             "has_password": account.has_password,
             "provider": self._provider_name if account.is_linked else "",
             "is_confirmed": await self._has_passed_provider(request),
@@ -73,7 +75,7 @@ class TokenPage(LoginSteps):
         The token outlives the session, so the user must re-authenticate.
         """
         form, name = request.form(), request.login.name
-        days = form.integer("days", 0, 0, MAX_DAYS) or None
+        days = form.integer("days", DEFAULT_DAYS, 0, MAX_DAYS) or None
         try:
             if not await self._has_passed_provider(request):
                 if not (await self._own_account(request)).has_password:

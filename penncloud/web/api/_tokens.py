@@ -8,6 +8,7 @@ import msgspec
 from msgspec import Meta
 
 from penncloud.services.identity.logins.api_tokens import (
+    DEFAULT_DAYS,
     MAX_DAYS,
     MAX_LABEL_CHARACTERS,
     TOKENS_SCOPE,
@@ -25,12 +26,13 @@ api = Endpoints(TOKENS_SCOPE)
 class NewToken(Body, frozen=True):
     """A request for an API token.
 
-    It expires after `expires_in_days`, and no later than the token that creates it.
+    It expires after `expires_in_days`, and no later than the token that creates it. With null, it
+    expires only after 400 days without a use.
     """
 
     label: Annotated[str, Meta(min_length=1, max_length=MAX_LABEL_CHARACTERS)]
     scopes: Annotated[list[Name], Meta(min_length=1, max_length=100, examples=[["account"]])]
-    expires_in_days: Annotated[int, Meta(ge=1, le=MAX_DAYS)] | None = None
+    expires_in_days: Annotated[int, Meta(ge=1, le=MAX_DAYS)] | None = DEFAULT_DAYS
 
 
 class CreatedToken(ApiToken, frozen=True):

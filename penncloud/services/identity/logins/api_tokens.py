@@ -62,12 +62,15 @@ TOKENS_SCOPE: Final = "tokens"
 ADMIN_SCOPE: Final = "admin"
 MAX_TOKENS: Final = 100
 MAX_LABEL_CHARACTERS: Final = 100
+DEFAULT_DAYS: Final = 90
 MAX_DAYS: Final = 3650
 # Scanners for leaked secrets recognize tokens by their beginning.
 _BEGINNING: Final = "penncloud_"
 # Time after which a use is stored again, to save writes.
 _USE_INTERVAL_S: Final = 60.0
 _DAY_S: Final = 86_400
+# A token without an end expires after so long without a use. A yearly script still works.
+MAX_UNUSED_DAYS: Final = 400
 
 
 class TokenRefused(PennCloudError):
@@ -162,13 +165,14 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
         name: str,
         label: str,
         scopes: Collection[str],
-        days: int | None = None,
+        days: int | None = DEFAULT_DAYS,
         *,
         actor: str,
         requester: Requester | Rights,
     ) -> tuple[str, ApiToken]:
         """Create a token that expires after `days`, and return it with its description.
 
+        With None, it expires after `MAX_UNUSED_DAYS` without a use.
         If another token creates it, it has at most the `Rights` of that one, and does not expire later.
         Raises NoSuchAccount, AccessChanged, TokenRefused.
         """
@@ -194,7 +198,7 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
     async def issue(self, user: str, details: StoredToken, requester: Requester) -> Added[ApiToken]:
         await self._store(user, details, requester)
         title = tr("New API token “{label}”", label=details.label)
-        return Added(details.id, _describe(details), title)
+        return Added(details.id, _describe(details, details.created), title)
 
     async def held(self, user: str) -> Sequence[str]:
         return await USER_ROWS.open(self._table, user).keys(API_TOKENS)
@@ -273,7 +277,8 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
     async def all(self, name: str) -> list[ApiToken]:
         """Return the tokens of an account, also expired ones, the oldest first. Raises NoSuchAccount."""
         await get_account(self._table, name)
-        return sorted(map(_describe, await self._records(name)), key=ApiToken.position)
+        now = self._environment.now()
+        return sorted((_describe(x, now) for x in await self._records(name)), key=ApiToken.position)
 
     async def revoke(self, name: str, id_: str, *, actor: str) -> None:
         """Delete a token and its descendants. Raises NoSuchAccount, NoSuchToken."""
@@ -289,7 +294,7 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
             )
         revoked = _with_descendants(record, await self._records(name))
         await row.mutate([API_TOKENS[each.id].delete() for each in revoked])
-        for token in map(_describe, revoked):
+        for token in revoked:
             if ADMIN_SCOPE in token.scopes or actor != name:
                 await self._audit.record(actor, "revoke API token", _audit_text(name, token))
 
@@ -305,9 +310,7 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
         if account is None or account.disabled or revoking or (record := slot.value) is None:
             return None
         now = self._environment.now()
-        has_expired = account.has_lapsed(now) or (
-            record.expires is not None and record.expires <= now
-        )
+        has_expired = account.has_lapsed(now) or _end_of(record) <= now
         if has_expired or record.is_revoked or not hmac.compare_digest(record.hash, digest):
             return None
         if record.used is None or abs(now - record.used) >= _USE_INTERVAL_S:
@@ -325,16 +328,25 @@ def _with_descendants(record: StoredToken, records: Sequence[StoredToken]) -> li
     return [record, *(each for child in children for each in _with_descendants(child, records))]
 
 
-def _describe(record: StoredToken) -> ApiToken:
+def _end_of(record: StoredToken) -> float:
+    """Return the Unix time at which a token expires, unless a use postpones that."""
+    if record.expires is not None:
+        return record.expires
+    return max(record.created, record.used or 0.0) + MAX_UNUSED_DAYS * _DAY_S
+
+
+def _describe(record: StoredToken, now: float) -> ApiToken:
+    end = _end_of(record)
+    is_open_ended = record.expires is None and end > now
     return ApiToken(
         id=record.id,
         label=record.label,
         scopes=record.scopes,
         created=utc_time(record.created),
-        expires=None if record.expires is None else utc_time(record.expires),
+        expires=None if is_open_ended else utc_time(end),
         last_used=None if record.used is None else utc_time(record.used),
     )
 
 
-def _audit_text(name: str, token: ApiToken) -> str:
+def _audit_text(name: str, token: ApiToken | StoredToken) -> str:
     return f"{name}: {token.label} ({', '.join(token.scopes)})"
