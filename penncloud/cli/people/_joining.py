@@ -56,7 +56,12 @@ def add_import_command(actions: Any) -> None:
         help="add the table's guests as guests, without accounts",
     )
     guests.add_argument(
-        "--skip-guests", action="store_true", help="skip the rows that the table marks as guests"
+        "--skip-guests",
+        action="store_true",
+        help="skip the rows that the table marks as guests (default)",
+    )
+    guests.add_argument(
+        "--admit-guests", action="store_true", help="give the table's guests full accounts"
     )
     add_url_option(parser)
     add_json_option(parser)
@@ -72,7 +77,7 @@ def _import(arguments: argparse.Namespace) -> int:
         groups,
         not arguments.no_mail,
         arguments.invite_again,
-        admits_guests=not arguments.skip_guests,
+        admits_guests=arguments.admit_guests,
         keeps_guests=arguments.keep_guests,
     )
 

@@ -78,7 +78,7 @@ class ImportOptions:
     sends_mail: bool = True
     invites_again: bool = False
     is_request: bool = False
-    admits_guests: bool = True
+    admits_guests: bool = False
     keeps_guests: bool = False
 
 

@@ -76,7 +76,7 @@ class ImportPages(AdminPages):
                 groups=texts.get("groups", ""),
                 sends_mail="mail" in texts,
                 invites_again="again" in texts,
-                admits_guests=texts.get("guests", "skip") not in ("skip", "keep"),
+                admits_guests=texts.get("guests") == "on",
                 keeps_guests=texts.get("guests") == "keep",
             )
 

@@ -31,8 +31,8 @@ class UserImport(Body, frozen=True):
     """A list of addresses or a CSV table, either as `text`, or as a `file` in any charset.
 
     Everybody also joins the `groups`. With `invite_again`, those who have no password yet get a new link.
-    With `skip_guests`, the rows that the table marks as guests are skipped. With `keep_guests`, they become
-    guests here.
+    The rows that the table marks as guests are skipped. With `keep_guests`, they become guests here, and if
+    `skip_guests` is false, they get full accounts.
     """
 
     text: str = ""
@@ -41,7 +41,7 @@ class UserImport(Body, frozen=True):
     send_mail: bool = True
     invite_again: bool = False
     dry_run: bool = False
-    skip_guests: bool = False
+    skip_guests: bool = True
     keep_guests: bool = False
 
 

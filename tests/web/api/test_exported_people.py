@@ -33,8 +33,10 @@ class ExportedPeopleTests(JoiningCase):
         await self.report(SLACK, skip_guests=True)
         self.assertEqual(writes, [])
 
-    async def test_programs_invite_guests_unless_they_choose_otherwise(self):
-        people, notes = await self.report(SLACK, dry_run=True)
+    async def test_programs_invite_guests_only_if_they_ask(self):
+        people, _ = await self.report(SLACK, dry_run=True)
+        self.assertEqual(people[3]["action"], "skip")
+        people, notes = await self.report(SLACK, dry_run=True, skip_guests=False)
         self.assertTrue(people[3]["mailed"])
         self.assertIn("Line 5: a guest in the list, who gets a full account", notes)
 
