@@ -69,10 +69,10 @@ class Throttle:
         self._table = table
         self._now = now
 
-    async def check(self, limit: Limit, key: str) -> None:
-        """Raise TooManyAttempts if the limit is reached for `key`."""
+    async def check(self, limit: Limit, key: str) -> int:
+        """Raise TooManyAttempts if the limit is reached for `key`. Return the number of its events."""
         row, column = self._counter(limit, key)
-        self._below(limit, await row.get(column))
+        return self._below(limit, await row.get(column)).events
 
     async def add(self, limit: Limit, key: str) -> None:
         """Count an event."""

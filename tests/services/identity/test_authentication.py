@@ -55,6 +55,23 @@ class AuthenticatorTests(TestCase):
         self.wall_s += 900
         self.assertIsNotNone(await self.first.log_in("anna", RIGHT, "198.51.100.1"))
 
+    async def test_simultaneous_guesses_for_different_accounts_keep_the_limit_of_the_address(self):
+        address = "198.51.100.1"
+        for number in range(195):
+            await self.first.log_in(f"name-{number}", WRONG, address)
+        environment = evolve(
+            environment_for(self.clock, lambda: self.wall_s),
+            hash_in_thread=lambda function, *args: deferLater(self.clock, 0.1, function, *args),
+        )
+        slow = Authenticator(self.table, environment, Accounts(self.table, environment, QUICK))
+        guesses = [
+            Deferred.fromCoroutine(slow.log_in(f"other-{number}", WRONG, address))
+            for number in range(20)
+        ]
+        outcomes = DeferredList(guesses, consumeErrors=True)
+        self.clock.pump([0.1] * 90)
+        self.assertEqual(sum(was_tried for was_tried, _ in await outcomes), 5)
+
     async def set_password(self, name, password):
         accounts = Accounts(self.table, environment_for(self.clock, lambda: self.wall_s), QUICK)
         await accounts.set_password(name, password)

@@ -28,7 +28,8 @@ import hashlib
 import hmac
 import math
 import re
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import cached_property, partial
 from typing import Any, Final, TypeVar, cast
 from weakref import WeakValueDictionary
@@ -79,6 +80,9 @@ _BY_DEVICE: Final = Limit("device", 10, _WINDOW_S)
 _BY_ACCOUNT: Final = Limit("account", 10, _WINDOW_S)
 # All computers of an office or a school may share one address.
 _BY_ADDRESS: Final = Limit("address", 200, _WINDOW_S)
+# After so many failures, the attempts of an address wait for each other. Until then, each process can have
+# 32 in progress (see `Passwords`), which five processes can add without exceeding the limit.
+_PARALLEL_FAILURES: Final = 40
 # What known networks can borrow. It is less than a window has, so the debt is paid off.
 _ACCOUNT_LOANS: Final = Limit("account-loan", 5, _WINDOW_S)
 _ADDRESS_LOANS: Final = Limit("address-loan", 100, _WINDOW_S)
@@ -336,28 +340,40 @@ class Authenticator:
         """
         # Without the lock, parallel attempts would all pass the check before the first failure is counted.
         # Known networks have their own, because strangers can fill the queue of the other.
-        queue = credit.account_loans if credit else counters[0]
-        lock = self._locks.setdefault(queue, DeferredLock())
+        async with AsyncExitStack() as locks:
+            await locks.enter_async_context(
+                self._alone(credit.account_loans if credit else counters[0])
+            )
+            loans, is_tight = await self._admit(counters, name, credit)
+            address = next((each for each in counters[1:] if each[0] == _BY_ADDRESS), None)
+            if is_tight and address:
+                await locks.enter_async_context(self._alone(address))
+                loans, _ = await self._admit(counters, name, credit)
+            try:
+                result = await attempt()
+            except LoginRefused:
+                await self._count_failure(counters, name, credit, loans)
+                raise
+            if not result:
+                await self._count_failure(counters, name, credit, loans)
+            return result
+
+    @asynccontextmanager
+    async def _alone(self, counter: _Counter) -> AsyncIterator[None]:
+        """Wait for the earlier attempts under a counter, in all workers. Raises TooManyAttempts."""
+        lock = self._locks.setdefault(counter, DeferredLock())
         if len(lock.waiting) >= _MAX_WAITING:
             raise TooManyAttempts(1.0)
         try:
             await lock.acquire().addTimeout(_MAX_WAIT_S, self._clock)
         except DeferredTimeout as error:
-            raise Unavailable("earlier logins to the same account are still in progress") from error
+            raise Unavailable("earlier logins are still in progress") from error
         try:
-            limit, key = queue
+            limit, key = counter
             async with exclude_other_workers(
                 self._environment, "attempts", limit.name, key, max_wait_s=_MAX_WAIT_S
             ):
-                loans = await self._admit(counters, name, credit)
-                try:
-                    result = await attempt()
-                except LoginRefused:
-                    await self._count_failure(counters, name, credit, loans)
-                    raise
-                if not result:
-                    await self._count_failure(counters, name, credit, loans)
-                return result
+                yield
         finally:
             lock.release()
 
@@ -379,30 +395,32 @@ class Authenticator:
 
     async def _admit(
         self, counters: Sequence[_Counter], name: str | None, credit: _Credit | None
-    ) -> Sequence[_Counter]:
+    ) -> tuple[Sequence[_Counter], bool]:
         """Raise TooManyAttempts unless a login attempt is allowed.
 
-        If it is allowed only by borrowing from `credit`, return the loan counters.
+        Return the loan counters if it is allowed only by borrowing from `credit`, and whether simultaneous
+        attempts could exceed the limit of its address.
         """
         try:
-            await self._check_counters(counters, name)
+            failures = await self._check_counters(counters, name)
         except TooManyAttempts:
             if credit is None:
                 raise
             loans = credit.account_loans, credit.address_loans
             for counter in (credit.own, *loans):
                 await self._throttle.check(*counter)
-            return loans
-        return ()
+            return loans, True
+        return (), failures >= _PARALLEL_FAILURES
 
-    async def _check_counters(self, counters: Sequence[_Counter], name: str | None) -> None:
+    async def _check_counters(self, counters: Sequence[_Counter], name: str | None) -> int:
+        """Return the highest count of failures, or 0 if a fresh counter applies. Raises TooManyAttempts."""
         try:
-            for counter in counters:
-                await self._throttle.check(*counter)
+            return max([await self._throttle.check(*counter) for counter in counters])
         except TooManyAttempts:
             if (fresh := await self._fresh_counter(name, *counters[0])) is None:
                 raise
             await self._throttle.check(*fresh)
+            return 0
 
     async def _fresh_counter(self, name: str | None, limit: Limit, key: str) -> _Counter | None:
         """Return the counter of the failures since a recent change of the password, if there was one."""
