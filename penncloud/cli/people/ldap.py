@@ -167,11 +167,6 @@ def _set(arguments: argparse.Namespace) -> int:
         setup = admin.prepare(settings, password, old)
         consent = Consent(arguments.link_existing, arguments.accept_losses)
         plan = await admin.preview(setup, consent)
-        # A narrower selection is meant to remove entries, and scripts rely on that.
-        is_intended = old is not None and old.settings.selection != setup.settings.selection
-        if is_intended and plan.losses and not plan.is_severe:
-            consent = replace(consent, accepts_losses=True, previewed=plan.code)
-            plan = await admin.preview(setup, consent)
         return await _follow(arguments, admin, setup, consent, plan)
 
     return _run(arguments, set_)
@@ -187,7 +182,6 @@ def _sync(arguments: argparse.Namespace) -> int:
             print(
                 "The changes differ from that preview, so they were not confirmed.", file=sys.stderr
             )
-            return FAILED
         return status
 
     return _run(arguments, sync)
@@ -220,7 +214,8 @@ async def _follow(
         return DONE
     # The sync reads the directory again, and must not remove more than was printed.
     await admin.start(actor(), setup, replace(consent, previewed=consent.previewed or plan.code))
-    return _report(await admin.run_now())
+    code = _report(await admin.run_now())
+    return FAILED if plan.losses else code
 
 
 def _print_plan(arguments: argparse.Namespace, plan: Plan, preview: Preview) -> None:

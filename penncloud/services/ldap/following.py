@@ -127,7 +127,6 @@ def _findings(plan: Plan) -> Iterator[Finding]:
         advice = tr(
             "review the changes in the admin console, or with `penncloud ldap sync --dry-run`"
         )
-        # Commands fail on a bad finding, and scripts must not fail because a change waits.
         level: Level = "bad" if plan.is_severe else "warn"
         yield _finding(level, "losses", Listed.of(plan.losses, "; "), advice)
     if plan.server_problems:

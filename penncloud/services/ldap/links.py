@@ -18,6 +18,7 @@ from penncloud.services.ldap.entries import (
     LdapPerson,
     comparable,
     has_new_password,
+    is_of_password,
     may_have_new_password,
 )
 from penncloud.services.ldap.rows import (
@@ -128,6 +129,8 @@ class Links:
 
         `account` must have been read before `person`.
         """
+        if is_of_password(person.stamp) and not is_of_password(account.ldap_stamp):
+            await self._store_mark(person, "")
         # Somebody else may have stored a newer stamp. If not, the next run repeats this.
         with suppress(AccountChanged, AccountLeaving):
             if has_new_password(person, account.ldap_stamp):
@@ -148,8 +151,11 @@ class Links:
             return False
         if link.password_mark:
             await self._common.revocations.follow_directory(ACTOR, account, person.stamp)
-        await self._row.update(PEOPLE[person.id], lambda x: x and replace(x, password_mark=mark))
+        await self._store_mark(person, mark)
         return bool(link.password_mark)
+
+    async def _store_mark(self, person: LdapPerson, mark: str) -> None:
+        await self._row.update(PEOPLE[person.id], lambda x: x and replace(x, password_mark=mark))
 
     @retry_on_conflict
     async def set_enabled(self, ldap_id: str, enabled: bool) -> None:

@@ -1,4 +1,4 @@
-"""Checks passwords against the LDAP directory. The cloud stores nothing that could verify them."""
+"""Checks passwords against the LDAP directory. See `password_mark` for what the cloud stores."""
 
 from __future__ import annotations
 
@@ -35,7 +35,10 @@ _MUST_CHANGE: Final = tr(
 
 
 def password_mark(ldap_id: str, password: str) -> str:
-    """Return 16 bits of a slow hash: enough to notice another password, and too few to verify a guess."""
+    """Return 16 bits of a slow hash, to notice a new password where the directory records no change.
+
+    The thief of a disk can use it to discard all but one in 65,536 guesses, and must try those online.
+    """
     composed = unicodedata.normalize("NFC", password).encode()
     return hashlib.scrypt(composed, salt=ldap_id.encode(), n=2**13, r=8, p=1, dklen=2).hex()
 

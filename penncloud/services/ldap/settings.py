@@ -49,17 +49,6 @@ class Settings(Stored, frozen=True):
     has_groups: bool = True
     group_base_dn: str = ""  # by default, `base_dn`
 
-    @property
-    def selection(self) -> tuple[object, ...]:
-        """The settings that choose which entries are synced."""
-        return (
-            self.base_dn,
-            self.group_base_dn,
-            self.user_filter,
-            self.group_filter,
-            self.has_groups,
-        )
-
     def tidied(self) -> Settings:
         """Return the settings without the spaces and line ends that files and browsers add."""
         values = known_fields(self)

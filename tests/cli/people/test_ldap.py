@@ -26,3 +26,16 @@ class SyncTests(DirectoryCase):
         self.assertEqual((code, await self.enabled()), (0, ["ada", "bob"]))
         [consequence] = json.loads(output.getvalue())["preview"]["consequences"]
         self.assertEqual(consequence["effect"], "unknown")
+
+    async def test_a_narrower_filter_waits_for_a_confirmation_as_in_the_console(self):
+        for number in range(14):
+            self.directory.person(f"user{number}", cn="in" if number < 8 else "out")
+        await self.sync()
+        connector = MemoryConnector(self.cloud, finish=lambda coroutine: coroutine)
+        for options, expected in (((), (1, 16)), (("--accept-losses",), (0, 8))):
+            with (
+                contextlib.redirect_stdout(io.StringIO()),
+                contextlib.redirect_stderr(io.StringIO()),
+            ):
+                code = await connector.call("ldap", "set", "--user-filter=(cn=in)", *options)
+            self.assertEqual((code, len(await self.enabled())), expected)

@@ -5,6 +5,7 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import InvalidLink, ManagedByDirectory
 from penncloud.services.ldap.logins import PAUSE_S
+from penncloud.services.ldap.rows import LDAP_ROW, PEOPLE
 from penncloud.services.mail.addresses.aliases import Aliases
 from penncloud.store.table import Unavailable
 from tests.harness.costs import count_reads
@@ -96,6 +97,8 @@ class LoginTests(DirectoryCase):
             await self.sync()
             await self.log_in("ada")
             self.assertIsNotNone(await self.app("ada", own))
+        links = await LDAP_ROW.open(self.cloud.table).values(PEOPLE)
+        self.assertEqual({each.password_mark for each in links}, {""})
 
     async def test_session_with_the_new_password_outlasts_the_next_run(self):
         await self.sync()
