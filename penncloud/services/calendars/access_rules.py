@@ -6,9 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from penncloud.services.base.access_rules import AccessRule, Comparison, Difference
+from penncloud.services.base.access_rules import AccessRule, Comparison, Difference, keep_present
 from penncloud.services.calendars.calendars import link_position
-from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS
+from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS, PERSONAL_ROWS
 from penncloud.services.calendars.sharing import LINK_MAKER
 from penncloud.services.calendars.view import LINK, LINK_RIGHT
 from penncloud.services.collections.cells import COLLECTIONS, TRASHED_COLLECTIONS
@@ -66,4 +66,5 @@ ACCESS_RULES: Final = (
     AccessRule(CALENDAR_ROWS, "collection/NAME", _calendar, name_item=_name_calendar),
     AccessRule(LINK_ROW, "POSITION", _listed_link),
     AccessRule(CALENDAR_ROWS, "trashed-collection/ID", _calendar),
+    AccessRule(PERSONAL_ROWS, "sent/TIME/DIGEST", keep_present, sees_new=True),  # no reminder twice
 )

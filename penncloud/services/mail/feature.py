@@ -15,7 +15,7 @@ from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration, convert_nothing
 from penncloud.services.base.notifications import Source
-from penncloud.services.base.restoration import Restoration
+from penncloud.services.base.restoration import Restoration, was_moved
 from penncloud.services.base.revocable import PENDING_WORK_KEY, Revocable, pending_work
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.base.search_results import Found, ResultKind
@@ -36,6 +36,7 @@ from penncloud.services.mail.authentication.dkim_keys import DKIM_ROWS, DkimKeys
 from penncloud.services.mail.authentication.dkim_theft import DkimSecrets
 from penncloud.services.mail.authentication.srs import SRS_ROW
 from penncloud.services.mail.authentication.sts_policies import POLICIES_ROW
+from penncloud.services.mail.backups.queue_rules import QUEUE_RULES
 from penncloud.services.mail.backups.references import MailReferences
 from penncloud.services.mail.backups.restoring import MailRestore, missing_settings
 from penncloud.services.mail.bulk_changes import BulkChanges
@@ -105,7 +106,7 @@ class MailFeature(Feature):
         ("image-senders", "the senders whose images are shown"),
         ("model", "what the spam filter has learned"),
     )
-    access_rules = ACCESS_RULES
+    access_rules = (*ACCESS_RULES, *QUEUE_RULES)
     kept_in_restore = (TRACE_ROW, REFUSED_ROW)
     rows = (
         MAILBOX_ROWS,
@@ -384,5 +385,6 @@ class MailFeature(Feature):
     async def repair_restored(self, row: bytes) -> None:
         for owner in MAILBOX_ROWS.values_of(row) or ():
             await self.mailbox(owner).folder_list.invalidate_uids()
-            await self.scheduling.repair_restored(owner)
+            if not await was_moved(self._table):
+                await self.scheduling.repair_restored(owner)
             await renew_restored_listings(self.mailbox(owner))

@@ -13,7 +13,7 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
-from penncloud.services.base.restoration import Restoration
+from penncloud.services.base.restoration import Restoration, was_moved
 from penncloud.services.base.rights import SYSTEM, Actor, NotAllowed
 from penncloud.services.common import Common
 from penncloud.services.identity.rows import read_all_groups
@@ -160,6 +160,8 @@ class ListsFeature(Feature):
 
     async def repair_restored(self, row: bytes) -> None:
         """After a restore, hold the posts that were being sent: they may have been delivered since."""
+        if await was_moved(self._table):
+            return
         for name in LIST_ROWS.values_of(row) or ():
             stored = LIST_ROWS.open(self._table, name)
             await stored.delete_all(REQUESTS)

@@ -164,8 +164,8 @@ class Item(Stored, frozen=True):
 
     @property
     def is_waiting(self) -> bool:
-        """Whether the item is waiting for delivery to another mail server."""
-        return bool(self.domain) and not self.is_deleted
+        """Whether the item is waiting for delivery to another mail server, or for an administrator."""
+        return (bool(self.domain) or self.is_held) and not self.is_deleted
 
     @property
     def recipients_text(self) -> str:
