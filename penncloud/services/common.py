@@ -133,6 +133,7 @@ class Common(IdentityServices):
             authenticator=self.authenticator,
             groups=self.groups,
             invitations=self.invitations,
+            settings=self.settings,
             quotas=self.quotas,
             audit=self.audit,
             people=self.people,

@@ -260,7 +260,7 @@ class RefusalTests(Searching, ServerCase):
     async def test_refusal_for_an_alias_is_found_under_its_user(self):
         await self.world.mail.aliases.put("sales", ["bob"])
         await self.world.mail.aliases.put("info", ["carol"])
-        await self.world.cloud.user_admin.set_enabled("admin", "bob", False)
+        await self.world.cloud.user_admin.set_enabled("admin", "bob", False, "refuse")
         await self.world.cloud.user_admin.set_quota("admin", "carol", 1)
         await self.send_commands(
             b"MAIL FROM:<x@y.org> SIZE=999",

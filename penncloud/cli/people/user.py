@@ -217,8 +217,8 @@ def _add_disable_command(actions: Any) -> argparse.ArgumentParser:
         "disable",
         "disable an account and log the user out",
         _disable,
-        details="Mail to the user is refused, unless you choose otherwise. Repeat the command to change"
-        " the choice.",
+        details="Mail to the user is kept in the mailbox, unless you choose otherwise. Repeat the command"
+        " to change the choice.",
         example="penncloud user disable ada --forward-to grace",
     )
     choice = parser.add_mutually_exclusive_group()

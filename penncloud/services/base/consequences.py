@@ -28,7 +28,7 @@ class Action(msgspec.Struct, frozen=True):
     heir: the new owner of the data, for "delete".
     members: who leaves the group, for "remove".
     new_name: for "rename".
-    mail: for "disable". None keeps the choice for a user who is disabled already, and otherwise refuses.
+    mail: for "disable". None keeps the choice for a user who is disabled already, and otherwise the mail.
     forward_to: a user, a group or an outside address, if `mail` is "forward".
     """
 

@@ -15,11 +15,13 @@ class Revocable:
     """Something that a revocation ends, unless the user chooses to keep it.
 
     `kind` is its plural noun in the result of a revocation. `label` describes it to the user.
+    A setting has the `page` on which the user can set it up again.
     """
 
     kind: str
     id: str
     label: str
+    page: str = ""
 
     @property
     def key(self) -> str:

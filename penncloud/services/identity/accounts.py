@@ -514,7 +514,7 @@ class Accounts:
             end_sessions=not enabled,
             disabled=not enabled,
             is_disabled_by_ldap=not enabled,
-            mail="refuse",
+            mail="refuse" if enabled else "keep",
         )
 
     async def _add(self, name: str, tag: str, account: Account) -> Account:

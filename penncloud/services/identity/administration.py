@@ -35,6 +35,7 @@ from penncloud.services.identity.accounts import (
     get_account,
     is_valid_name,
 )
+from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.credentials import LAST_LOGIN
 from penncloud.services.identity.groups import BadGroup, GroupChanges, Groups, NoSuchGroup
 from penncloud.services.identity.invitations import Invitations
@@ -66,6 +67,10 @@ class OwnAccount(PennCloudError):
 
 class AlwaysAdministrator(PennCloudError):
     """The account `admin` is an administrator by its name, so it cannot lose that role."""
+
+
+class SignUpClosed(PennCloudError):
+    """An invitation link cannot be used, because only administrators can create accounts."""
 
 
 class Storage(msgspec.Struct, frozen=True):
@@ -190,6 +195,7 @@ class UserAdministration:
     _authenticator: Authenticator
     _groups: Groups
     _invitations: Invitations
+    _settings: CloudSettings
     _quotas: Quotas
     _audit: AuditLog
     _people: People
@@ -276,9 +282,15 @@ class UserAdministration:
     async def set_enabled(
         self, actor: str, name: str, enabled: bool, mail: MailChoice | None = None
     ) -> Account:
-        """Enable or disable an account. Raises OwnAccount if the actor would disable their own."""
+        """Enable or disable an account. Raises OwnAccount if the actor would disable their own.
+
+        Without a choice for the `mail`, see `mail_after_disabling`.
+        """
         if name == actor and not enabled:
             raise OwnAccount
+        old = await get_account(self._table, name)
+        if not enabled and not old.disabled:
+            mail = mail or mail_after_disabling(old)
         account = await self._accounts.set_enabled(name, enabled, mail)
         await self.follow_switch(actor, account)
         return account
@@ -344,7 +356,13 @@ class UserAdministration:
         return reset_link(cloud_url, name, token)
 
     async def invite(self, actor: str, note: str, cloud_url: str, requester: Requester) -> str:
-        """Return a link with which one person can create an account."""
+        """Return a link with which one person can create an account. Raises SignUpClosed."""
+        if (await self._settings.stored()).sign_up == "closed":
+            raise SignUpClosed(
+                tr(
+                    "Sign-up is closed, so the link would not work. First allow sign-up by invitation."
+                )
+            )
         token = await self._invitations.create(actor, note)
         await self._audit.record(actor, "invite", note)
         await self._check_still_logged_in(requester)
@@ -456,6 +474,11 @@ class OwnGroups:
         if self._user not in group.managers:
             raise NotAllowed(tr("Only the managers of {name} can change its members.", name=name))
         return group
+
+
+def mail_after_disabling(account: Account) -> MailChoice:
+    """Return what happens to a user's mail if nobody chooses: it is kept, or an earlier choice stays."""
+    return account.mail if account.disabled else "keep"
 
 
 def reset_link(cloud_url: str, name: str, token: str) -> str:

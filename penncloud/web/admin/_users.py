@@ -11,6 +11,7 @@ from penncloud.services.base.consequences import Action, MailChoice, Preview
 from penncloud.services.base.edits import Base, members_of, values_of
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import Account, BadName, NameTaken
+from penncloud.services.identity.administration import SignUpClosed, mail_after_disabling
 from penncloud.services.identity.groups import GroupFull
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.profiles import BadProfile
@@ -124,9 +125,12 @@ class UserPages(AdminPages):
     async def invite(self, request: WebRequest) -> bytes:
         """Create an invitation link and show it once."""
         note = request.form().text("note", "")
-        link = await self._cloud.user_admin.invite(
-            request.login.name, note, self._context.config.lb_url, request.login
-        )
+        try:
+            link = await self._cloud.user_admin.invite(
+                request.login.name, note, self._context.config.lb_url, request.login
+            )
+        except SignUpClosed as error:
+            raise WebError(409, message_of(error)) from error
         return await self.new(request, link=link)
 
     async def revoke(self, request: WebRequest) -> bytes:
@@ -167,12 +171,9 @@ class UserPages(AdminPages):
         account = (await self._cloud.user_admin.user(name)).account
         entered = request.form() if problem else request.query
         action = self._disabling(name, entered)
-        if action.mail is None and account.disabled:
-            action = Action(
-                "disable", name, mail=account.mail, forward_to=await self._forward_of(account)
-            )
-        elif action.mail is None:
-            action = Action("disable", name, mail="keep")
+        if action.mail is None:
+            mail, target = mail_after_disabling(account), await self._forward_of(account)
+            action = Action("disable", name, mail=mail, forward_to=target)
         return self._page(
             request,
             "disable_user",

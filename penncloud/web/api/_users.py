@@ -66,7 +66,7 @@ class UserChange(Body, frozen=True):
     """Changes to a user.
 
     Omitted fields stay unchanged. `quota_bytes` is null for the default, and 0 for no limit.
-    `mail` is what happens to the mail of a disabled user: it is refused unless you choose otherwise.
+    `mail` is what happens to the mail of a disabled user: it is kept unless you choose otherwise.
     For `forward`, `forward_to` is a user, a group or an outside address.
     """
 

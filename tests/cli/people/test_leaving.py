@@ -95,7 +95,10 @@ class LeavingCommandTests(SynchronousTestCase):
     def test_a_real_action_prints_its_consequences_to_stderr(self):
         output, errors = io.StringIO(), io.StringIO()
         with contextlib.redirect_stdout(output), contextlib.redirect_stderr(errors):
-            run(["user", "disable", "leavy", "--coordinators=127.0.0.1:1"], self.connector)
+            run(
+                ["user", "disable", "leavy", "--mail=refuse", "--coordinators=127.0.0.1:1"],
+                self.connector,
+            )
         self.assertEqual(output.getvalue(), "")
         self.assertIn("Mail to solo@penncloud is rejected.", errors.getvalue())
 

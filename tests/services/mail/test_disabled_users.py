@@ -31,8 +31,10 @@ class DisabledUserTests(SynchronousTestCase):
 
         return len(self.do(entries()))
 
-    def test_without_a_choice_mail_is_refused_or_an_earlier_choice_stays(self):
+    def test_without_a_choice_mail_is_kept_or_an_earlier_choice_stays(self):
         self.disable("leavy")
+        self.assertEqual(self.receivers("leavy"), ["leavy"])
+        self.disable("leavy", "refuse")
         self.assertEqual(self.receivers("leavy"), [])
         self.disable("leavy", to="heir")
         self.disable("leavy")
@@ -57,7 +59,7 @@ class DisabledUserTests(SynchronousTestCase):
         self.do(self.cloud.user_admin.set_enabled("admin", "leavy", True))
         self.assertEqual(self.receivers("leavy"), ["leavy"])
         self.disable("leavy")
-        self.assertEqual(self.receivers("leavy"), [])
+        self.assertEqual(self.receivers("leavy"), ["leavy"])
 
     def test_mail_to_an_outside_target_is_queued(self):
         async def queued():

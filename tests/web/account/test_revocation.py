@@ -163,6 +163,7 @@ class RevocationTests(RevocationCase):
         self.assertEqual((await self.ways_in(), (await own.get("/account")).status), (set(), 200))
         told = (await self.cloud.notifications.all_news("ada")).notifications
         self.assertTrue(any("app passwords (1)" in each.title for each in told))
+        self.assertIn("Removed: Forwarding to grace", " ".join(each.title for each in told))
 
     async def test_own_new_password_keeps_what_is_selected(self):
         await self.intrude()

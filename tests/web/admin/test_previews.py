@@ -62,7 +62,8 @@ class ApiTests(ApiCase):
 
     async def test_a_preview_and_a_forward(self):
         rejected = [("loss", "Mail to ada@penncloud is rejected.")]
-        self.assertEqual(await self.address("action=disable_user"), rejected)
+        self.assertEqual(await self.address("action=disable_user&mail=refuse"), rejected)
+        self.assertIn("is kept", (await self.address("action=disable_user"))[0][1])
         change = {"mail": "forward", "forward_to": "grace"}
         self.assertEqual(
             await self.admin.refusal("PATCH", "/users/ada", change), (409, "bad_forward")

@@ -77,12 +77,10 @@ class UserTests(ApiCase):
         change = {"enabled": False, "quota_bytes": 5}
         self.assertEqual(
             await self.admin.call("PATCH", "/users/alan@penncloud", change),
-            created
-            | change
-            | {"mail": "refuse", "storage": created["storage"] | {"limit_bytes": 5}},
+            created | change | {"mail": "keep", "storage": created["storage"] | {"limit_bytes": 5}},
         )
         restored = await self.admin.call("PATCH", "/users/alan", {"quota_bytes": None})
-        self.assertEqual(restored, created | {"enabled": False, "mail": "refuse"})
+        self.assertEqual(restored, created | {"enabled": False, "mail": "keep"})
         actions = ("change quota", "change quota", "create account", "disable account")
         self.assertEqual(await self.audited(4), [f"admin: {each}: alan" for each in actions])
 

@@ -279,6 +279,15 @@ class Revocations:
                 heading, advice = way.revocation_notice
                 await self._ways_in.announce(name, heading, way.page, advice)
 
+    async def _name_removed_settings(
+        self, name: str, feature: Feature, kept: Collection[str]
+    ) -> None:
+        for each in await feature.revocable(name):
+            if each.page and each.key not in kept:
+                title = tr("Removed: {setting}", setting=each.label)
+                text = tr("Access to your account was reset. If this was yours, set it up again.")
+                await self._ways_in.announce(name, title, each.page, text)
+
     async def _end_the_rest(self, name: str) -> Counter[str]:
         row, ended = USER_ROWS.open(self._table, name), Counter[str]()
         mark, choice = await row.read_many((REVOKING, KEPT_BY_REVOCATION))
@@ -291,6 +300,7 @@ class Revocations:
                 await way.end(name, id_)
         account = await self._accounts.get(name)
         for feature in self._features:
+            await self._name_removed_settings(name, feature, kept)
             ended.update(await feature.revoke(name, kept))
             if account is not None and account.is_admin and PENDING_WORK_KEY not in kept:
                 ended.update(await feature.end_administration(name))

@@ -12,6 +12,7 @@ from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import Address
 from penncloud.services.identity.accounts import ADMIN, Account
+from penncloud.services.identity.administration import mail_after_disabling
 from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.identity.rows import Group
 from penncloud.services.mail.addresses.aliases import Aliases, after_deletion, emptied_groups
@@ -49,7 +50,7 @@ class _AddressesAfter(LocalAddresses):
             return account
         if action.verb == "delete":
             return None
-        return replace(account, disabled=True, mail=action.mail or account.mail)
+        return replace(account, disabled=True, mail=action.mail or mail_after_disabling(account))
 
     async def _group(self, name: str) -> Group | None:
         group, action = await super()._group(name), self._action

@@ -81,7 +81,9 @@ class OtherAccountsFeature(Feature):
 
     async def revocable(self, user: str) -> Sequence[Revocable]:
         return [
-            Revocable("other_mail_accounts", x.id, tr("Mail account {address}", address=x.address))
+            Revocable(
+                "other_mail_accounts", x.id, tr("Mail account {address}", address=x.address), PAGE
+            )
             for x in await self.store.all(user)
         ]
 

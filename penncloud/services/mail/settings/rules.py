@@ -153,7 +153,12 @@ class Rules:
     async def revocable(self, mailbox: Mailbox[Manage]) -> list[Revocable]:
         """Return the forwarding addresses, also those of filters."""
         return [
-            Revocable("forwarding_addresses", each, tr("Forwarding to {address}", address=each))
+            Revocable(
+                "forwarding_addresses",
+                each,
+                tr("Forwarding to {address}", address=each),
+                "/mail/settings#forwarding",
+            )
             for each in sorted((await read_settings(mailbox)).forwarding_targets)
         ]
 
