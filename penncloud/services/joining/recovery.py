@@ -14,6 +14,7 @@ from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.rights import SYSTEM
+from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.identity.accounts import Account, AccountChanged, ManagedByDirectory
@@ -22,6 +23,7 @@ from penncloud.services.identity.user_names import plain_signs
 from penncloud.services.mail.feature import MailFeature
 
 _log: Final = Logger()
+_WARNINGS: Final = Limit("access-warning", 5, 86400.0)
 
 
 class BadRecoveryAddress(PennCloudError):
@@ -94,6 +96,36 @@ class Recovery:
         administrators = [each.name for each in await self._common.accounts.administrators()]
         cause = MailCause((name, *administrators), is_recurring=True)
         await self._mail.notices.send(address, subject, text, cause=cause)
+
+    async def warn(self, account: Account) -> None:
+        """Tell an account's recovery address that its access has changed.
+
+        The mail quotes nothing that the user has typed, because nobody has verified the address.
+        """
+        name, address = account.name, account.recovery_address
+        if not (address and account.has_password):
+            return
+        paragraphs = (
+            tr("Hello {name},", name=self._common.renamed.username(name)),
+            tr(
+                "access to your account {address} has changed: for example, it has a new app password,"
+                " passkey or forwarding address, or this is no longer its recovery email.",
+                address=self._common.renamed.address(name),
+            ),
+            tr(
+                "If it was not you or your administrator, change your password, which locks out an intruder."
+                " If you cannot log in, ask your administrator."
+            ),
+        )
+        try:
+            await self._common.throttle.take(_WARNINGS, name)
+            with speaking(await self._common.locales.of(name)):
+                subject = translate(tr("Access to your account has changed"))
+                text = "\n\n".join(map(translate, paragraphs)) + "\n"
+            cause = MailCause((name,), "/account#recovery", is_recurring=True)
+            await self._mail.notices.send(address, subject, text, cause=cause)
+        except PennCloudError as error:
+            _log.info("cannot warn {name} by mail: {error}", name=name, error=str(error))
 
     async def choose_password(
         self, name: str, token: str, password: str, client_address: str

@@ -165,6 +165,19 @@ class RevocationTests(RevocationCase):
         self.assertTrue(any("app passwords (1)" in each.title for each in told))
         self.assertIn("Removed: Forwarding to grace", " ".join(each.title for each in told))
 
+    async def test_recovery_address_is_told_of_new_access_and_of_its_removal(self):
+        async def mails():
+            return (await self.cloud.notifications.news("grace")).counts["mail"]
+
+        await self.cloud.accounts.set_recovery_address("ada", "grace@penncloud")
+        await (intruder := await self.logged_in()).post("/account/app-passwords")
+        self.assertEqual(await mails(), 1)
+        await intruder.post("/account/recovery", {"address": "", "password": PASSWORD})
+        self.assertEqual(await mails(), 2)
+        await self.cloud.accounts.set_recovery_address("ada", "grace@penncloud")
+        await self.change_password(intruder)
+        self.assertEqual(await mails(), 3)
+
     async def test_own_new_password_keeps_what_is_selected(self):
         await self.intrude()
         own = await self.logged_in()

@@ -264,6 +264,8 @@ class Revocations:
         revoked = Revoked(dict(ended), new.has_password, new.two_factor, ends)
         await self._audit.finish(entry, f"ended {self._summary(ended)}")
         await self._tell_user(new.name, ended)
+        if new.recovery_address != old.recovery_address:
+            await self._ways_in.tell_listeners(old)
         return revoked
 
     async def _tell_user(self, name: str, ended: Counter[str]) -> None:
@@ -273,11 +275,11 @@ class Revocations:
                 "Your password was changed, or your access was reset. Shares and public links were kept: open"
                 " this to review them."
             )
-            await self._ways_in.announce(name, title, _SHARES_PAGE, text)
+            await self._ways_in.announce(name, title, _SHARES_PAGE, text, tells_outside=False)
         for way in self._ending_ways():
             if ended[way.name] and way.revocation_notice:
                 heading, advice = way.revocation_notice
-                await self._ways_in.announce(name, heading, way.page, advice)
+                await self._ways_in.announce(name, heading, way.page, advice, tells_outside=False)
 
     async def _name_removed_settings(
         self, name: str, feature: Feature, kept: Collection[str]
@@ -286,7 +288,7 @@ class Revocations:
             if each.page and each.key not in kept:
                 title = tr("Removed: {setting}", setting=each.label)
                 text = tr("Access to your account was reset. If this was yours, set it up again.")
-                await self._ways_in.announce(name, title, each.page, text)
+                await self._ways_in.announce(name, title, each.page, text, tells_outside=False)
 
     async def _end_the_rest(self, name: str) -> Counter[str]:
         row, ended = USER_ROWS.open(self._table, name), Counter[str]()

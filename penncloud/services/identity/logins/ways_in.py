@@ -5,10 +5,11 @@ Examples are app passwords, API tokens and passkeys. `revocation` ends them.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Final, TypeVar
 
-from attrs import frozen
+from attrs import field, frozen
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
@@ -102,6 +103,8 @@ class CredentialIssuer:
     _notifications: Notifications
     _accounts: Accounts
     _two_factor: TwoFactor
+    # They get the account as it was before a change of its access, and must not raise.
+    listeners: list[Callable[[Account], Awaitable[None]]] = field(factory=list, init=False)
 
     async def add(self, way: Issuer[_D, _T], user: str, details: _D, requester: Requester) -> _T:
         """Issue credentials and tell the user. A revocation during this call also ends them."""
@@ -124,6 +127,7 @@ class CredentialIssuer:
         *,
         place: str = _ACCOUNT,
         alerts: bool = True,
+        tells_outside: bool = True,
     ) -> None:
         """Notify a user of new credentials. `page` is the path of the page that can revoke them.
 
@@ -149,7 +153,16 @@ class CredentialIssuer:
                     error=str(error),
                 )
             else:
-                return
+                break
+        if alerts and tells_outside:
+            with suppress(Unavailable):
+                await self.tell_listeners(await self._accounts.get(user))
+
+    async def tell_listeners(self, account: Account | None) -> None:
+        """Report a change of access outside the account, where an intruder cannot remove the report."""
+        if account is not None:
+            for listener in self.listeners:
+                await listener(account)
 
     async def _postpone(self, user: str, notification: Notification) -> None:
         """Store a notification in the user's account row, for a job to deliver later.
@@ -178,11 +191,14 @@ class CredentialIssuer:
         Raises AccountChanged.
         """
         await self._accounts.set_recovery_address(account.name, address, account.version)
+        if address != account.recovery_address:
+            await self.tell_listeners(account)
         if address not in ("", account.recovery_address):
             await self.announce(
                 account.name,
                 tr("New recovery email {address}", address=address),
                 "/account#recovery",
+                tells_outside=False,
             )
 
     async def set_up_app(self, session: Session, secret: str, code: str) -> list[str]:
