@@ -21,7 +21,7 @@ class RoomTests(ApiCase):
         self.assertEqual(
             (await self.ada.call("GET", "/calendars"))["calendars"][0]["key"], "_rooms~lab"
         )
-        await self.admin.call("DELETE", "/rooms/lab")
+        await self.admin.call("DELETE", "/rooms/lab?with_bookings=true")
         self.assertEqual(len((await self.ada.call("GET", "/calendars"))["calendars"]), 1)
 
     async def test_a_series_has_its_room_only_if_every_occurrence_has(self):
