@@ -62,7 +62,7 @@ test("a duration can be negative in a workbook that counts from 1904", () => che
 test("texts and searches", () => check({
   'TEXT(B5,"")': "",
   'TEXT(TRUE,";;;\\h\\i")': "hi",
-  "DOLLAR(-1234.567)&DOLLAR(1)": "($1,234.57)$1.00",
+  "DOLLAR(-1234.567)&DOLLAR(1)": "uncertain ($1,234.57)$1.00",
   'SEARCH("~d","My dear")': 4,
   'TEXTAFTER("1-2-3","-",-1.6)': "2-3",
   '"Øre"<"Paul"': true,
@@ -97,12 +97,12 @@ test("what we would get wrong, or never finish, is marked", () => check({
 test("what Excel may calculate otherwise is uncertain", () => check({
   'COUNTIF(C:C,"<2/3/2026")': "uncertain 3",
   'SUMIF(C:C,">12,5")': "uncertain 0",
-  'SUMIF(C:C,"<1,200")': 70,
+  'SUMIF(C:C,"<1,200")': "uncertain 70",
   'TEXT(12.5,"0,00")': "uncertain 013",
   'TEXT(46056,"TT.MM.JJJJ")': "uncertain TT.02.JJJJ",
-  'TEXT(1200,"0,000")': "1,200",
+  'TEXT(1200,"0,000")': "uncertain 1,200",
   '"2/3/2026"+1': "uncertain 46057",
-  '"13/2/2026"+1': 46067,
+  '"13/2/2026"+1': "uncertain 46067",
 }));
 
 test("the functions of the Analysis ToolPak take no truth values", () => check({
@@ -281,20 +281,20 @@ test("a regression gives a redundant variable no weight", () => check({
 test("rare formats", () => check({
   'TEXT(0.6,"h:mm a/p")': "2:24 p",
   'TEXT(0.1,"h A/P")': "2 A",
-  'TEXT(-123.45,"#,##0.00%%")': "-1,234,500.00%%",
-  'TEXT(1234.567,"0,.0")': "1.2",
-  'TEXT(1234.567,"[$€-407]0.00")': "€1234.57",
-  'TEXT(1234.5,"#,##0 ?/?")': "1,234 1/2",
+  'TEXT(-123.45,"#,##0.00%%")': "uncertain -1,234,500.00%%",
+  'TEXT(1234.567,"0,.0")': "uncertain 1.2",
+  'TEXT(1234.567,"[$€-407]0.00")': "uncertain €1234.57",
+  'TEXT(1234.5,"#,##0 ?/?")': "uncertain 1,234 1/2",
   'LEN(TEXT(3,"00/00"))': "uncertain 5",
   'TEXT(4.5,"#-?/?")': "uncertain 4-1/2",
 }));
 
 test("rare notations of dates and numbers", () => check({
-  'DATEVALUE("2011-May-22")': 40685,
+  'DATEVALUE("2011-May-22")': "uncertain 40685",
   'MONTH(DATEVALUE("5-Jul"))': "uncertain 7",
   'DAY(VALUE("12/25"))': "uncertain 25",
-  'TIMEVALUE("0:00:03.5")*86400': 3.5,
-  'VALUE("1234,567")': 1234567,
+  'TIMEVALUE("0:00:03.5")*86400': "uncertain 3.5",
+  'VALUE("1234,567")': "uncertain 1234567",
   'ARABIC("CMM")': 1900,
 }));
 
@@ -308,7 +308,7 @@ test("unusual arguments give the values and errors of Excel", () => check({
   'MODE("1",1,#DIV/0!)': "#VALUE!",
   "TYPE(MMULT({1E200;1},1E200))": 16,
   "GCD(D1:D2)": 0,
-  "ASC(12.5)": "12.5",
+  "ASC(12.5)": "uncertain 12.5",
   'TEXTAFTER("del","deli",1)': "#VALUE!",
   'TEXTAFTER("a-b","-",1,"0")': "b",
   "INDEX(SORT({#N/A;#DIV/0!}),1)": "#DIV/0!",
@@ -346,7 +346,7 @@ test("the Bessel functions have the digits that Excel stores", () => check({
 }));
 
 test("NUMBERVALUE needs no digit before the point", () => check({
-  'NUMBERVALUE("-.5")': -0.5,
+  'NUMBERVALUE("-.5")': "uncertain -0.5",
   'NUMBERVALUE(",5",",",".")': 0.5,
 }));
 
@@ -357,8 +357,8 @@ test("an incomplete date is an uncertain number, except in criteria", () => chec
   'TEXT("5-Jul","mm-dd")': "uncertain 07-05",
   'DATEVALUE("2026-03")': "uncertain 46082",
   '"3/2026"+0': "uncertain 46082",
-  '"32-Jul"+0': "#VALUE!",
-  'COUNTIF({"1-2","1/2"},"1-2")': 1,
+  '"32-Jul"+0': "uncertain #VALUE!",
+  'COUNTIF({"1-2","1/2"},"1-2")': "uncertain 1",
 }));
 
 test("a date without a year follows the calculator's clock", () => {

@@ -19,7 +19,7 @@ test("random patterns match what JavaScript matches", () => {
 });
 
 test("REGEXTEST has the syntax of PCRE2, and JavaScript's escapes", () => check({
-  'REGEXTEST(12.5,"^\\d+(\\.\\d+)?$")': true,
+  'REGEXTEST(12.5,"^\\d+(\\.\\d+)?$")': uncertain(true),
   'REGEXTEST("ÄB","(?i)äb")': true,
   'REGEXTEST("ÄB","äb",{0,1,2})': [[false, true, "#VALUE!"]],
   'REGEXMATCH("Müller","^\\w+$")': true,

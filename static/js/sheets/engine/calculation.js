@@ -230,13 +230,16 @@ export class Calculation {
   #finishLast() {
     const formula = this.#path[this.#path.length - 1];
     this.#nested += 1;
-    const guessed = guesses.count;
+    const guessed = guesses.count + guesses.decimalPoints;
+    const readersCriteria = guesses.criteria;
+    guesses.criteria = null;
     const clockReads = clock.reads;
     const readersAccount = this.budget.switchTo(this.budget.overhead);
     let result = this.#evaluate(formula);
     const isTrusted = formula.problem === "link" && this.#hasUnchangedInputs(formula);
     this.budget.switchTo(this.budget.overhead);
-    formula.isUncertain ||= guesses.count > guessed;
+    formula.isUncertain ||= guesses.count + guesses.decimalPoints > guessed;
+    guesses.criteria = readersCriteria;
     formula.isVolatile ||= clock.reads > clockReads;
     this.#nested -= 1;
     if (!formula.problem && (this.trusts || formula.cell.disputed)) {

@@ -156,6 +156,7 @@ export class Calculator {
     const formula = new Formula(calculation.book.sheetWithId(id), row, column, { f: text });
     try {
       const guessed = guesses.count;
+      guesses.criteria = null;
       const evaluation = new Evaluation(calculation, formula);
       const tree = calculation.book.parsed(text, formula.sheet).tree;
       this.budget.start(`rule ${text}`);

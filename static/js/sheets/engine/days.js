@@ -55,12 +55,6 @@ export const daysInMonth = (year, month) => serialOf(year, month + 1, 1, false) 
  */
 export const serialOfClock = (date) => (date.getTime() - date.getTimezoneOffset() * 60_000 - START_MS) / DAY_MS;
 
-/** Return whether a text begins with a date whose day and month could be swapped. @param {string} text */
-export function hasUnclearMonth(text) {
-  const [, first, second] = (/^\s*(\d\d?)[-/](\d\d?)[-/](?:\d{4}|\d\d)(?:\s|$)/.exec(text) ?? []).map(Number);
-  return first !== second && [first, second].every((each) => each >= 1 && each <= 12);
-}
-
 /** @param {string} text @param {boolean} isFrom1904 */
 function serialOfDate(text, isFrom1904) {
   const parts = DATES.map((form) => form.exec(text)?.groups).find(Boolean);

@@ -1,6 +1,6 @@
 // The arithmetic, comparison and concatenation operators of formulas, for scalar values.
 
-import { DIV0, ErrorValue, NUM, compare, fail, toNumber, toText, withoutNoise } from "./values.js";
+import { DIV0, ErrorValue, NUM, compare, concatenate, fail, toNumber, withoutNoise } from "./values.js";
 
 /** @typedef {import("./values.js").Scalar} Scalar */
 /** @typedef {(one: Scalar, other: Scalar, isFrom1904: boolean) => Scalar} Operator */
@@ -37,7 +37,7 @@ export const BINARY = {
   "*": arithmetic((one, other) => one * other),
   "/": arithmetic((one, other) => (other ? one / other : DIV0)),
   "^": arithmetic(power),
-  "&": (one, other) => toText(one) + toText(other),
+  "&": concatenate,
   ...Object.fromEntries(Object.entries(COMPARISONS).map(([sign, holds]) => [
     sign,
     (/** @type {Scalar} */ one, /** @type {Scalar} */ other) => holds(compare(plain(one), plain(other))),

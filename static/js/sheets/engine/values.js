@@ -2,7 +2,8 @@
 //
 // Nothing here depends on the region or on `Intl`, so every browser and the server get the same results.
 
-import { hasUnclearMonth, serialInThisYear, serialOfMonth, serialOfText } from "./days.js";
+import { serialInThisYear, serialOfMonth, serialOfText } from "./days.js";
+import { isRegionalText } from "./regions.js";
 
 /** @typedef {string | number | boolean | null | ErrorValue} Scalar A single cell value. `null` is an empty cell. */
 
@@ -65,6 +66,7 @@ export const MAX_TEXT_LENGTH = 32_767;
 // Numbers whose relative difference is below this are equal to 15 digits.
 const NOISE = 2 ** -48;
 const NUMERAL = /^(\()?([-+])?\s*(?:[$€£¥]\s*)?([-+])?(\d+(?:,\d{3})*(?:\.\d*)?|\.\d+)(e[-+]?\d+)?\s*(%|€)?(\))?$/i;
+const CRITERION_OPERATOR = /^(<[>=]?|>=?|=)$/;
 const ACCENTS = /[\u0300-\u036f]/g;
 /**
  * ASCII spellings, for sorting, of the letters that Unicode does not decompose into a base letter and an accent.
@@ -121,18 +123,20 @@ export function numberInText(text, isFrom1904) {
 /**
  * Counts the guesses that the engine makes where Excel's behaviour is unknown or regional. A formula that increases the count is marked
  * uncertain.
+ *
+ * `decimalPoints` counts the numbers that have become strings with a point. That marks a cell's formula too, but does not stop a rule.
+ * `criteria` has those of the current formula's strings that `">"&1.5` has made, each with its share of that count.
  */
-export const guesses = { count: 0 };
+export const guesses = { count: 0, decimalPoints: 0, criteria: /** @type {Map<string, number> | null} */ (null) };
 /** The current calculation's time, used to complete dates without a year. A formula that increases `reads` is marked volatile. */
 export const clock = { now: 0, reads: 0 };
 
 /**
- * Return `text` unchanged, and count a guess if it is an ambiguous date such as 2/3/2026. Excel reads that by the user's region; we use US
- * order.
+ * Return `text` unchanged, and count a guess if Excel reads it by the user's region, like 1.234 or 2/3/2026. We use US conventions.
  * @param {string} text
  */
 export function notingGuess(text) {
-  if (hasUnclearMonth(text)) {
+  if (isRegionalText(text)) {
     guesses.count += 1;
   }
   return text;
@@ -181,8 +185,41 @@ function numberText(number) {
   return `${short}E${exponent < 0 ? "-" : "+"}${String(Math.abs(exponent)).padStart(2, "0")}`;
 }
 
-/** @param {Scalar} value @returns {string} */
+/** Convert a value to a string, and count the decimal point of a number. @param {Scalar} value @returns {string} */
 export function toText(value) {
+  const text = toUsText(value);
+  if (typeof value === "number" && text.includes(".")) {
+    guesses.decimalPoints += 1;
+  }
+  return text;
+}
+
+/** Join two values as "&" does. @param {Scalar} one @param {Scalar} other */
+export function concatenate(one, other) {
+  const counted = guesses.decimalPoints;
+  const text = toText(one) + toText(other);
+  if (guesses.decimalPoints > counted && typeof one === "string" && CRITERION_OPERATOR.test(one)) {
+    guesses.criteria ??= new Map();
+    guesses.criteria.set(text, (guesses.criteria.get(text) ?? 0) + 1);
+  }
+  return text;
+}
+
+/**
+ * Return whether the current formula has made a criterion from a number, and take back its count. Every region reads its own separator.
+ * @param {string} criterion
+ */
+export function takeBackCriterion(criterion) {
+  const count = guesses.criteria?.get(criterion);
+  if (count) {
+    guesses.decimalPoints -= count;
+    guesses.criteria?.set(criterion, 0);
+  }
+  return count !== undefined;
+}
+
+/** Like `toText`, for a use to which the decimal separator makes no difference. @param {Scalar} value @returns {string} */
+export function toUsText(value) {
   switch (typeof value) {
     case "string":
       return value;

@@ -4,7 +4,7 @@ import { tick } from "../budget.js";
 import { Area, Areas, Matrix, checkSize } from "../matrix.js";
 import { firstPassing } from "../sequences.js";
 import { TOTALLED, Totals } from "../totals.js";
-import { DIV0, ErrorValue, NA, NUM, VALUE, fail, guessDate, numberInText, tidy, toNumber, withoutNoise } from "../values.js";
+import { DIV0, ErrorValue, NA, NUM, VALUE, coerceText, fail, tidy, toNumber, withoutNoise } from "../values.js";
 import { isLong, totalsOfColumns, totalsOfRange } from "./columns.js";
 import { define, defineArray } from "./definitions.js";
 
@@ -391,7 +391,7 @@ export const AGGREGATES = {
     return sum([...products.columns.map(sum), sum(products.rest) * (height - used)]);
   }),
   COUNT: counting("COUNT", (value, isDirect, isFrom1904) => {
-    const isNumeric = typeof value === "boolean" || (typeof value === "string" && isDirect && (numberInText(value, isFrom1904) ?? guessDate(value, isFrom1904)) !== null);
+    const isNumeric = typeof value === "boolean" || (typeof value === "string" && isDirect && coerceText(value, isFrom1904) !== null);
     return typeof value === "number" || (isDirect && isNumeric);
   }),
   COUNTA: counting("COUNTA", () => true),

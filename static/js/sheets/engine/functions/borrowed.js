@@ -2,6 +2,7 @@
 // interrupted.
 
 import { tick } from "../budget.js";
+import { isRegionalText } from "../regions.js";
 import { DIV0, ErrorValue, NUM, checked, faultOf, toBoolean, toNumber, toText } from "../values.js";
 import { define } from "./definitions.js";
 
@@ -33,6 +34,19 @@ const CONVERSIONS = [
   [/^NUMBERVALUE$/, (value) => (typeof value === "string" ? value.replace(/^\s*[-+]?(?=[.,]\d)/, "$&0") : value)],
   [/^ISURL$/, (value) => (typeof value === "string" ? value.replace(/\s+/g, " ") : value)], // Univer would trim it in quadratic time.
 ];
+/** @param {Scalar} value */
+const isRegional = (value) => typeof value === "string" && isRegionalText(value);
+/**
+ * Checks that return whether Excel's result for these arguments depends on the region.
+ * @type {Record<string, (...values: any[]) => boolean>}
+ */
+const IS_REGIONAL = {
+  EUROCONVERT: isRegional,
+  FIXED: (_number, places, lacksCommas) => !(places <= 0 && lacksCommas),
+  NUMBERVALUE: (text, decimal, group) => isRegional(text) && (!decimal || (!group && /[.,]/.test(text.replace(decimal, "")))),
+  ROMAN: isRegional,
+  TO_DATE: isRegional,
+};
 const WORK_OF_A_CALL = 50;
 const WORK_OF_AN_ORDER = 10;
 
@@ -87,6 +101,7 @@ export function borrowed(name, univer) {
   return define("any ".repeat(executor.minParams) + "any? ".repeat(executor.maxParams - executor.minParams), function (...given) {
     tick(WORK_OF_A_CALL);
     this.formula.isUncertain ||= UNSPECIFIED.includes(name);
+    this.formula.isUncertain ||= Boolean(IS_REGIONAL[name]?.(...given));
     const values = converted(name, given, this.isFrom1904);
     if (name.startsWith("BESSEL")) {
       this.spend(WORK_OF_AN_ORDER * Math.max(0, values[1] ?? 0)); // Univer counts up to the order.

@@ -1,7 +1,7 @@
 // Spreadsheet functions for complex numbers, which cells hold as strings such as "3+4i".
 
 import { tick } from "../budget.js";
-import { DIV0, NUM, VALUE, demand, fail, toText } from "../values.js";
+import { DIV0, NUM, VALUE, demand, fail, toUsText } from "../values.js";
 import { eachValue } from "./aggregates.js";
 import { define } from "./definitions.js";
 
@@ -16,7 +16,7 @@ function parse(value) {
   if (typeof value === "number") {
     return { number: [value, 0] };
   }
-  const text = typeof value === "boolean" ? fail(VALUE) : toText(value);
+  const text = typeof value === "boolean" ? fail(VALUE) : toUsText(value);
   tick(text.length);
   const [, real = "0", sign, size = "1", unit] = NOTATION.exec(text) ?? fail(NUM);
   return { number: [Number(real), unit ? Number(sign + size) : 0], unit };
@@ -26,7 +26,7 @@ function parse(value) {
  * Format the real or imaginary part of a number. Excel shows one more decimal here than elsewhere before it switches to an exponent.
  * @param {number} part
  */
-const partText = (part) => (toText(part).endsWith("E-05") ? part.toFixed(19) : toText(part));
+const partText = (part) => (toUsText(part).endsWith("E-05") ? part.toFixed(19) : toUsText(part));
 
 /** @param {Complex} number */
 function format([x, y], unit = "i") {

@@ -9,9 +9,12 @@ import { MAX_COLUMNS, MAX_ROWS } from "../../references.js";
 import { tick } from "../budget.js";
 import { Area, partOf } from "../matrix.js";
 import { COMPARISONS } from "../operators.js";
+import { isRegionalText } from "../regions.js";
+import { Skipper } from "../sequences.js";
 import { Totals } from "../totals.js";
-import { ErrorValue, VALUE, compare, fail, faultOf, guesses, keyOf, numberInText, notingGuess } from "../values.js";
+import { ErrorValue, VALUE, compare, fail, faultOf, guesses, keyOf, numberInText, notingGuess, takeBackCriterion } from "../values.js";
 import { noteSummed } from "./aggregates.js";
+import { columnKey, columnOf, isLong } from "./columns.js";
 import { conditionalTotals } from "./conditional-totals.js";
 import { define } from "./definitions.js";
 import { hasWildcards, indexedPlaces, matcherFor } from "./searching.js";
@@ -29,7 +32,6 @@ import { hasWildcards, indexedPlaces, matcherFor } from "./searching.js";
  */
 
 const LEADING_OPERATOR = /^(<[>=]?|>=?|=)/;
-const DECIMAL_COMMA = /^\s*-?[\d.]+,\d+\s*%?$/;
 const ERROR = /^#(N\/A|NAME\?|(NULL|DIV\/0|VALUE|REF|NUM|SPILL|CALC)!)$/;
 
 /**
@@ -61,7 +63,8 @@ export function parseCriterion(criterion, isFrom1904) {
     return equalTo(criterion ?? 0, isFrom1904);
   }
   const operator = LEADING_OPERATOR.exec(criterion)?.[0] ?? "";
-  const operand = parseOperand(criterion.slice(operator.length), isFrom1904);
+  const text = criterion.slice(operator.length);
+  const operand = parseOperand(takeBackCriterion(criterion) ? text : notingGuess(text), isFrom1904);
   if (criterion === "") {
     // Unlike "=", this also matches a cell that contains an empty string.
     return { holds: (value) => value === null || value === "" };
@@ -87,12 +90,32 @@ function parseOperand(text, isFrom1904) {
   if (ERROR.test(upperCase)) {
     return faultOf(upperCase);
   }
-  // How Excel reads "2/3/2026" or "1,5" depends on the user's region. Counting a guess marks the formula's result as uncertain.
-  const number = numberInText(notingGuess(text), isFrom1904);
-  if (number === null && DECIMAL_COMMA.test(text)) {
+  return numberInText(text, isFrom1904) ?? text;
+}
+
+/** @param {Scalar} value */
+const isRegional = (value) => typeof value === "string" && isRegionalText(value);
+
+/** Return whether a range has a string such as "1.234". @param {Evaluation} context @param {any} range */
+function hasRegionalText(context, range) {
+  if (range.width === 1 && isLong(range) && context.prepare(range)) {
+    const values = columnOf(range);
+    const end = Math.min(range.bottom + 1, values.length);
+    const skipper = context.cache.get(`regional ${columnKey(range)}`, () => new Skipper((row) => !isRegional(values[row])));
+    return range.top < end && skipper.next(range.top, end) < end;
+  }
+  const matrix = context.matrix(range);
+  return matrix.remember(isRegional, () => matrix.columns.some((values) => values.some(isRegional)));
+}
+
+/**
+ * Count a guess if a condition compares a range with a number, and the region decides whether one of its strings equals that number.
+ * @param {Evaluation} context @param {Area | Matrix} range @param {Condition} condition
+ */
+export function noteRegionalCells(context, range, { key }) {
+  if (typeof key === "number" && hasRegionalText(context, range)) {
     guesses.count += 1;
   }
-  return number ?? text;
 }
 
 /** Return the condition for "=". Without an operand, it matches empty cells. @param {Scalar} operand @param {boolean} isFrom1904 @returns {Condition} */
@@ -171,7 +194,9 @@ function totalsWhere(context, rangesAndCriteria, valueRange) {
     if (!haveSameSize(range, valueRange)) {
       fail(VALUE);
     }
-    tests.push({ range, criterion, condition: parseCriterion(criterion, context.isFrom1904) });
+    const condition = parseCriterion(criterion, context.isFrom1904);
+    noteRegionalCells(context, range, condition);
+    tests.push({ range, criterion, condition });
   }
   // `conditionalTotals` is the fast path for long columns. It returns null where it does not apply.
   return conditionalTotals(context, tests, valueRange, equalityFor(context.isFrom1904)) ?? scanTotals(context, tests, valueRange);

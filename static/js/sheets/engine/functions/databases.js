@@ -1,9 +1,9 @@
 // The database functions, such as DSUM and DGET, which take their criteria from a range with column headings.
 
 import { partOf } from "../matrix.js";
-import { ErrorValue, NUM, Unsupported, VALUE, fail, numberInText, toText } from "../values.js";
+import { ErrorValue, NUM, Unsupported, VALUE, fail, notingGuess, numberInText, toText } from "../values.js";
 import { aggregate } from "./aggregates.js";
-import { parseCriterion } from "./conditionals.js";
+import { noteRegionalCells, parseCriterion } from "./conditionals.js";
 import { define } from "./definitions.js";
 
 /** @typedef {import("../evaluation.js").Evaluation} Evaluation */
@@ -21,12 +21,12 @@ const nameOf = (heading) => (heading instanceof ErrorValue ? heading.code : toTe
 const columnOf = (table, heading) => table.row(0).map(nameOf).indexOf(nameOf(heading));
 
 /**
- * Return the predicate for a database criterion. Text without an operator matches every string that begins with it.
+ * Return the condition for a database criterion. Text without an operator matches every string that begins with it.
  * @param {Scalar} criterion @param {boolean} isFrom1904
  */
-function testFor(criterion, isFrom1904) {
-  const isBeginning = typeof criterion === "string" && !/^[<>=]/.test(criterion) && numberInText(criterion, isFrom1904) === null;
-  return parseCriterion(isBeginning ? `${criterion}*` : criterion, isFrom1904).holds;
+function conditionFor(criterion, isFrom1904) {
+  const isBeginning = typeof criterion === "string" && !/^[<>=]/.test(criterion) && numberInText(notingGuess(criterion), isFrom1904) === null;
+  return parseCriterion(isBeginning ? `${criterion}*` : criterion, isFrom1904);
 }
 
 /**
@@ -43,7 +43,9 @@ function chosenRecords(context, table, criteria) {
     if (column < 0) {
       throw new Unsupported("function"); // Excel would calculate the criterion's formula for each record.
     }
-    return [{ column, holds: testFor(criterion, context.isFrom1904) }];
+    const condition = conditionFor(criterion, context.isFrom1904);
+    noteRegionalCells(context, partOf(table, 0, column, table.used, 1), condition);
+    return [{ column, holds: condition.holds }];
   }));
   context.spend(table.used * alternatives.length);
   const records = table.used > 1 ? context.matrix(partOf(table, 1, 0, table.used - 1, table.width)).rows() : [];

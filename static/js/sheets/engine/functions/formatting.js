@@ -3,12 +3,11 @@
 
 import { tick } from "../budget.js";
 import { DAYS_BEFORE_1904, LAST_DAY } from "../days.js";
+import { isRegionalFormat } from "../regions.js";
 import { Unsupported, VALUE, coerceText, guesses, tidy, toText } from "../values.js";
 import { define } from "./definitions.js";
 import { round } from "./numbers.js";
 
-// Format codes whose meaning depends on the region: a decimal comma, and the day and year letters of German, French and Spanish.
-const REGIONAL_FORMAT = /0,[0#]{1,2}(?![0#,])|tt|jj|aa/i;
 // Formats that Univer may read differently from Excel: several percent signs in one of several sections, or a duration's unit used twice.
 const DOUBTFUL_FORMAT = /^(?=.*;).*%[^;]*%|\[([hms])\1*\][^;]*\1/i;
 // A format with a condition and one more section. Spreadsheet apps disagree on whether the second section shows a minus sign.
@@ -34,7 +33,7 @@ const replaceCodes = (format, pattern, replacement) => format.split(LITERAL).map
 /** @param {string} codes */
 function isDoubtful(codes) {
   const hasRareFraction = codes.split(";").some((each) => FRACTION.test(each) && !USUAL_FRACTION.test(each));
-  return hasRareFraction || DOUBTFUL_FORMAT.test(codes) || REGIONAL_FORMAT.test(codes);
+  return hasRareFraction || DOUBTFUL_FORMAT.test(codes);
 }
 
 /** @param {any} numfmt @param {string} format @param {number} number */
@@ -73,10 +72,12 @@ function formatted(value, format) {
   }
   const number = Number(given);
   const codes = codesOf(format);
-  if (isDoubtful(codes) || (number < 0 && CONDITION_AND_REST.test(codes))) {
+  const isDate = numfmt.isDateFormat(format);
+  const hasDecimalPoint = /general|@/i.test(codes) && !Number.isInteger(number);
+  if (isRegionalFormat(codes, isDate) || hasDecimalPoint || isDoubtful(codes) || (number < 0 && CONDITION_AND_REST.test(codes))) {
     guesses.count += 1;
   }
-  if (!numfmt.isDateFormat(format)) {
+  if (!isDate) {
     return formatNumber(numfmt, format, number);
   }
   const isDuration = /\[(h+|m+|s+)\]/i.test(format);

@@ -144,6 +144,7 @@ export class Line {
    * @param {Scalar} wanted @param {number} side 0 for none @param {number} direction 1 if they ascend
    */
   findSorted(wanted, side, direction) {
+    this.context.formula.isUncertain ||= !this.#isSorted(direction); // Excel may take other steps.
     const low = firstPassing(this.count, (index) => {
       const order = this.at(index) === null ? 1 : compare(this.at(index), wanted) * direction;
       return order > 0 || (order === 0 && direction > 0);
@@ -154,6 +155,16 @@ export class Line {
       return other;
     }
     return side < 0 && isFilled(smaller) ? smaller : -1;
+  }
+
+  /** @param {number} direction 1 for ascending */
+  #isSorted(direction) {
+    const { values } = this;
+    const follows = (/** @type {number} */ at) => {
+      const [before = null, value = null] = [values[at - 1], values[at]];
+      return value === null || (before !== null && compare(value, before) * direction >= 0);
+    };
+    return this.used < 2 || this.#skip(`sorted ${direction}`, follows, 1, this.used) >= this.used;
   }
 
   /**

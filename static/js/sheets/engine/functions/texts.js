@@ -2,7 +2,7 @@
 
 import { tick } from "../budget.js";
 import { Areas, checkSize } from "../matrix.js";
-import { CALC, ErrorValue, MAX_TEXT_LENGTH, NA, VALUE, fail, toNumber, toText } from "../values.js";
+import { CALC, ErrorValue, MAX_TEXT_LENGTH, NA, VALUE, fail, toNumber, toText, toUsText } from "../values.js";
 import { define, defineArray } from "./definitions.js";
 import { padded } from "./reshaping.js";
 import { hasWildcards } from "./searching.js";
@@ -172,7 +172,7 @@ export const TEXTS = {
     const delimiters = textsIn(this, [delimiter], false);
     return joined(textsIn(this, operands, skipsEmpty), delimiters);
   }),
-  LEN: define("text", (text) => text.length),
+  LEN: define("value", (value) => toUsText(value).length),
   LEFT: define("text integer!", (text, count = 1) => text.slice(0, atLeast(count, 0))),
   RIGHT: define("text integer!", (text, count = 1) => text.slice(Math.max(0, text.length - atLeast(count, 0)))),
   MID: define("text integer integer", (text, start, count) => text.slice(atLeast(start, 1) - 1, start - 1 + atLeast(count, 0))),
