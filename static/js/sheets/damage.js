@@ -5,7 +5,7 @@
 import { tr, trc } from "../core/i18n.js";
 import { lockedSheets } from "./protection.js";
 import { overlap, shiftRange } from "./references.js";
-import { dataOf, shiftTable } from "./tables.js";
+import { shiftTable, survives } from "./tables.js";
 
 /** @type {Record<string, string>} */
 const NAMES = {
@@ -83,14 +83,14 @@ function harmsTable(table, operations) {
       return true;
     }
     if (operation.op === "delete") {
-      if (!shiftRange(dataOf(rest), operation)) {
+      if (!survives(rest, operation)) {
         return true;
       }
       rest = shiftTable(rest, operation);
     }
   }
   const widthOf = (/** @type {{range: number[]}} */ { range }) => range[3] - range[1];
-  return rest.has_headings !== table.has_headings || rest.has_totals !== table.has_totals || widthOf(rest) < widthOf(table);
+  return rest.has_totals !== table.has_totals || widthOf(rest) < widthOf(table);
 }
 
 /**

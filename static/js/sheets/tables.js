@@ -121,14 +121,24 @@ export function nameColumns(columns, textAt) {
 }
 
 /**
- * Return a table with its range adjusted for a shift, which must leave it some data. Its `columns` are not updated.
+ * Return whether a table keeps some data after a shift, and its headings, which are also the names of its columns.
+ * @param {Table} table @param {import("./workbook.js").Shift} shift
+ */
+export function survives(table, shift) {
+  const [top, left, , right] = table.range;
+  const losesHeadings = table.has_headings && !shiftRange([top, left, top, right], shift);
+  return !losesHeadings && Boolean(shiftRange(dataOf(table), shift));
+}
+
+/**
+ * Return a table with its range adjusted for a shift that it `survives`. Its `columns` are not updated.
  * @param {Table} table @param {import("./workbook.js").Shift} shift @returns {Table}
  */
 export function shiftTable(table, shift) {
-  const [top, , bottom] = table.range;
+  const [, , bottom] = table.range;
   const stays = (/** @type {number} */ row) => shift.axis === "columns" || Boolean(shiftSpan(row, row, shift));
   const range = shiftRange(table.range, shift) ?? table.range;
-  return { ...table, range, has_headings: table.has_headings && stays(top), has_totals: table.has_totals && stays(bottom) };
+  return { ...table, range, has_totals: table.has_totals && stays(bottom) };
 }
 
 /** Return the range that a table would have after an extension. @param {Table} table @param {import("./workbook.js").Extension} extension @returns {Range} */

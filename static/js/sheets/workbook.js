@@ -9,7 +9,7 @@ import {
   MAX_COLUMNS, MAX_ROWS, copyFormula, extendFormula, extendRange, isSameName, overlap, redirect, renameSheet, shiftFormula, shiftRange, shiftSpan,
 } from "./references.js";
 import { shiftComments, shiftRule, sortComments, withComment, withRule, withRuleFormulas } from "./rules.js";
-import { dataOf, extendedRange, fitFilter, nameColumns, renameColumns, replaceReferences, resolve, shiftTable, tablesOf } from "./tables.js";
+import { extendedRange, fitFilter, nameColumns, renameColumns, replaceReferences, resolve, shiftTable, survives, tablesOf } from "./tables.js";
 
 /**
  * @typedef {[number, number, number, number]} Range
@@ -219,7 +219,7 @@ function withCells(workbook, sheet, contents) {
 
 /** @param {Workbook} workbook @param {string} sheetName @param {Shift} shift */
 function withShift(workbook, sheetName, shift) {
-  const kept = dissolveTables(workbook, (table) => table.sheet === shift.sheet && !shiftRange(dataOf(table), shift));
+  const kept = dissolveTables(workbook, (table) => table.sheet === shift.sheet && !survives(table, shift));
   const moved = withSheet(kept, shift.sheet, (sheet) => shifted({ ...sheet, cells: resizeArrays(sheet.cells, shift) }, shift));
   let result = mapFormulas(moved, (formula, place) => shiftFormula(formula, shift, sheetName, place?.sheet === shift.sheet));
   const { filter } = /** @type {Sheet} */ (sheetOf(kept, shift.sheet));

@@ -187,7 +187,7 @@ CASES = {
         [[_rows(Delete, SUMS, 9)]], {"Gifts": "A7:C9"}, message="Tables", is_lasting=True
     ),
     "deleting the headings of a table": Case(
-        [[_rows(Delete, SUMS, 6)]], {"Gifts": "A7:C9"}, message="Tables", is_lasting=True
+        [[_rows(Delete, SUMS, 6)]], {"Gifts": None}, message="Tables", is_lasting=True
     ),
     "deleting a column of a table": Case(
         [[Delete(DATA, "columns", 1, 1)]], {"Data!G1": "=SUM(#REF!)"}, message="Tables"

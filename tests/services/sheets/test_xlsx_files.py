@@ -263,6 +263,7 @@ class XlsxTests(SynchronousTestCase):
         content = apply(
             workbook(after="<pageMargins/>"),
             model.Merge(1, (8, 0, 8, 1), True),
+            typed(C2="a"),
             model.SetFilter(1, model.Filter((0, 0, 5, 2), [(2, ["a", ""])])),
             model.Freeze(1, 1, 2),
             model.Resize(1, "columns", 1, 2, size=100),

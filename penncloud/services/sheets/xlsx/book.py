@@ -26,6 +26,9 @@ from penncloud.services.sheets.references import overlap
 from penncloud.services.sheets.xlsx import attachments, comments, copying, formulas, layout, markup
 from penncloud.services.sheets.xlsx.charts import count_charts, read_charts, read_theme
 from penncloud.services.sheets.xlsx.contents import contents_of, values_of
+from penncloud.services.sheets.xlsx.leftovers import remove_leftovers
+from penncloud.services.sheets.xlsx.leftovers.links import remove_from_replaced_cells
+from penncloud.services.sheets.xlsx.leftovers.sources import Sources
 from penncloud.services.sheets.xlsx.linked_results import mark_up_to_date
 from penncloud.services.sheets.xlsx.markup import child, integer
 from penncloud.services.sheets.xlsx.package import Link, Package
@@ -300,6 +303,7 @@ class Book:
             return any(each != first_cell and overlap(array, (*each, *each)) for each in cells)
 
         sheet.dissolve_arrays(is_torn)
+        remove_from_replaced_cells(sheet, cells)
         for place, cell in cells.items():
             sheet.put(*place, cell)
         # A fixed array takes all cells of its range. One that spills takes only those sent with it.
@@ -588,6 +592,8 @@ class Book:
 
     def save(self) -> bytes:
         self._check_size()
+        sources = Sources(self.sheets, self.definition, self.table)
+        remove_leftovers(self._package, self._part, sources, self._tables)
         changed = [
             each
             for each in self.sheets

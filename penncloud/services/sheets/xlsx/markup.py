@@ -68,6 +68,11 @@ def _remove_prefixes(element: Element, inherited: str) -> None:
         _remove_prefixes(each, prefix + colon)
 
 
+def prefix_of(element: Element) -> dict[str, str]:
+    """Return the attributes that put a new sibling of an element into the same namespace."""
+    return {_PREFIX: element.attrib[_PREFIX]} if _PREFIX in element.attrib else {}
+
+
 def serialize(element: Element, prefix: str = "") -> str:
     prefix = element.get(_PREFIX, prefix)
     content = element.get(CONTENT)

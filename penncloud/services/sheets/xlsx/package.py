@@ -110,6 +110,11 @@ class Package:
                 )
         return found
 
+    def urls(self, source: str) -> dict[str, str]:
+        """Return the targets of a part's hyperlinks by their ids."""
+        links = (x for x in self._listing(source) if x.get("Type", "").endswith("/hyperlink"))
+        return {each.get("Id", ""): each.get("Target", "") for each in links}
+
     def related(self, source: str, *kinds: str) -> list[str]:
         return [each.part for each in self.links(source) if each.kind in kinds]
 

@@ -140,17 +140,18 @@ class Table:
         return replace_references(formula, self.name, replace)
 
     def survives(self, shift: model.Insert | model.Delete) -> bool:
+        """Return whether the table keeps some data, and its headings, which are also its columns' names."""
+        top, left, _, right = self.range
+        if self.has_headings and not shift_range((top, left, top, right), shift):
+            return False
         return shift_range(self._data_in(self.range), shift) is not None
 
     def shift(self, shift: model.Insert | model.Delete) -> Renamed:
         """Adjust the table to inserted or deleted rows or columns. The cells have moved already."""
-        top, left, bottom, _ = self.range
+        _, left, bottom, _ = self.range
         self.range = shift_range(self.range, shift) or self.range
         self.root.set("ref", range_name(self.range))
         if shift.axis == "rows":
-            if self.has_headings and not shift_span(top, top, shift):
-                self.root.set("headerRowCount", "0")
-                markup.remove(self.root, "autoFilter")
             if not shift_span(bottom, bottom, shift):
                 self.root.attrib.pop("totalsRowCount", None)
             self._fit_filter()
@@ -161,6 +162,17 @@ class Table:
             if (span := shift_span(at, at, shift))
         }
         return self._fit_columns(kept)
+
+    def forget_removed_cells(self) -> None:
+        """Remove the columns' copies of the totals and formulas that their cells no longer have."""
+        first, left, last, _ = self._data_in(self.range)
+        for column, element in enumerate(self._columns, left):
+            if not self.has_totals:
+                _describe_total(element, StoredCell())
+            cells = self.sheet.within((first, column, last, column))
+            has_copy = element.find("calculatedColumnFormula") is not None
+            if has_copy and not any(cell.formula for _, _, cell in cells):
+                markup.remove(element, "calculatedColumnFormula")
 
     def extend(self, extension: model.ExtendTable, others: list[Table]) -> Renamed:
         area = self._extended(extension)
