@@ -19,6 +19,8 @@ export const COPY = "device-copy";
 export const OUTBOX = "offline-outbox/";
 /** The same for the queue that chat had in earlier releases. */
 export const OLD_CHAT_OUTBOX = "chat-outbox/";
+/** The keys of a user's unsent edits of documents, spreadsheets and plain text. They wait for that user too. */
+export const UNSENT_EDITS = /^(?:(?:(?:text|refused|sheet|returned|name):)?document|note):(?!guest\/)(?<user>[^:]+):(?<file>[^:]+)/;
 
 // Other pages lack the session also if the server could not look for it.
 const isLoggedOut = !sessionName && document.body.classList.contains("logged-out");
@@ -39,7 +41,8 @@ function takeOver(storage) {
   const hasEnded = previous !== null && previous !== userName;
   if (hasEnded || isLoggedOut) {
     const ofGuest = hasEnded ? [] : Object.keys(storage).filter((key) => OF_GUEST.test(key));
-    const kept = [UNFINISHED, SHARED_SEEN, ...ofGuest, ...keysWith(OUTBOX, storage), ...keysWith(OLD_CHAT_OUTBOX, storage)].map((key) => [key, storage.getItem(key)]);
+    const edits = Object.keys(storage).filter((key) => UNSENT_EDITS.test(key));
+    const kept = [UNFINISHED, SHARED_SEEN, ...ofGuest, ...edits, ...keysWith(OUTBOX, storage), ...keysWith(OLD_CHAT_OUTBOX, storage)].map((key) => [key, storage.getItem(key)]);
     storage.clear();
     kept.filter(([, value]) => value !== null).forEach(([key, value]) => storage.setItem(key, value));
   }

@@ -8,6 +8,7 @@ import { newId } from "../core/ids.js";
 import { showNotice } from "../core/notice.js";
 import { showName } from "./file-actions.js";
 import { isGuest, root, storageKey } from "./place.js";
+import { unsentNames } from "./unsent.js";
 
 // Most edits are confirmed sooner, and the label would flicker.
 const SAVING_SHOWN_MS = 500;
@@ -20,6 +21,15 @@ export const sentence = (text) => text.replace(/^./, (first) => first.toUpperCas
 function setText(element, text) {
   if (element.textContent !== text) {
     element.textContent = text; // Screen readers would repeat an unchanged one.
+  }
+}
+
+/** Let the question before a logout name this file. */
+function keepName(hasUnconfirmed) {
+  if (!hasUnconfirmed) {
+    unsentNames.remove(storageKey);
+  } else if (!isGuest) {
+    unsentNames.save(storageKey, root.dataset.name);
   }
 }
 
@@ -36,6 +46,7 @@ function followState(shared) {
       timer = setTimeout(showLabel, SAVING_SHOWN_MS);
     }
     root.dataset.state = state;
+    keepName(shared.hasUnconfirmed);
     notice("unreachable").hidden ||= state !== "connecting";
     notice("unkept").hidden = state !== "offline" || shared.isKept || !shared.hasUnconfirmed;
     notice("ended").hidden = state !== "ended";

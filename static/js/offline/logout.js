@@ -2,6 +2,7 @@
 
 import { forgetCopy } from "../app/privacy.js";
 import { trn } from "../core/i18n.js";
+import { deleteUnsentEdits, filesWithUnsentEdits } from "../documents/unsent.js";
 import { unsavedWordFiles } from "../word/storage-keys.js";
 import { allActions, removeAction } from "./actions.js";
 
@@ -18,7 +19,8 @@ function summaryOf({ label, fields, plainText }) {
 /** Say what is unsent, and cancel the logout unless the user agrees. The copy goes at once, because the logout may not reach the server. @param {Event} event */
 export function prepareLogout(event) {
   const actions = allActions();
-  const unsent = [...actions.map(summaryOf), ...unsavedWordFiles.names().map((key) => `• ${unsavedWordFiles.read(key)?.name}`)];
+  const files = [...unsavedWordFiles.names().map((key) => unsavedWordFiles.read(key)?.name), ...filesWithUnsentEdits()];
+  const unsent = [...actions.map(summaryOf), ...files.map((name) => `• ${name}`)];
   const question = trn("{count} item has not been sent yet. Log out and delete it?", "{count} items have not been sent yet. Log out and delete them?", unsent.length);
   const lines = [question, "", ...unsent.slice(0, MAX_LISTED), ...(unsent.length > MAX_LISTED ? ["…"] : [])];
   if (unsent.length && !confirm(lines.join("\n"))) {
@@ -27,5 +29,6 @@ export function prepareLogout(event) {
   }
   actions.forEach((each) => removeAction(each.id));
   unsavedWordFiles.names().forEach((key) => unsavedWordFiles.remove(key));
+  deleteUnsentEdits();
   forgetCopy().catch(() => {});
 }
