@@ -47,6 +47,7 @@ class Session(msgspec.Struct):
     exclusion: str = ""
     failure: str = ""
     edits: list[Edit] = []
+    deleted_letters: list[int] = []  # the total after each edit
     pages: int = 0
     hidden: list[str] = []
 
@@ -139,6 +140,7 @@ def edit(editor: Editor, file: Path, output: Path, seeded: random.Random) -> Ses
                 content = editor.save()
                 (output / f"{file.stem}-{len(session.edits)}.docx").write_bytes(content)
                 session.edits.append(action)
+                session.deleted_letters.append(editor.deleted_letters)
                 places = Places(Document(content), seeded)
         pages = editor.pages()
         session.pages = len(pages)
@@ -155,11 +157,13 @@ def judge_saves(session: Session, file: Path, output: Path, seed: int) -> Result
         return result
     original = content = file.read_bytes()
     document = Document(content)
+    totals = [0, *session.deleted_letters]
     for number, action in enumerate(session.edits):
         saved = (output / f"{file.stem}-{number}.docx").read_bytes()
         edited = Document(saved)
         verdict = judge(document, edited, action)
-        result.steps.append(Step(action.name, *verdict, list(alarms(content, saved))))
+        deleted = totals[number + 1] - totals[number]
+        result.steps.append(Step(action.name, *verdict, list(alarms(content, saved, deleted))))
         result.typed += bool(action.inserted and verdict.has_happened)
         if action.selected and not action.is_restored:
             result.deleted += libreoffice_text.deleted_letters(document, edited)
@@ -169,7 +173,9 @@ def judge_saves(session: Session, file: Path, output: Path, seed: int) -> Result
     # Against the original, so that each loss has to be told from all edits.
     usual = alarms(original, content)
     for kind, damaged in damaged_copies(document, random.Random(f"{seed} {file.name}")):
-        result.found_losses[kind] = bool(alarms(original, damaged) - usual)
+        # A tab counts deleted letters from one save to the next.
+        lacks_text = "text" in alarms(content, damaged, 0)
+        result.found_losses[kind] = lacks_text or bool(alarms(original, damaged) - usual)
     return result
 
 
@@ -178,8 +184,8 @@ def ask_server(request: Request, *files: bytes) -> Response:
     return msgspec.json.decode(child.answer(message), type=Response)
 
 
-def alarms(old: bytes, new: bytes) -> Counter[str]:
-    response = ask_server(Request("compare", len(old)), old, new)
+def alarms(old: bytes, new: bytes, deleted_letters: int | None = None) -> Counter[str]:
+    response = ask_server(Request("compare", len(old), deleted_letters), old, new)
     if response.problem:
         return Counter([response.problem])
     return Counter({str(kind): count for kind, count in response.losses.items()})

@@ -92,6 +92,10 @@ class Editor:
     def save(self) -> bytes:
         return base64.b64decode(self._page.evaluate("async () => (await editor.save()).toBase64()"))
 
+    @property
+    def deleted_letters(self) -> int:
+        return int(self._page.evaluate("editor.deletedLetters()"))
+
     def pages(self) -> list[str]:
         """Return the text of each page. Printing paints them all, and not only those on the screen."""
         return list(self._page.evaluate(_PRINT))

@@ -1,5 +1,6 @@
 """The tools of the Word editor change the stored file, and a file's content cannot act on the page."""
 
+import re
 from io import BytesIO
 from xml.etree import ElementTree
 from zipfile import ZipFile
@@ -93,6 +94,56 @@ class WordEditorTests(DocumentJourney):
         self.check_page(ann)
 
     @second_tier
+    def test_what_is_deleted_is_in_no_part_and_counts_as_no_loss(self):
+        ann = self.new_user("worddeletes")
+        link = f'<w:hyperlink r:id="link">{run("Secret link")}</w:hyperlink>'
+        content = word_file(
+            paragraph("Stays"),
+            paragraph("Secret text", FOOTNOTE, link, field("DATE", "Secret date")),
+            external=[("link", "hyperlink", "https://example.org/Secret")],
+            footnote=paragraph("Secret note"),
+        )
+        page = self.open_file(ann, content)
+        page.keyboard.press("Control+End")
+        picture = BytesIO()
+        Image.new("RGB", (40, 20)).save(picture, "PNG")
+        with page.expect_file_chooser() as choice:
+            click(page, "Image")
+        choice.value.set_files(
+            {"name": "a.png", "mimeType": "image/png", "buffer": picture.getvalue()}
+        )
+        expect(text_box(page).locator("img")).to_be_visible()
+        self.assertEqual(len(self.stored(ann)("wp:extent")), 1)
+        for key in ("Control+Home", "End", "Control+Shift+End", "Backspace"):
+            page.keyboard.press(key)
+        wait_for_state(page, "saving")
+
+        self.assertEqual(texts_of(self.stored(ann)("w:p")), ["Stays"])
+        package = ZipFile(BytesIO(self.call(ann, "GET", PATH).body()))
+        everything = b"".join(map(package.read, package.namelist()))
+        self.assertEqual([b"Secret" in everything, b"PNG" in everything], [False, False])
+
+    def test_a_save_that_loses_something_waits_for_a_confirmation(self):
+        ann = self.new_user("wordloses")
+        page = self.open_file(ann, word_file(paragraph("Plan"), paragraph("Budget")))
+        # The server is told of no deletion, as if the editor had dropped the letters by itself.
+        page.route(
+            "**/word/content?*",
+            lambda route: route.continue_(
+                url=re.sub(r"deleted=\d+", "deleted=0", route.request.url)
+            ),
+        )
+        self.enterContext(ann.ignoring("409"))
+        for key in ("Control+End", "Backspace", "Backspace"):
+            page.keyboard.press(key)
+        expect(page.get_by_role("alert")).to_contain_text("2 characters of text are missing.")
+        ann.check_accessibility()
+        stored = ZipFile(BytesIO(self.call(ann, "GET", PATH).body()))
+        self.assertIn(b"Budget", stored.read("word/document.xml"))
+        click(page, "Save anyway")
+        expect(page.get_by_role("link", name="View or restore that version")).to_be_visible()
+        self.assertEqual(texts_of(self.stored(ann)("w:p")), ["Plan", "Budg"])
+
     def test_tables_pictures_links_and_footers_are_inserted(self):
         ann = self.new_user("wordinserts")
         page = self.open_file(ann, word_file(paragraph()))
@@ -183,7 +234,6 @@ class WordEditorTests(DocumentJourney):
     @second_tier
     def test_a_phone_shows_the_first_line_and_no_hint_about_a_double_click(self):
         ann = self.new_user("wordtouch")
-        ann.page.set_viewport_size({"width": 390, "height": 700})
         session = ann.context.new_cdp_session(ann.page)
         session.send("Emulation.setTouchEmulationEnabled", {"enabled": True})
         self.call(ann, "PUT", PATH, word_file(*(paragraph(f"Line{x}.") for x in range(100))))
@@ -247,7 +297,6 @@ class WordEditorTests(DocumentJourney):
     def test_the_text_fills_the_width_of_a_phone(self):
         ann = self.new_user("wordphone")
         page = self.open_file(ann, word_file(paragraph("word " * 60)))
-        page.set_viewport_size({"width": 390, "height": 700})
 
         fills = """() => {
           const { left, right } = document.querySelector(".docx-page-content").getBoundingClientRect();

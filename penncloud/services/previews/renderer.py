@@ -48,7 +48,7 @@ _SHEET_TIMEOUT_S: Final = 100.0
 _MAX_CONVERSIONS: Final = 32
 _MAX_CONVERSIONS_PER_CLIENT: Final = 3
 _CONVERSION_TIMEOUT_S: Final = 100.0
-_MAX_SHEET_BYTES: Final = 64 * 1024 * 1024
+_MAX_EDITED_FILE_BYTES: Final = 64 * 1024 * 1024
 _PROBLEMS: Final = {
     CANNOT_RENDER: tr("this file is damaged, or its format is not supported"),
     TOO_LARGE: tr("this file is too large for a preview, or damaged"),
@@ -209,8 +209,8 @@ class Renderer:
             child = _forker_of(self._reactor).fork(kind, locale)
         except OSError as error:
             raise RenderingFailed(f"cannot start a process: {error}") from error
-        if kind == "sheet":
-            child.max_output_bytes = _MAX_SHEET_BYTES
+        if kind in ("sheet", "docx"):
+            child.max_output_bytes = _MAX_EDITED_FILE_BYTES
         child.kill_after(timeout_s)
         try:
             await child.send(json.dumps(path).encode() + b"\n", content)

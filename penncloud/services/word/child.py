@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from penncloud.services.word.comparison import check_changed_parts, compare
 from penncloud.services.word.contents import Contents
 from penncloud.services.word.inspection import inspect
+from penncloud.services.word.leftovers import without_leftovers
 from penncloud.services.word.package import Package
 from penncloud.services.word.protocol import (
     MAX_CAUSE_CHARS,
@@ -27,8 +28,15 @@ def answer(message: bytes) -> bytes:
     line, _, files = message.partition(b"\n")
     request = msgspec.json.decode(line, type=Request)
     old, new = files[: request.old_bytes], files[request.old_bytes :]
+    cleaned = None
     try:
-        response = inspect(Package(new)) if request.action == "inspect" else _compare(old, new)
+        if request.action == "inspect":
+            response = inspect(Package(new))
+        elif request.action == "compare":
+            response = _compare(old, new, request.deleted_letters)
+        else:
+            cleaned = without_leftovers(Package(new))
+            response = Response()
     except Refused as error:
         cause = _describe(error) if error.problem == "damaged" else ""
         response = Response(problem=error.problem, cause=cause)
@@ -36,10 +44,11 @@ def answer(message: bytes) -> bytes:
         raise
     except Exception as error:  # noqa: BLE001 - libraries raise anything for damaged files
         response = Response(problem="damaged", cause=_describe(error))
-    return msgspec.json.encode(response)
+    encoded = msgspec.json.encode(response)
+    return encoded + b"\n" + cleaned if cleaned else encoded
 
 
-def _compare(old_file: bytes, new_file: bytes) -> Response:
+def _compare(old_file: bytes, new_file: bytes, deleted_letters: int | None) -> Response:
     """Compare two files. Raises an error only if the new file is invalid, so that the save is refused."""
     new = Contents(Package(new_file))
     try:
@@ -47,7 +56,7 @@ def _compare(old_file: bytes, new_file: bytes) -> Response:
     except Exception as error:  # noqa: BLE001 - libraries raise anything for damaged files
         return replace(UNCHECKED, cause=_describe(error))
     check_changed_parts(old.package, new.package)
-    return Response(losses=compare(old, new))
+    return Response(losses=compare(old, new, deleted_letters))
 
 
 def _describe(error: Exception) -> str:

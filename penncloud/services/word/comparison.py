@@ -1,7 +1,7 @@
-"""Finds what a save has lost outside the edited text. It uses only the two files.
+"""Finds what a save has lost, although the user has not deleted it.
 
-The browser could say what the user has edited, but the editor is the program that is being checked. So the
-edits are inferred from a diff of the `contents`:
+The editor is the program that is being checked. So, where that is possible, the edits are inferred from a
+diff of the `contents`:
 
 1. An item is missing if the new file has fewer of its kind and key. A moved item is not missing.
 2. The user has deleted a missing item if text that touches it is gone too. Typing beside an item does not
@@ -10,9 +10,10 @@ edits are inferred from a diff of the `contents`:
 4. No edit changes a style, or deletes one, a list definition, or a part that belongs to no item.
 5. No edit changes the text of a content control that is linked to data.
 
-Other lost text looks exactly like deleted text, so this check cannot find it, nor its lost formatting.
-`bench.word_survival` looks for both with known edits. A false alarm costs a message and a version, and a
-missed loss can cost the content, so doubtful cases are reported.
+In the files, lost text looks exactly like deleted text. So the tab counts the letters and digits that edits
+have taken off its pages, and the new file must not lack more. Lost formatting is not found;
+`bench.word_survival` looks for it with known edits. A false alarm costs a confirmation, and a missed loss can
+cost the content, so doubtful cases are reported.
 """
 
 from __future__ import annotations
@@ -45,8 +46,10 @@ def check_changed_parts(old: Package, new: Package) -> None:
             new.tree(part)
 
 
-def compare(old: Contents, new: Contents) -> dict[LossKind, int]:
-    """Return how much content of each kind the new file has lost."""
+def compare(
+    old: Contents, new: Contents, deleted_letters: int | None = None
+) -> dict[LossKind, int]:
+    """Return how much content of each kind the new file has lost. Text needs `deleted_letters`."""
     missing = Counter(old.items()) - Counter(new.items())
     deleted = _deleted_items(old, new, missing) if missing else Counter()
     lost_items = missing - deleted
@@ -54,6 +57,8 @@ def compare(old: Contents, new: Contents) -> dict[LossKind, int]:
     losses["comment"] = _count_lost_comments(old, new, missing, lost_items)
     losses.update(each.kind for each in lost_items.elements() if each.kind != "comment")
     losses["control"] += _count_replaced_bound_texts(old, new)
+    if deleted_letters is not None:
+        losses["text"] = max(_count_missing_letters(old, new) - deleted_letters, 0)
     losses["part"] = _count_lost_parts(old, new)
     losses["style"] = len(old.definitions - new.definitions)
     return {kind: count for kind, count in losses.items() if count}
@@ -144,6 +149,19 @@ def _removed_text(before: str, after: str) -> str:
     before, after = before[start:], after[start:]
     end = Postfix.similarity(before, after)
     return before[: len(before) - end]
+
+
+def _count_missing_letters(old: Contents, new: Contents) -> int:
+    """Count the letters and digits of which the new file has fewer. Moved text is not missing."""
+    before, after = Counter(old.paragraphs), Counter(new.paragraphs)
+    missing: Counter[str] = Counter()
+    for paragraph in (before - after).elements():
+        # The editor updates page numbers by itself.
+        counts = str.isalpha if Item("field") in paragraph else str.isalnum
+        missing.update(filter(counts, _text(paragraph)))
+    for paragraph in (after - before).elements():
+        missing.subtract(_text(paragraph))
+    return (+missing).total()
 
 
 def _count_lost_comments(

@@ -79,7 +79,7 @@ class Inspection(NamedTuple):
 
 
 class Loss(NamedTuple):
-    """Content of one kind that a save has lost outside the edited text."""
+    """Content of one kind that a save has lost, although the user has not deleted it."""
 
     kind: LossKind
     number: int
@@ -182,6 +182,11 @@ def _loss(kind: LossKind, count: int) -> str:
         ),
         "header": trn(
             "{count} header or footer is missing.", "{count} headers or footers are missing.", count
+        ),
+        "text": trn(
+            "{count} character of text is missing.",
+            "{count} characters of text are missing.",
+            count,
         ),
         "part": trn(
             "{count} part of the file is missing.", "{count} parts of the file are missing.", count

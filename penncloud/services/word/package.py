@@ -47,7 +47,7 @@ class Package:
             raise Refused("not_word")
         self._archive = ZipFile(BytesIO(content))
         entries = [each for each in self._archive.infolist() if not each.is_dir()]
-        self.parts = {_part_name(each.filename): each for each in entries}
+        self.parts = {part_name(each.filename): each for each in entries}
         if len(self.parts) < len(entries):
             raise Refused("damaged")  # Programs disagree about duplicate names.
         self._check_entries()
@@ -86,24 +86,27 @@ class Package:
 
     @property
     def is_strict(self) -> bool:
-        types = (each.get("Type", "") for each in self.tree(_relationships_part("")))
+        types = (each.get("Type", "") for each in self.tree(relationships_part("")))
         return "http://purl.oclc.org/ooxml/officeDocument/relationships/officeDocument" in types
+
+    def read(self, part: str) -> bytes:
+        entry = self.parts[part]
+        with self._archive.open(entry) as stream:
+            return stream.read(entry.file_size)
 
     def tree(self, part: str) -> Element:
         """Return the root element of an XML part."""
         if part not in self._trees:
-            entry = self.parts[part]
-            self._xml_bytes += entry.file_size
+            self._xml_bytes += self.parts[part].file_size
             if self._xml_bytes > MAX_XML_BYTES:
                 raise Refused("unpacked_size")
-            with self._archive.open(entry) as stream:
-                self._trees[part] = _parse(stream.read(entry.file_size))
+            self._trees[part] = _parse(self.read(part))
         return self._trees[part]
 
     def relationships(self, source: str) -> dict[str, Relationship]:
         """Return the relationships of a part by their ids."""
         if source not in self._relationships:
-            part = _relationships_part(source)
+            part = relationships_part(source)
             self._relationships[source] = {
                 each.get("Id", ""): Relationship(
                     each.get("Type", "").rpartition("/")[2], self._target(source, each)
@@ -115,7 +118,7 @@ class Package:
     def _target(self, source: str, relationship: Element) -> str:
         target = relationship.get("Target", "").replace("\\", "/")
         path = posixpath.join("/", posixpath.dirname(source), target)
-        part = _part_name(posixpath.normpath(path))
+        part = part_name(posixpath.normpath(path))
         if relationship.get("TargetMode") == "External":
             return ""
         if part not in self.parts:
@@ -197,11 +200,11 @@ def _refuse_doctype(content: bytes) -> None:
         parser.Parse(content, True)
 
 
-def _part_name(name: str) -> str:
+def part_name(name: str) -> str:
     # Some programs on Windows write backslashes, and Word accepts them.
     return unquote(name).replace("\\", "/").lstrip("/").lower()
 
 
-def _relationships_part(part: str) -> str:
+def relationships_part(part: str) -> str:
     folder, name = posixpath.split(part)
     return posixpath.join(folder, "_rels", f"{name}.rels")

@@ -1,7 +1,8 @@
 """The limits of Word files, and the messages between `word_files` and its child process.
 
-A request is a line of JSON and the files. A malicious file may have taken over the process, so the types
-of its response bound every string and list, and the response contains no sentence for users.
+A request is a line of JSON and the files. So is the response, which has a file only after "clean". A
+malicious file may have taken over the process, so the types of its response bound every string and list,
+and the response contains no sentence for users.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ ItemKind = Literal[
     "tracked_change",
     "header",
 ]
-LossKind = Literal[ItemKind, "part", "style", "unchecked"]
+LossKind = Literal[ItemKind, "text", "part", "style", "unchecked"]
 NoticeKind = Literal[
     "tracked_change",
     "comment",
@@ -65,8 +66,9 @@ class Refused(Exception):
 
 
 class Request(Struct):
-    action: Literal["inspect", "compare"]
+    action: Literal["inspect", "compare", "clean"]
     old_bytes: int = 0  # The old file precedes the new one.
+    deleted_letters: int | None = None  # see `comparison`
 
 
 class Comment(Struct, frozen=True):

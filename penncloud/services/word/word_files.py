@@ -1,4 +1,4 @@
-"""Inspects and compares Word files in confined processes, so that no server parses one."""
+"""Inspects, compares and cleans Word files in confined processes, so that no server parses one."""
 
 from __future__ import annotations
 
@@ -47,32 +47,49 @@ class WordFiles:
             return inspection_of(Response())
         return inspection_of(await self._inspect(client, content))
 
-    async def compare(self, client: str, old: bytes, new: bytes) -> list[Loss]:
-        """Return what a save has lost outside the edited text. Raises CannotOpen only because of `new`.
+    async def clean(self, client: str, content: bytes) -> bytes:
+        """Return a saved file without what was deleted from its document, see `leftovers`."""
+        check_size(len(content))
+        try:
+            _, cleaned = await self._exchange(client, Request("clean"), content)
+        except CannotRender as error:
+            raise CannotOpen(PROBLEMS["unpacked_size"]) from error
+        check_size(len(cleaned))
+        return cleaned or content
+
+    async def compare(
+        self, client: str, old: bytes, new: bytes, deleted_letters: int | None = None
+    ) -> list[Loss]:
+        """Return what a save has lost, see `comparison`. Raises CannotOpen only because of `new`.
 
         If `new` is valid, but the two cannot be compared, the result is one loss of the kind "unchecked".
         """
         check_size(len(new))
         if old and len(old) <= MAX_FILE_BYTES:
             with suppress(CannotRender):  # Together, they need too much time or memory.
-                return losses_of(
-                    await self._run_child(client, Request("compare", len(old)), old, new)
-                )
+                request = Request("compare", len(old), deleted_letters)
+                response, _ = await self._exchange(client, request, old, new)
+                return losses_of(response)
         await self._inspect(client, new)
         return losses_of(UNCHECKED) if old else []
 
     async def _inspect(self, client: str, content: bytes) -> Response:
         check_size(len(content))
         try:
-            return await self._run_child(client, Request("inspect"), content)
+            response, _ = await self._exchange(client, Request("inspect"), content)
         except CannotRender as error:
             raise CannotOpen(PROBLEMS["unpacked_size"]) from error
+        return response
 
-    async def _run_child(self, client: str, request: Request, *files: bytes) -> Response:
+    async def _exchange(
+        self, client: str, request: Request, *files: bytes
+    ) -> tuple[Response, bytes]:
+        """Run a child process. Return its response, and the file that may follow it."""
         pieces = stream_of(msgspec.json.encode(request), b"\n", *files)
         output = await self._renderer.render(client, "docx", "", pieces)
+        line, _, file = output.partition(b"\n")
         try:
-            response = msgspec.json.decode(output, type=Response)
+            response = msgspec.json.decode(line, type=Response)
         except msgspec.DecodeError as error:
             raise CannotOpen(PROBLEMS["damaged"]) from error
         if response.cause:
@@ -84,4 +101,4 @@ class WordFiles:
             )
         if response.problem:
             raise CannotOpen(PROBLEMS[response.problem])
-        return response
+        return response, file

@@ -16,12 +16,13 @@ const REFUSED_RETRY_MS = 30_000;
 
 /** @typedef {import("./unsaved.js").Save} Save */
 /** @typedef {import("./server.js").Receipt} Receipt */
-/** @typedef {Error & { status?: number, retryable?: boolean }} Failure */
+/** @typedef {Error & { status?: number, retryable?: boolean, answer?: { loss_id?: string } }} Failure */
 /**
  * @typedef {object} Dependencies
  * @property {string} tab
  * @property {import("./unsaved.js").Unsaved} unsaved
  * @property {(isUrgent: boolean) => Promise<{ name: string, address: string, bytes: Uint8Array }>} read returns the editor's content
+ * @property {() => number} deletedLetters see editor/deletions.js
  * @property {(save: Save) => Promise<Receipt>} send
  * @property {(receipt: Receipt, save: Save) => void} onReceipt
  * @property {() => number} now
@@ -36,6 +37,9 @@ export class Saver {
   base = "";
   #dependencies;
   #sequence = 0;
+  /** The editor's count of deleted letters, at a time when its content was `base` or an earlier one. */
+  #deletedBeforeBase = 0;
+  #acceptedLoss = "";
   #edits = 0;
   #keptEdits = 0;
   #confirmedEdits = 0;
@@ -76,11 +80,23 @@ export class Saver {
     return this.failure !== null && !this.failure.retryable;
   }
 
+  /** Whether the last attempt was refused because it lacks something that the user has not deleted. */
+  get wouldLose() {
+    return Boolean(this.failure?.answer?.loss_id);
+  }
+
+  /** Save despite the loss that `failure` names. */
+  acceptLoss() {
+    this.#acceptedLoss = this.failure?.answer?.loss_id ?? "";
+    this.retry();
+  }
+
   /** Begin a session on a content that has just been loaded. @param {string} base */
   begin(base) {
     this.session = newId();
     this.base = base;
     this.#sequence = 0;
+    this.#deletedBeforeBase = this.#dependencies.deletedLetters();
   }
 
   edited() {
@@ -142,7 +158,8 @@ export class Saver {
   }
 
   async #keep() {
-    const { tab, unsaved, read, now } = this.#dependencies;
+    const { tab, unsaved, read, deletedLetters, now } = this.#dependencies;
+    const deletedBefore = deletedLetters();
     const edits = this.#edits;
     const isUrgent = this.#isKeepUrgent;
     this.#reads.add(isUrgent);
@@ -151,7 +168,8 @@ export class Saver {
       if (edits <= this.#keptEdits) {
         return; // An urgent read has overtaken this one.
       }
-      unsaved.put({ ...content, tab, session: this.session, sequence: ++this.#sequence, base: this.base });
+      const deleted = deletedLetters() - this.#deletedBeforeBase;
+      unsaved.put({ ...content, tab, session: this.session, sequence: ++this.#sequence, base: this.base, deleted, deletedBefore });
       this.#keptEdits = edits;
       this.#unkeptSince = edits === this.#edits ? Infinity : now();
     } catch (error) {
@@ -184,7 +202,7 @@ export class Saver {
     const edits = this.#keptEdits;
     this.#isSending = true;
     try {
-      this.#confirm(save, edits, await send(save));
+      this.#confirm(save, edits, await send({ ...save, acceptedLoss: this.#acceptedLoss }));
     } catch (error) {
       this.failure = /** @type {Failure} */ (error);
       const backoffMs = Math.min(FIRST_RETRY_MS * 2 ** this.#failures++, LONGEST_RETRY_MS);
@@ -200,6 +218,7 @@ export class Saver {
     const latest = unsaved.get(save.session);
     if (save.session === this.session) {
       this.base = receipt.outcome === "saved" ? receipt.digest : this.base;
+      this.#deletedBeforeBase = save.deletedBefore ?? this.#deletedBeforeBase;
       this.#sentAt = now();
       this.#unsentSince = now();
       this.#confirmedEdits = edits;

@@ -68,8 +68,9 @@ export class WordServer {
   }
 
   /** @param {import("./unsaved.js").Save} save @returns {Promise<Receipt>} */
-  async save({ tab, session, sequence, base, bytes }) {
-    const url = this.#urlOf("word/content", { tab, session, sequence: String(sequence), base });
+  async save({ tab, session, sequence, base, bytes, deleted, acceptedLoss = "" }) {
+    const query = { tab, session, sequence: String(sequence), base, accepted_loss: acceptedLoss };
+    const url = this.#urlOf("word/content", deleted === undefined ? query : { ...query, deleted: String(deleted) });
     const signal = AbortSignal.timeout(Math.round(CONTENT_TIMEOUT_MS + bytes.length * TIMEOUT_MS_PER_BYTE));
     const sending = upload(url, new Blob([/** @type {BlobPart} */ (bytes)]), { signal, headers: { "x-csrf-token": this.#csrf } });
     const response = await sending.catch((error) => Promise.reject(signal.aborted ? connectionLost() : error));

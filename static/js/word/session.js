@@ -17,7 +17,10 @@ const RETRY_MS = 3000;
 /** @typedef {import("./server.js").FileState} FileState */
 /** @typedef {import("./server.js").Receipt} Receipt */
 /** @typedef {import("./saver.js").Failure} Failure */
-/** @typedef {{ save(isUrgent?: boolean): Promise<Uint8Array>, load(bytes: Uint8Array): Promise<void>, setReadOnly(isReadOnly: boolean): void }} Editor */
+/**
+ * @typedef {{ save(isUrgent?: boolean): Promise<Uint8Array>, deletedLetters(): number, load(bytes: Uint8Array): Promise<void>,
+ *   setReadOnly(isReadOnly: boolean): void }} Editor
+ */
 /**
  * @typedef {object} Dependencies
  * @property {string} tab
@@ -86,6 +89,7 @@ export class Session {
         address: this.file?.address ?? "",
         bytes: await /** @type {Editor} */ (this.editor).save(isUrgent),
       }),
+      deletedLetters: () => this.editor?.deletedLetters() ?? 0,
       send: (save) => dependencies.server.save(save),
       onReceipt: (receipt, save) => this.#received(receipt, save),
     });

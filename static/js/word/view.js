@@ -63,7 +63,10 @@ function showLock({ file, otherLock, hasLock, hasEnded, hasAsked, readOnlyReason
 /** @param {Session} session */
 function showProblems({ saver, failure, hasEnded, unreadable, status }) {
   const reason = hasEnded ? failure?.message : saver.failure?.message;
-  showBar("unsaved", status === "unsaved" && `${tr("Your last changes are not saved.")} ${reason}`);
+  const wouldLose = saver.wouldLose && !hasEnded;
+  const summary = wouldLose ? tr("Your last changes are not saved, because the file could lose something that you did not delete.") : tr("Your last changes are not saved.");
+  const bar = showBar("unsaved", status === "unsaved" && `${summary} ${reason}`);
+  find('[data-do="accept-loss"]', bar).hidden = !wouldLose;
   showBar("ended", hasEnded && status !== "unsaved" && reason);
   showBar("unreadable", unreadable && `${tr("This file cannot be opened in the editor.")} ${unreadable.reason}`);
   showBar("unreachable", status === "connecting" && failure?.message);
@@ -75,7 +78,7 @@ function showAlerts({ conflict, damage, isReplaced, isUnchecked }) {
   const place = conflict?.receipt.outcome === "copy" ? tr("Your changes are in a copy beside it.") : tr("Your changes are stored as a previous version, which the owner can restore.");
   setLink(showBar("conflict", conflict && `${tr("Somebody else has changed or locked this file meanwhile.")} ${place}`), conflict?.receipt.copy_url);
   const kept = tr("Your changes are saved, and the version before them is kept.");
-  setLink(showBar("damage", damage && `${tr("The editor has lost something outside the text that you changed.")} ${damage.sentences.join(" ")} ${kept}`), damage?.url);
+  setLink(showBar("damage", damage && `${damage.sentences.join(" ")} ${kept}`), damage?.url);
   showBar("replaced", isReplaced && tr("This file was replaced from outside the editor. What you typed is in a previous version."));
   showBar("unchecked", isUnchecked && `${tr("The server could not check that the rest of the document is intact.")} ${kept}`);
 }
@@ -129,6 +132,7 @@ export function connectBars(session, unsaved) {
     unlock: () => confirm(tr("Remove the lock? If the file is still open in the app, saving it there may fail.")) && session.unlock(),
     "hand-over": () => session.handOver(),
     "edit-anyway": () => session.editAnyway(),
+    "accept-loss": () => session.saver.acceptLoss(),
     retry: () => session.saver.retry(),
     discard: () => confirm(tr("Discard the changes that are not saved?")) && session.discard(),
     async "download-unsaved"() {

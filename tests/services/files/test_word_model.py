@@ -74,7 +74,9 @@ class Simulation:
             await world.locks.add(Lock("urn:app", PATH, True, False, "", world.time + 60, "ann"))
             file = await world.file()
             content = await world.content(file) + b" " + self.new_word()
-            await world.home.create_file(file.folder, file.name, content, replace=file.version)
+            await world.home.create_file(
+                file.folder, file.name, content, replace=file.version, has_checked_locks=True
+            )
             await world.locks.remove(PATH, "urn:app")
 
     async def sync(self):

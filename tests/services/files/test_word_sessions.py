@@ -8,6 +8,7 @@ from penncloud.services.base.locks import Lock, Locked
 from penncloud.services.files.documents.access import Guest
 from penncloud.services.files.tree.entries import ROOT, Denied, Item, NoSuchEntry, ReadOnly
 from penncloud.services.files.word.locking import HANDOVER_S, LOCK_S, OWN_HANDOVER_S, token_of
+from penncloud.services.files.word.saving import WouldLose
 from penncloud.services.identity.grants import Terms
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.word.word_files import CannotOpen
@@ -120,9 +121,29 @@ class SavingTests(WordCase):
 
 
 class CheckTests(WordCase):
+    async def test_a_loss_replaces_nothing_until_that_loss_is_accepted(self):
+        with self.assertRaisesRegex(WouldLose, "^1 picture is missing.$"):
+            await self.ann.send(self.ann.edit(b"PK a"))
+        await self.check(ORIGINAL, [])
+        await self.ann.save_anyway(b"PK a")
+        await self.ann.type(b"picture")
+        self.fails(self.ann.send(self.ann.edit(b"PK b")), WouldLose)
+
+    async def test_a_save_waits_while_it_cannot_be_checked(self):
+        self.world.word_files.is_broken = True
+        self.fails(self.ann.type(b"a"), Unavailable)
+        await self.check(ORIGINAL, [])
+
+    async def test_leftovers_are_stored_nowhere_and_cause_no_conflict(self):
+        await self.ann.type(b"leftover a")
+        await self.ann.type(b"b")
+        await self.bob.type(b"leftover c")
+        files = {"plan.docx": b"PK picture a b", "plan (conflict copy).docx": b"PK picture c"}
+        self.assertEqual(await self.world.snapshot(), {"docs": files})
+
     async def test_a_loss_keeps_the_content_before_it_and_is_told_until_the_tab_hears(self):
         await self.ann.type(b"a")
-        await self.ann.send(self.ann.edit(b"PK a b"))
+        await self.ann.save_anyway(b"PK a b")
         receipt = await self.ann.type(b"c")
         await self.check(b"PK a b c", [ORIGINAL, b"PK picture a"])
         self.assertEqual(receipt.session.damage.sentences, ("1 picture is missing.",))
@@ -132,21 +153,22 @@ class CheckTests(WordCase):
     async def test_the_version_before_a_loss_is_not_thinned_out(self):
         await self.world.replace(b"PK picture uploaded")
         await self.ann.load()
-        await self.ann.send(self.ann.edit(b"PK uploaded"))
+        await self.ann.save_anyway(b"PK uploaded")
         self.world.time += 10 * 86_400
         await self.world.replace(b"PK later")
         self.assertIn(b"PK picture uploaded", await self.world.versions())
 
     async def test_a_loss_is_refused_if_there_is_no_room_for_that_version(self):
         await self.world.cloud.accounts.set_quota("ann", len(ORIGINAL) + 2)
-        self.fails(self.bob.send(self.bob.edit(b"PK a")), QuotaExceeded)
+        self.fails(self.bob.save_anyway(b"PK a"), QuotaExceeded)
         await self.check(ORIGINAL, [])
 
     async def test_without_a_check_the_last_checked_content_is_kept_once(self):
         await self.ann.type(b"a")
-        self.world.word_files.is_broken = True
-        for word in (b"b", b"c"):
-            self.assertTrue((await self.ann.type(word)).session.is_unchecked)
+        self.world.word_files.is_overloaded = True
+        self.fails(self.ann.type(b"b"), WouldLose)
+        self.assertTrue((await self.ann.save_anyway(self.ann.content)).session.is_unchecked)
+        self.assertTrue((await self.ann.type(b"c")).session.is_unchecked)
         await self.check(b"PK picture a b c", [ORIGINAL, b"PK picture a"])
 
     async def test_an_invalid_package_is_stored_nowhere(self):
@@ -201,11 +223,11 @@ class ConflictTests(WordCase):
         self.assertTrue(news.url.startswith("/file/details?"))
 
     async def test_the_owner_is_told_of_a_loss_only_if_the_editor_sees_no_versions(self):
-        await self.bob.send(self.bob.edit(b"PK"))
+        await self.bob.save_anyway(b"PK")
         self.assertEqual(await self.news(), [])
         await self.world.replace(ORIGINAL)
         vera = await self.visitor(can_edit=True, can_edit_docx=True)
-        await vera.send(vera.edit(b"PK"))
+        await vera.save_anyway(b"PK")
         [news] = await self.news()
         self.assertIn("has lost something", news.title)
 

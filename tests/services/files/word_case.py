@@ -8,7 +8,7 @@ from penncloud.services.files.documents.access import User
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.entries import ROOT
-from penncloud.services.files.word.saving import Save
+from penncloud.services.files.word.saving import Save, WouldLose
 from penncloud.services.files.word.service import WordDocuments
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.rows import USER_ROWS
@@ -25,6 +25,7 @@ class FakeWordFiles:
     """Reports a loss if the word `picture` has vanished."""
 
     is_broken = False
+    is_overloaded = False
 
     async def inspect(self, client, content):
         if self.is_broken:
@@ -33,8 +34,13 @@ class FakeWordFiles:
             raise CannotOpen("this is not a Word document")
         return Inspection([], "", False, [])
 
-    async def compare(self, client, old, new):
-        await self.inspect(client, new)
+    async def clean(self, client, content):
+        await self.inspect(client, content)
+        return content.replace(b" leftover", b"")
+
+    async def compare(self, client, old, new, deleted_letters):
+        if self.is_overloaded:
+            return [Loss("unchecked", 1, "The document could not be compared.")]
         is_lost = b"picture" in old and b"picture" not in new
         return [Loss("picture", 1, "1 picture is missing.")] if is_lost else []
 
@@ -91,6 +97,7 @@ class Tab:
         self.world, self.visitor = world, visitor
         self.service = world.frontends[0]
         self.id = next(world.ids)
+        self.accepted_loss = ""
 
     async def document(self):
         return await Documents(self.world.files.trees).open(self.visitor, self.document_id)
@@ -111,7 +118,14 @@ class Tab:
     def edit(self, content):
         self.content = content
         self.sequence += 1
-        return Save(self.id, self.session, self.sequence, self.base, content)
+        return Save(
+            self.id,
+            self.session,
+            self.sequence,
+            self.base,
+            content,
+            accepted_loss=self.accepted_loss,
+        )
 
     async def send(self, save):
         receipt = await self.service.save(await self.document(), save, "")
@@ -121,3 +135,11 @@ class Tab:
 
     async def type(self, word):
         return await self.send(self.edit(self.content + b" " + word))
+
+    async def save_anyway(self, content):
+        """Send a content that has lost something, and accept the loss."""
+        try:
+            await self.send(self.edit(content))
+        except WouldLose as error:
+            self.accepted_loss = error.loss_id
+        return await self.send(self.edit(content))

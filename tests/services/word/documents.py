@@ -119,10 +119,14 @@ def inspect(content):
     return _result_of(WordFiles(LocalRenderer()).inspect("ann", content))
 
 
-def compare(old, new):
-    return _result_of(WordFiles(LocalRenderer()).compare("ann", old, new))
+def clean(content):
+    return _result_of(WordFiles(LocalRenderer()).clean("ann", content))
 
 
-def lost(old, new):
+def compare(old, new, deleted_letters=None):
+    return _result_of(WordFiles(LocalRenderer()).compare("ann", old, new, deleted_letters))
+
+
+def lost(old, new, deleted_letters=None):
     """Return the number of lost items by kind."""
-    return {each.kind: each.number for each in compare(old, new)}
+    return {each.kind: each.number for each in compare(old, new, deleted_letters)}

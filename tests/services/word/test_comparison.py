@@ -201,3 +201,21 @@ class PackageTests(SynchronousTestCase):
         for old in (b"", document(_FIRST)):
             with self.assertRaises(CannotOpen):
                 compare(old, b"")
+
+
+class TextTests(SynchronousTestCase):
+    def test_text_is_lost_if_more_is_missing_than_the_tab_has_seen_deleted(self):
+        old = document(paragraph("Pay 500 €"), paragraph("today"))
+        new = document(paragraph("Pay €"), paragraph("today, please"))
+        self.assertEqual([lost(old, new, each) for each in (0, 3)], [{"text": 3}, {}])
+
+    def test_the_text_of_notes_counts(self):
+        body = paragraph("One", FOOTNOTE)
+        emptied = document(body, footnotes='<w:footnote w:id="1"><w:p/></w:footnote>')
+        self.assertEqual(lost(document(body), emptied, 0), {"text": 5})
+
+    def test_moved_text_and_updated_page_numbers_are_not_lost(self):
+        field = ITEMS["field"]
+        old = document(paragraph("One two"), paragraph("Page", field, "7"))
+        new = document(paragraph("Page", field, "8"), paragraph("two"), paragraph("One"))
+        self.assertEqual(lost(old, new, 0), {})

@@ -43,6 +43,9 @@ export class Cloud {
   saveCount = 0;
   inspection = { read_only_reason: "", can_override: false };
   damage = null;
+  /** The id of a loss that each save has. */
+  lossId = "";
+  lastSave = null;
   tabs = [];
   #lock = null;
   #sessions = new Map();
@@ -78,7 +81,12 @@ export class Cloud {
     return this.state(tab);
   }
 
-  save({ tab, session, sequence, base, bytes }) {
+  save(save) {
+    const { tab, session, sequence, base, bytes, acceptedLoss } = save;
+    this.lastSave = save;
+    if (this.lossId && acceptedLoss !== this.lossId) {
+      throw Object.assign(failure(409), { answer: { loss_id: this.lossId } });
+    }
     const last = this.#sessions.get(session);
     if (last?.sequence >= sequence) {
       return { ...last, etag: "" };
@@ -127,6 +135,7 @@ class Tab {
   text = "";
   isReadOnly = true;
   loads = 0;
+  deletedLetters = 0;
   canEdit = true;
   /** The error of each request, and that of each save. */
   refusal = null;
@@ -176,6 +185,7 @@ class Tab {
         await (isUrgent ? undefined : this.slowSerialization);
         return content;
       },
+      deletedLetters: () => this.deletedLetters,
       load: async (loaded) => Object.assign(this, { text: decode(loaded), loads: this.loads + 1 }),
       setReadOnly: (isReadOnly) => Object.assign(this, { isReadOnly }),
     };

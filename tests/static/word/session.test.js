@@ -222,6 +222,36 @@ test("a content that cannot be opened stops the editing until it is replaced", a
   assert.deepEqual([ann.isReadOnly, ann.text], [false, "repaired"]);
 });
 
+test("a save that would lose something stays in the browser until the user accepts that, also on a later page", async () => {
+  const cloud = new Cloud();
+  const first = await cloud.open("ann");
+  cloud.lossId = "1";
+  first.type("new");
+  await cloud.pass(5000);
+  assert.deepEqual([cloud.text, first.session.status, first.session.saver.wouldLose, first.isReadOnly], ["old", "unsaved", true, false]);
+  cloud.close(first);
+  await cloud.pass(70_000);
+  const second = await cloud.open("ann", first.storage);
+  assert.equal(cloud.text, "old");
+  second.session.saver.acceptLoss();
+  await cloud.pass(2000);
+  assert.deepEqual([cloud.text, second.text, second.session.status], ["old new", "old new", "saved"]);
+});
+
+test("a save counts the letters that were deleted since the last confirmed one", async () => {
+  const cloud = new Cloud();
+  const ann = await cloud.open("ann");
+  const counts = [];
+  for (const refusal of [null, failure(0), null, null]) {
+    ann.saveRefusal = refusal;
+    ann.deletedLetters += 3;
+    ann.type("word");
+    await cloud.pass(refusal ? 1000 : 30_000);
+    counts.push(cloud.lastSave.deleted);
+  }
+  assert.deepEqual(counts, [3, 3, 6, 3]);
+});
+
 test("a loss is told once", async () => {
   const { cloud, ann } = await twoTabs();
   cloud.damage = { id: "1", sentences: ["1 chart is missing."] };

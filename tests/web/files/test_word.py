@@ -1,5 +1,6 @@
 """The page of a Word file, and its requests."""
 
+import json
 import re
 
 from penncloud.services.base.virus_scanner import VirusScanner
@@ -7,7 +8,7 @@ from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.tree.entries import ROOT
 from tests.harness.clamd import MARKER, FakeClamd
 from tests.harness.guests import ADDRESS, allow_guests, guest_browser
-from tests.services.word.documents import comment, document, paragraph
+from tests.services.word.documents import PICTURE, comment, document, paragraph
 from tests.web.files.case import HTML, TermsCase
 from tests.web.files.word_tab import WordTab, check_in_process, text_of, with_text
 
@@ -129,9 +130,14 @@ class SavingTests(WordCase):
         note = paragraph("Kept", '<w:r><w:footnoteReference w:id="1"/></w:r>')
         await self.put(document(paragraph("old"), note))
         tab = await self.tab("ann")
-        damage = (await tab.save(document(paragraph("new"), paragraph("Kept"), footnotes="")))[
-            "damage"
-        ]
+        lossy = document(paragraph("new"), paragraph("Kept"), footnotes="")
+        refusal = await tab.post(lossy, deleted=3)
+        self.assertEqual(refusal.status, 409)
+        self.assertIn("1 footnote is missing. ", refusal.text)
+        self.assertIn("characters of text are missing.", refusal.text)
+        self.assertEqual(text_of(await self.stored()), "oldKept")
+        loss_id = json.loads(refusal.body)["loss_id"]
+        damage = (await tab.save(lossy, deleted=3, accepted_loss=loss_id))["damage"]
         self.assertIn("1 footnote is missing.", damage["sentences"])
         viewer = (await tab.browser.get(damage["url"])).header("location")
         self.assertIn("restore-version", (await tab.browser.get(viewer, **HTML)).text)
@@ -147,7 +153,9 @@ class SavingTests(WordCase):
         for content in (b"", b"junk"):
             self.assertEqual((await tab.post(content)).status, 422)
         await self.cloud.accounts.set_quota("ann", 10)
-        self.assertEqual((await tab.post(document(paragraph("new"), image=b"x" * 99))).status, 507)
+        self.assertEqual(
+            (await tab.post(document(paragraph("new", PICTURE), image=b"x" * 99))).status, 507
+        )
         self.assertEqual(text_of(await self.stored()), "old")
 
     async def test_what_a_visitor_saves_is_scanned_also_as_a_version(self):

@@ -19,7 +19,8 @@ def check_in_process(cloud):
 
 
 def with_text(text):
-    return document(paragraph(text))
+    unused = dict.fromkeys(("image", "oleObject", "chart", "footnotes", "endnotes"))
+    return document(paragraph(text), **unused)
 
 
 def text_of(content):
@@ -49,12 +50,12 @@ class WordTab:
         answer = await self.send("POST", "/lock", json.dumps({"action": action}).encode())
         return json.loads(answer.body)["lock"]
 
-    def post(self, content):
+    def post(self, content, **query):
         self.sequence += 1
         base = self.inspection["digest"]
-        return self.send("POST", "/content", content, sequence=self.sequence, base=base)
+        return self.send("POST", "/content", content, sequence=self.sequence, base=base, **query)
 
-    async def save(self, content):
-        answer = await self.post(content)
+    async def save(self, content, **query):
+        answer = await self.post(content, **query)
         assert answer.status == 200, answer.text
         return json.loads(answer.body)

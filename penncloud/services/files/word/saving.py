@@ -6,6 +6,8 @@
 - Contents are compared by their SHA-256, so a move to another owner or an identical upload is no conflict.
 - The session's record is written with the content. So a repeated or late save has no effect, and a tab that
   has missed a response can send its next save.
+- A save that has lost something is refused until the user accepts that loss. Its tab keeps it meanwhile.
+- What the user has deleted is removed from the package before a save is stored anywhere.
 - The replaced content becomes a version, unless it is the session's own and the new one has lost nothing.
 """
 
@@ -14,7 +16,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, Unpack
+from typing import Unpack
 
 from attrs import frozen
 from msgspec.structs import replace
@@ -22,7 +24,6 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import translate, trc
 from penncloud.platform.scheduling.long_bytes import stream_of
 from penncloud.services.base.blobs import BlobRef, BlobWriter
-from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.locks import Locks
 from penncloud.services.base.records import Slot
 from penncloud.services.base.rights import Edit, Read
@@ -30,7 +31,7 @@ from penncloud.services.files.documents.access import Document, User
 from penncloud.services.files.documents.saving import continues_stretch, read_content
 from penncloud.services.files.history.versions import add_typed_version
 from penncloud.services.files.tree.cells import if_unchanged
-from penncloud.services.files.tree.entries import Entry, if_exists, numbered_name
+from penncloud.services.files.tree.entries import Entry, FilesError, if_exists, numbered_name
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.word.rows import Damage, Session, sessions_of
 from penncloud.services.files.writing.space import Space
@@ -42,11 +43,17 @@ from penncloud.services.files.writing.uploads import (
     scanner_for,
     upload_whole,
 )
-from penncloud.services.previews.renderer import RenderingFailed
+from penncloud.services.word.findings import Loss
 from penncloud.services.word.word_files import WordFiles
 from penncloud.store.table import SubOperation
 
-_CHECK_FAILURES: Final = (RenderingFailed, QueueFull)
+
+class WouldLose(FilesError):
+    """A save lacks something that its user has not deleted. `loss_id` is for `Save.accepted_loss`."""
+
+    def __init__(self, losses: Sequence[Loss], loss_id: str) -> None:
+        super().__init__(" ".join(translate(each.sentence) for each in losses))
+        self.loss_id = loss_id
 
 
 @frozen
@@ -58,6 +65,10 @@ class Save:
     sequence: int
     base: str  # the digest of the last content that the tab has loaded, or knows to be saved
     content: bytes
+    deleted_letters: int | None = (
+        None  # at most, since `base`. Tabs of release 0.8 do not count them.
+    )
+    accepted_loss: str = ""
 
 
 def _upload_id(key: str, session: Session) -> str:
@@ -86,6 +97,7 @@ class Saver:
     _client: str  # see `Renderer.render`
     _confirm: Callable[[], Awaitable[object]]
     _save: Save
+    _content: bytes  # of the save, after `WordFiles.clean`
     _key: str  # of the session's record
 
     async def run(self, *, is_locked: bool) -> tuple[Session, str]:
@@ -93,8 +105,8 @@ class Saver:
 
         Return the session's record, and the file's ETag if the save is known to be its content, or "".
 
-        Raises Conflict, Changed or NoSuchEntry if the caller has to try again; and CannotOpen,
-        QuotaExceeded and the errors of a virus scan.
+        Raises Conflict, Changed or NoSuchEntry if the caller has to try again; and WouldLose,
+        QuotaExceeded, and the errors of `WordFiles` and of a virus scan.
         """
         tree, save = self._tree, self._save
         # The file is read first. Otherwise it could have a save that the record does not show yet.
@@ -103,7 +115,7 @@ class Saver:
         last = slot.value if slot else None
         if last is not None and last.sequence >= save.sequence:
             return last, ""
-        digest = await digest_of(tree, save.content)
+        digest = await digest_of(tree, self._content)
         damage = last.damage if last else None
         session = Session(save.sequence, digest, "saved", tree.now(), damage=damage)
         old = await read_content(tree, file)
@@ -126,7 +138,7 @@ class Saver:
             last.saved_at, last.stretch_began, now
         )
         began = last.stretch_began if last and is_same_stretch else now
-        losses = await self._losses(old)
+        losses = await self._accepted_losses(file, old)
         session = replace(session, stretch_began=began, is_unchecked=losses is None)
         if losses:
             session = replace(session, damage=Damage(file.etag, tuple(losses)))
@@ -144,21 +156,25 @@ class Saver:
         )
         return session, written.etag
 
-    async def _losses(self, old: bytes) -> list[str] | None:
-        """Return what the save has lost of `old`, or None if that cannot be checked. Raises CannotOpen."""
-        try:
-            losses = await self._word_files.compare(self._client, old, self._save.content)
-        except _CHECK_FAILURES:
-            return None
-        if any(each.kind == "unchecked" for each in losses):
-            return None
-        return [translate(each.sentence) for each in losses]
+    async def _accepted_losses(self, file: Entry, old: bytes) -> list[str] | None:
+        """Return what the save has lost of `old`, or None if that cannot be checked. Raises WouldLose."""
+        save = self._save
+        losses = await self._word_files.compare(
+            self._client, old, save.content, save.deleted_letters
+        )
+        is_unchecked = any(each.kind == "unchecked" for each in losses)
+        # A file that is too large for the check needs one confirmation, and not one for each save.
+        subject = file.id if is_unchecked else file.etag
+        named = subject, sorted((each.kind, each.number) for each in losses)
+        loss_id = hashlib.sha256(repr(named).encode()).hexdigest()[:32]
+        if losses and save.accepted_loss != loss_id:
+            raise WouldLose(losses, loss_id)
+        return None if is_unchecked else [translate(each.sentence) for each in losses]
 
     async def _store_conflict(
         self, file: Entry, slot: Slot[Session] | None, session: Session
     ) -> Session:
         """Store the save as a conflict copy, or as a version if the visitor may not create files."""
-        await self._losses(b"")  # This only checks that the save is a valid Word file.
         if not self._may_create_files():
             session = replace(session, outcome="version")
             await self._add_version(file, self._record(slot, session))
@@ -201,10 +217,10 @@ class Saver:
         options["is_typed"] = True
         options["has_checked_locks"] = True
         start = partial(uploads.start, folder_id, name, upload_id=upload_id, store=store, **options)
-        return await upload_whole(start, self._save.content)
+        return await upload_whole(start, self._content)
 
     async def _add_version(self, file: Entry, operations: Sequence[SubOperation]) -> None:
-        tree, content = self._tree, self._save.content
+        tree, content = self._tree, self._content
         space = Space(tree)
         if not (await space.room_for(len(content))).can_store(len(content)):
             raise await space.refusal()

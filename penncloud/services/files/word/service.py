@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import KeyedLock
+from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.locks import Lock, Tab
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.text_formats import NotEditable
@@ -40,6 +41,7 @@ from penncloud.services.files.word.notifications import notify_owners
 from penncloud.services.files.word.rows import Session
 from penncloud.services.files.word.saving import Save, Saver, digest_of, find_copy
 from penncloud.services.identity.group_changes import AccessStamp
+from penncloud.services.previews.renderer import RenderingFailed
 from penncloud.services.word.findings import Inspection
 from penncloud.services.word.word_files import WordFiles, check_size, is_word_file
 from penncloud.store.table import Conflict, Unavailable
@@ -153,9 +155,15 @@ class WordDocuments:
     async def save(self, document: Document[Read], save: Save, client: str) -> Receipt:
         """Store what a tab has typed, see `saving`. Repeating a save is harmless.
 
-        Raises CannotOpen for an invalid package, QuotaExceeded, and the errors of a virus scan.
+        Raises CannotOpen for an invalid package, WouldLose, QuotaExceeded, and the errors of a virus scan.
         """
-        check_size(len(save.content))
+        try:
+            return await self._save(document.require(Edit), save, client)
+        except (RenderingFailed, QueueFull) as error:
+            raise Unavailable("the save cannot be checked now") from error
+
+    async def _save(self, document: Document[Edit], save: Save, client: str) -> Receipt:
+        content = await self.word_files.clean(client, save.content)
         key = _digest((document.id, save.session_id))
         for _ in range(_MAX_ATTEMPTS):
             editable = await self._open_again(document)
@@ -169,6 +177,7 @@ class WordDocuments:
                     client=client,
                     confirm=partial(self._open_again, editable),
                     save=save,
+                    content=content,
                     key=key,
                 )
                 is_locked = lock is not None and lock.token != token_of(save.tab_id)

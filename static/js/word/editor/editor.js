@@ -3,6 +3,7 @@
 import { createDocxEditor, initializeHarfBuzz, packagedFonts } from "../../../vendor/word/dist/libraries.mjs";
 import { region, tr } from "../../core/i18n.js";
 import { partOf, updateLayout } from "./context.js";
+import { Deletions } from "./deletions.js";
 import { FindBar } from "./find.js";
 import { connectKeys } from "./keys.js";
 import { connectLinks } from "./links.js";
@@ -18,6 +19,7 @@ import { connectZoom, FIT } from "./zoom.js";
  *
  * @typedef {object} WordEditor
  * @property {(isUrgent?: boolean) => Promise<Uint8Array>} save returns the whole file
+ * @property {() => number} deletedLetters returns how many letters and digits all edits so far have deleted
  * @property {(bytes: Uint8Array) => Promise<void>} load shows another state of the file, with the same scroll position and caret
  * @property {(isReadOnly: boolean) => void} setReadOnly
  * @property {(text: string) => boolean} showPassage selects the first occurrence of a text, and returns whether there is one
@@ -115,6 +117,7 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
     throw error;
   }
   engine.on("change", (/** @type {{ source?: string }} */ { source }) => source || onChange());
+  const deletions = new Deletions(engine);
 
   describeKeys(element);
   const lifetime = new AbortController();
@@ -137,11 +140,13 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
 
   return {
     save: (isUrgent = false) => serialize(engine, isUrgent),
+    deletedLetters: () => deletions.count,
     async load(newBytes) {
       const { scrollLeft, scrollTop } = element;
       const page = engine.getCurrentPage("viewport");
       const caret = engine.getSelectionRange()?.head;
       await open(engine, newBytes);
+      deletions.readAll();
       if (scrollTop) {
         updateLayout(engine);
       }
