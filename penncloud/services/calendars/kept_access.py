@@ -98,7 +98,7 @@ class KeptAccess:
         position = link_position(calendar.owner, calendar.properties[LINK])
         if not await LINK_ROW.open(table).read(LINKS[position]):
             return LINK_REVOKED
-        if not await is_active(table, calendar):
+        if not await is_active(table, calendar, self._common.environment.now()):
             return tr("The person who created it no longer manages the calendar.")
         return ""
 

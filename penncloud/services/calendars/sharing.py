@@ -248,7 +248,7 @@ class CalendarSharing:
             properties |= {LINK: secret, LINK_RIGHT: right}
             if group := await find_group(table, view.owner):
                 maker, own = maker_of(old), await link_maker(table, view.user, environment.now())
-                if maker is None or await is_orphaned(table, group, maker):
+                if maker is None or await is_orphaned(table, group, maker, environment.now()):
                     maker = Maker(*own, secret)
                 elif right != old.properties.get(LINK_RIGHT):
                     opened_by = own if right == "read" else None
@@ -266,7 +266,9 @@ class CalendarSharing:
         collections = self._calendars.collections
         for each in await collections.all(owner) if is_valid_name(owner) and secret else ():
             is_linked = hmac.compare_digest(each.properties.get(LINK, "").encode(), secret.encode())
-            if is_linked and await is_active(self._common.table, each):
+            if is_linked and await is_active(
+                self._common.table, each, self._common.environment.now()
+            ):
                 shows_all = each.properties.get(LINK_RIGHT) == "read"
                 is_of_group = not await self._common.accounts.exists(owner)
                 if is_withheld(each, is_of_group=is_of_group):
@@ -284,7 +286,10 @@ class CalendarSharing:
         no longer manages the calendar. See `is_active` and `is_orphaned`.
         """
         calendar = view.collection
-        return LINK in calendar.properties and not await is_active(self._common.table, calendar)
+        now = self._common.environment.now()
+        return LINK in calendar.properties and not await is_active(
+            self._common.table, calendar, now
+        )
 
     async def link_makers(self, view: CalendarView[BusyTimes]) -> list[str]:
         """Return the managers on whom the link of a group's calendar depends, see `is_orphaned`."""
@@ -332,25 +337,27 @@ def maker_of(calendar: Collection) -> Maker | None:
     return maker if maker and maker.secret == calendar.properties.get(LINK) else None
 
 
-async def is_active(table: Table, calendar: Collection) -> bool:
+async def is_active(table: Table, calendar: Collection, now: float) -> bool:
     """Return whether the link of a calendar works. Raises Unavailable."""
     if account := await find_account(table, calendar.owner):
-        return not account.disabled
+        return not account.is_suspended(now)
     group = await find_group(table, calendar.owner)
     if group is None or not group.has_calendar:
         return False
-    return not await is_orphaned(table, group, maker_of(calendar))
+    return not await is_orphaned(table, group, maker_of(calendar), now)
 
 
-async def is_orphaned(table: Table, group: Group, maker: Maker | None) -> bool:
+async def is_orphaned(table: Table, group: Group, maker: Maker | None, now: float) -> bool:
     """Return whether somebody who has made or opened a link no longer manages the calendar."""
     if maker is None:
         managers = await gather(find_account(table, each) for each in group.editing_managers)
-        return bool(group.former_managers) or any(x is None or x.disabled for x in managers)
+        return bool(group.former_managers) or any(
+            x is None or x.is_suspended(now) for x in managers
+        )
     for identity, time_s in filter(None, [(maker.name, maker.made), maker.opened_by]):
         name = name_of(identity)
         if identity != group.identity and (
-            name not in group.managers or await has_lost_right(table, group, identity, time_s)
+            name not in group.managers or await has_lost_right(table, group, identity, time_s, now)
         ):
             return True
     return False

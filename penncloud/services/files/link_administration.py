@@ -98,7 +98,7 @@ class FileLinks(LinkSource):
         account = await find_account(table, owner)
         if account is None:
             links = await gather(with_limits(table, each) for each in links)
-        suspended = await gather(is_suspended(table, owner, account, each) for each in links)
+        suspended = await gather(is_suspended(table, owner, account, each, now) for each in links)
         creators = await self._common.people.identify(each.creator for each in links)
         return [
             LinkInfo(

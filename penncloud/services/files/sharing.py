@@ -461,7 +461,9 @@ class Sharing:
         team, link = given.origin.team, given.access
         if team is None or not isinstance(link, Link):
             return False
-        return await is_orphaned(self._common.table, team.group, link)
+        return await is_orphaned(
+            self._common.table, team.group, link, self._common.environment.now()
+        )
 
     async def _check_recipient(
         self, user: str, origin: Origin, entry: Entry, name: str

@@ -244,7 +244,7 @@ class Forms:
         if owner is None:
             return None
         if isinstance(owner, Account):
-            if owner.disabled and not form.audience:
+            if owner.is_suspended(self._common.environment.now()) and not form.audience:
                 return None
             right = Right.EDIT if user == form.owner else Right.NONE
         elif owner.is_leaving:
@@ -474,7 +474,8 @@ class Forms:
         """Return a stamp that changes when somebody may have lost the right to see a form's totals."""
         account = await find_account(self._table, form.owner)
         groups = () if account else (await read_group_state(self._table, form.owner),)
-        stamp = AccessStamp(f"{form.owner} {form.revision} {account and account.disabled}", groups)
+        is_suspended = account and account.is_suspended(self._common.environment.now())
+        stamp = AccessStamp(f"{form.owner} {form.revision} {is_suspended}", groups)
         return stamp + await self._audiences.stamp(form.audience) if form.audience else stamp
 
     def watched_rows(self, form_id: str) -> Sequence[bytes]:

@@ -274,6 +274,10 @@ class Account(Stored, frozen=True, omit_defaults=True):
             valid_until(ends)
         return 0 < ends <= now
 
+    def is_suspended(self, now: float) -> bool:
+        """Return whether the account is disabled or has lapsed, which pauses whatever acts for it."""
+        return self.disabled or self.has_lapsed(now)
+
     @property
     def if_unchanged(self) -> IfVersion:
         """Return the mutation condition that the account has not changed since it was read."""

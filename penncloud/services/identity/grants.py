@@ -106,7 +106,9 @@ async def link_maker(table: Table, name: str, now: float) -> tuple[Identity, flo
     return await find_identity(table, name), now
 
 
-async def has_lost_right(table: Table, group: Group | None, maker: Identity, made_s: float) -> bool:
+async def has_lost_right(
+    table: Table, group: Group | None, maker: Identity, made_s: float, now: float
+) -> bool:
     """Return whether the member who created a group's link can no longer edit the group's items.
 
     The link's creation time is given in Unix seconds.
@@ -114,7 +116,7 @@ async def has_lost_right(table: Table, group: Group | None, maker: Identity, mad
     if member_right(group, name_of(maker)) < Right.EDIT:
         return True
     account = await find_account(table, name_of(maker))
-    return account is None or account.disabled or not account.is_meant_by(maker, made_s)
+    return account is None or account.is_suspended(now) or not account.is_meant_by(maker, made_s)
 
 
 class Terms(Stored, frozen=True, omit_defaults=True):
@@ -250,7 +252,7 @@ class Grants:
     ) -> Right:
         """Return a user's access level for an item. The user's own items need no read.
 
-        Members have `member_right` to what a group owns. Grants do not apply while their owner is disabled,
+        Members have `member_right` to what a group owns. Grants do not apply while their owner is suspended,
         or is a group that has the feature switched off. `needs_maker`: a grant to the user that names no
         maker counts as made by the user.
         """
@@ -270,7 +272,9 @@ class Grants:
             find_account(self._table, owner),
         )
         if account is not None:
-            return Access() if account.disabled else Access(grants=grants)
+            return (
+                Access() if account.is_suspended(self._environment.now()) else Access(grants=grants)
+            )
         group = await find_group(self._table, owner)
         if self._is_switched_off(feature, group):
             return Access()
@@ -309,7 +313,7 @@ class Grants:
             )
             if account is None:
                 without_account.add(owner)
-            elif account.disabled:
+            elif account.is_suspended(self._environment.now()):
                 return []
             return [
                 _limited(_grant(owner, key, stored), loaded[_LIMITS[key[0]]].value)
@@ -622,7 +626,7 @@ class Grants:
         grants = [each for each in grants if not each.terms.has_expired(self._environment.now())]
         names = [each.grantee for each in grants if each.is_group and not each.audience]
         groups = await read_group_states(self._table, names if account else [*names, owner])
-        state = grants, account is not None and account.disabled
+        state = grants, account is not None and account.is_suspended(self._environment.now())
         stamp = AccessStamp(hashlib.sha256(msgspec.json.encode(state)).hexdigest(), groups)
         for grant in grants:
             if grant.audience:

@@ -220,7 +220,9 @@ class ShareDialog(FilePages):
         group, now = origin.team.group if origin.team else None, self._context.environment.now()
         states = [
             each.state(
-                now, exists=True, is_suspended=await is_orphaned(self._cloud.table, group, each)
+                now,
+                exists=True,
+                is_suspended=await is_orphaned(self._cloud.table, group, each, now),
             )
             for each in links
         ]

@@ -204,7 +204,8 @@ class BookingPages:
     ) -> CalendarView[Manage] | None:
         """Open a calendar for what visitors do in the host's name, if the host still has the right."""
         account = await find_account(self._common.table, name_of(host))
-        if account is None or account.disabled or account.identity != host:
+        now = self._common.environment.now()
+        if account is None or account.is_suspended(now) or account.identity != host:
             return None
         if not self._common.parts.is_on(FEATURE):
             return None

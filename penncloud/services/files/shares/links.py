@@ -193,7 +193,7 @@ async def open_link(storage: Storage, token: str) -> OpenLink[Read]:
     if (
         link is None
         or link.has_expired(tree.now())
-        or await is_suspended(table, tree.user, account, link)
+        or await is_suspended(table, tree.user, account, link, tree.now())
     ):
         raise NoSuchLink
     try:
@@ -221,23 +221,27 @@ async def with_limits(table: Table, link: Link) -> Link:
         return link
 
 
-async def is_suspended(table: Table, owner: str, account: Account | None, link: Link) -> bool:
+async def is_suspended(
+    table: Table, owner: str, account: Account | None, link: Link, now: float
+) -> bool:
     """Return whether a public link is blocked because of the state of the user or group that owns it.
 
-    The user is disabled, or the group has no folder, or the link `is_orphaned`.
+    The user is disabled or has lapsed, or the group has no folder, or the link `is_orphaned`.
     """
     if account is not None:
-        return account.disabled
+        return account.is_suspended(now)
     group = await find_group(table, owner)
-    return group is not None and (not group.has_folder or await is_orphaned(table, group, link))
+    return group is not None and (
+        not group.has_folder or await is_orphaned(table, group, link, now)
+    )
 
 
-async def is_orphaned(table: Table, group: Group | None, link: Link) -> bool:
+async def is_orphaned(table: Table, group: Group | None, link: Link, now: float) -> bool:
     """Return whether a group's public link was created or widened by a member who can no longer edit."""
     if group is None:
         return bool(link.creator)
     makers = [(link.creator, link.created), *link.opened_by]
-    return any(await gather(has_lost_right(table, group, *each) for each in makers if each[0]))
+    return any(await gather(has_lost_right(table, group, *each, now) for each in makers if each[0]))
 
 
 def last_day_of(expires: float | None) -> date | None:

@@ -326,7 +326,9 @@ class Shares(Generic[Checked]):
         group = await find_group(self._table, self._owner)
         for stored in links:
             link = await with_limits(self._table, stored)
-            if link.entry_id in copied and not await is_orphaned(self._table, group, link):
+            if link.entry_id in copied and not await is_orphaned(
+                self._table, group, link, self._environment.now()
+            ):
                 moved = msgspec.structs.replace(
                     link, entry_id=copied[link.entry_id], creator=UNKNOWN, opened_by=()
                 )

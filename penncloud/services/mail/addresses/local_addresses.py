@@ -323,15 +323,15 @@ class LocalAddresses:
         account = await self._accounts.get(user)
         return account is not None and not account.disabled
 
-    async def is_disabled(self, owner: str) -> bool:
-        """Return whether the owner of a mailbox is a disabled user. Raises Unavailable."""
+    async def is_suspended(self, owner: str) -> bool:
+        """Return whether the owner of a mailbox is a disabled or lapsed user. Raises Unavailable."""
         account = await self._accounts.get(owner)
-        return account is not None and account.disabled
+        return account is not None and account.is_suspended(self._common.environment.now())
 
     async def can_forward(self, user: str) -> bool:
-        """Return whether a user's mail may be forwarded: the account is enabled and not being revoked."""
+        """Return whether a user's mail may be forwarded: the account is not suspended or being revoked."""
         account = await find_unrevoked(self._common.table, user)
-        return account is not None and not account.disabled
+        return account is not None and not account.is_suspended(self._common.environment.now())
 
     async def can_send_from(self, user: str, address: Address) -> bool:
         """Return whether a user can use this address as the sender. Raises Unavailable."""

@@ -70,7 +70,7 @@ class VacationReplies:
         named: Sequence[Address],
     ) -> None:
         addresses, summary = self._local_delivery.addresses, received.summary
-        if await addresses.is_disabled(owner):
+        if await addresses.is_suspended(owner):
             return
         reached = comparable(received.recipient(owner, addresses.domain))
         preferred = sorted(
