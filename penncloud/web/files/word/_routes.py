@@ -18,7 +18,7 @@ from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import VISITOR, FilesError, NoSuchEntry, ReadOnly
 from penncloud.services.files.word.locking import token_of
-from penncloud.services.files.word.saving import Save
+from penncloud.services.files.word.saving import Save, WouldLose
 from penncloud.services.files.word.service import LockAction, Receipt
 from penncloud.services.previews.renderer import RenderingFailed
 from penncloud.services.word.protocol import MAX_FILE_BYTES
@@ -129,6 +129,7 @@ class WordRoutes(Pages):
         document = (await self._open(request, document_id)).require(Edit)
         tab_id, session_id, base = (_id(request, each) for each in ("tab", "session", "base"))
         sequence = request.query.integer("sequence", 1, 1, 2**53)
+        deleted = request.query.integer("deleted", -1, 0, 2**53)
         client = _client(request)
         # The route is streamed so that the right is checked first, but it holds the whole body.
         if request.body.length is None or request.body.length > FORM_BYTES:
@@ -136,8 +137,19 @@ class WordRoutes(Pages):
         try:
             await request.load()
             await confirm_login(self._cloud, request)
-            save = Save(tab_id, session_id, sequence, base, request.data)
+            save = Save(
+                tab_id=tab_id,
+                session_id=session_id,
+                sequence=sequence,
+                base=base,
+                content=request.data,
+                deleted_letters=None if deleted < 0 else deleted,
+                accepted_loss=request.query.text("accepted_loss", ""),
+            )
             receipt = await self._word.save(document, save, client)
+        except WouldLose as error:
+            request.setResponseCode(409)
+            return json_response(request, {"error": str(error), "loss_id": error.loss_id})
         finally:
             self._bodies.release(client, request.body)
         return json_response(request, _describe_receipt(document, receipt))
