@@ -234,6 +234,7 @@ class WordEditorTests(DocumentJourney):
     @second_tier
     def test_a_phone_shows_the_first_line_and_no_hint_about_a_double_click(self):
         ann = self.new_user("wordtouch")
+        ann.page.set_viewport_size({"width": 390, "height": 700})
         session = ann.context.new_cdp_session(ann.page)
         session.send("Emulation.setTouchEmulationEnabled", {"enabled": True})
         self.call(ann, "PUT", PATH, word_file(*(paragraph(f"Line{x}.") for x in range(100))))
@@ -297,6 +298,7 @@ class WordEditorTests(DocumentJourney):
     def test_the_text_fills_the_width_of_a_phone(self):
         ann = self.new_user("wordphone")
         page = self.open_file(ann, word_file(paragraph("word " * 60)))
+        page.set_viewport_size({"width": 390, "height": 700})
 
         fills = """() => {
           const { left, right } = document.querySelector(".docx-page-content").getBoundingClientRect();
