@@ -3,7 +3,7 @@
 Each folder imports only those before it:
 
 - `tree`: how one owner's files are stored, and `Tree`, whose type tells the right to them
-- `history`: versions, the trash, the latest uploads
+- `history`: versions, the trash, the latest uploads, and who may see a file's `past`
 - `contents`: pictures, words and charsets of files
 - `writing`: uploads, moves, copies, and the quota
 - `search`, `shares`: the indexes of names and words; shares and links as they are stored
@@ -15,5 +15,6 @@ Each folder imports only those before it:
 The modules beside them work on the whole: `sharing` with its `notifications`, `link_visits`,
 `administration` and `link_administration`, the searches `finding` and `word_search`, `public_forms` for
 scripts, `watches` for sync clients, and the declaration in `feature`.
-`access_requests` asks for a share, and `audience_documents` creates the documents of channels and events.
+`waiting_edits` saves documents before they are shared, `access_requests` asks for a share,
+and `audience_documents` creates the documents of channels and events.
 """

@@ -48,6 +48,7 @@ from penncloud.services.files.tree.entries import (
     stored_id,
 )
 from penncloud.services.files.tree.lookups import Locator
+from penncloud.services.files.waiting_edits import WaitingEdits
 from penncloud.services.formats.times import day_message
 from penncloud.services.identity.audiences import AUDIENCE
 from penncloud.services.identity.grants import NO_TERMS, Terms, link_maker
@@ -337,7 +338,10 @@ class Sharing:
                 expires = await self._end_of(user, last_day, zone, allows_past=allows_past)
             return options.change_terms(msgspec.structs.replace(terms, expires=expires))
 
-        changed = [await change(old.get(await stored_name(guests, x), NO_TERMS)) for x in members]
+        before = [old.get(await stored_name(guests, each)) for each in members]
+        changed = [await change(each or NO_TERMS) for each in before]
+        if any(each is None or each.has_expired(now) for each in before):
+            await self._save_waiting_edits(origin, stored)
         names = await invite_addresses(guests, SYSTEM if is_command else user, members, CannotShare)
         terms = dict(zip(names, changed, strict=True))
         told = {user}
@@ -386,6 +390,8 @@ class Sharing:
         """
         origin, stored = await self.origin(user, entry)
         chosen = options.change_link(Link(stored.id, 0.0))
+        if not can_upload:
+            await self._save_waiting_edits(origin, stored)
         link = await origin.shares.create_link(
             stored,
             expires=await self._end_of(user, last_day, zone, allows_past=allows_past),
@@ -444,6 +450,10 @@ class Sharing:
     async def delete_link(self, user: str, token: str) -> None:
         """Delete a link. Raises NoSuchLink."""
         await (await self.find_link(user, token)).origin.shares.delete_link(token)
+
+    async def _save_waiting_edits(self, origin: Origin, entry: Entry) -> None:
+        tree = self._files.trees.direct.tree(origin.owner)
+        await self._common.offered(WaitingEdits).save(tree, entry)
 
     def _own(self, user: str) -> Origin:
         return Origin(user, self._files.shares(user))

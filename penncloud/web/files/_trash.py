@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
-from penncloud.services.files.history.trash import TrashedEntry, TrashPage
+from penncloud.services.files.history.trash import Trash, TrashedEntry, TrashPage
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.sorting import is_shown
 from penncloud.services.files.home.teams import Team
@@ -26,6 +26,7 @@ from penncloud.web.files._entries import (
 )
 
 _PAGE_ENTRIES: Final = 100
+_LATEST: Final = 2**63 - 1
 
 
 class TrashActions(FilePages):
@@ -35,6 +36,7 @@ class TrashActions(FilePages):
         home = self._home(request)
         cursor = request.query.text("from", "")
         team = await self._team(request)
+        version = await Trash(team.place.tree if team else home.own).version()
         listing = await _shown_page(team or home, cursor or None)
         teams, own = await both(home.teams.all(), home.own.author())
         return self._context.page(
@@ -57,6 +59,7 @@ class TrashActions(FilePages):
             authors=await self._cloud.people.identify(each.actor for each in listing.entries),
             teams=teams,
             team=team,
+            version=version,
             cursor=listing.cursor or "",
             is_first_page=not cursor,
             warning=await requested_warning(request, self._home(request)),
@@ -105,8 +108,10 @@ class TrashActions(FilePages):
         return see_other(request, _url(request, deleted=len(arguments.ids)))
 
     async def empty(self, request: WebRequest) -> bytes:
+        """Delete what was in the trash when the page was loaded. Others can have added to it since."""
         team = await self._team(request)
-        await (team.empty_trash() if team else self._home(request).trash.empty())
+        trash = Trash(team.tree_to_purge()) if team else self._home(request).trash
+        await trash.empty(request.form().integer("trash_version", _LATEST, 0, _LATEST))
         return see_other(request, _url(request))
 
     async def _team(self, request: WebRequest) -> Team | None:

@@ -125,7 +125,11 @@ async def _finish(files: SyncedFiles, upload_id: str) -> bytes | None:
             parts = await uploads.parts(upload)
             if not _is_complete(parts, upload.size if size is None else size):
                 raise WebError(400, "Some chunks are missing.")
-            await _check_checksum(files, checksum, parts)
+            if sum(part.blob.size for part in parts) <= _MAX_CHECKED_BYTES:
+                await _check_checksum(files, checksum, parts)
+            else:
+                # Clients would take it for the checksum of what has arrived.
+                options["checksum"] = ""
             return await uploads.finish(upload_id, folder_id, name, **options)
         except AlreadyStored as error:
             return error.entry
@@ -139,7 +143,7 @@ async def _finish(files: SyncedFiles, upload_id: str) -> bytes | None:
 
 async def _check_checksum(files: SyncedFiles, checksum: Checksum, parts: Sequence[Part]) -> None:
     """Raise WebError if the chunks don't match the checksum that the client sent."""
-    if not checksum.text or sum(part.blob.size for part in parts) > _MAX_CHECKED_BYTES:
+    if not checksum.text:
         return
     for part in parts:
         async with aclosing(files.home.read(_as_file(part))) as pieces:

@@ -59,9 +59,8 @@ def _add_folder(world, thing):
     if thing is not READABLE:
         # The recipient of a share can restore only their own deletions.
         world.make(thing, "PUT /dav/$path/undone x")
-        world.send(GUEST, "POST /file/delete folder=$folder&item=:undone", thing)
-        newest = world.make(thing, "GET /file/trash").find(r'name="id" value="([^"]+)"')
-        world.define(thing, GUEST, trashed=world.fill(f"$root:{newest}", thing, GUEST))
+        deleted = world.send(GUEST, "POST /file/delete folder=$folder&item=:undone", thing)
+        world.define(thing, GUEST, trashed=deleted.json["trash_ids"][0])
     world.define(
         thing, version=world.make(thing, f"GET /file/details?{FILE}").find(r"number=(\d+)")
     )

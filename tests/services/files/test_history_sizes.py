@@ -9,6 +9,7 @@ from penncloud.services.files.tree.entries import ROOT, FilesError, Item
 from penncloud.services.identity.quotas import QuotaExceeded
 from tests.harness.clouds import cloud_on
 from tests.harness.costs import count_reads
+from tests.harness.jobs import count_jumps_as_time
 from tests.services.files.case import ROW, FilesCase
 
 
@@ -21,7 +22,9 @@ class HistorySizeTests(FilesCase):
         self.other, self.count = self.at_new_server(), 0
 
     def at_new_server(self):
-        return cloud_on(self.world.table, self.world.environment).files.home("ann")
+        cloud = cloud_on(self.world.table, self.world.environment)
+        count_jumps_as_time(cloud.jobs, self.world.table, self.world.environment)
+        return cloud.files.home("ann")
 
     def add(self):
         """Add a version and a deleted file with ten bytes each."""

@@ -2,6 +2,8 @@
 
 from msgspec.structs import replace
 
+from penncloud.services.base.jobs.queue import Jobs
+from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.tree.cells import VERSIONS
 from penncloud.services.files.tree.entries import ROOT, Item, NoSuchEntry
 from penncloud.services.identity.grants import Terms
@@ -106,6 +108,31 @@ class PastTests(PastCase):
         self.assertEqual(self.past("ann", "photos/pay"), [])
         self.assertEqual(self.past("bob", "photos/pay"), ["salaries"])
 
+    def test_heir_gets_the_past_of_the_owner_and_recipients_get_none(self):
+        self.save("ann", "photos/pay", "own")
+        self.share(self.photos, can_edit=True)
+        self.save("ann", "photos/pay", "later")
+        self.save("bob", "private", "salaries", "clean")
+        self.move("bob", "private", "photos/private")
+        deletions = self.world.cloud.deletions
+        self.run_now(deletions.start("ann", heir="carl", actor="admin"))
+        self.run_now(deletions.complete("ann"))
+        self.assertEqual(self.past("carl", "ann/photos/pay"), ["own"])
+        self.assertEqual(
+            self.past("carl", "ann/photos/private") + self.past("bob", "photos/pay"), []
+        )
+
+    def test_export_has_no_hidden_version(self):
+        self.share(self.photos, can_edit=True)
+        self.save("bob", "pay", "salaries", "clean")
+        self.move("bob", "pay", "photos/pay")
+
+        async def paths():
+            feature = self.world.cloud.feature(FilesFeature)
+            return [each.path async for each in feature.export("ann")]
+
+        self.assertEqual([x for x in self.run_now(paths()) if x.startswith("versions/")], [])
+
     def test_team_sees_its_own_past_whenever_a_member_joined(self):
         groups = self.world.cloud.groups
         self.run_now(groups.create("lab", members=["ann"]))
@@ -176,6 +203,16 @@ class LastContentTests(PastCase):
         self.run_now(self.bob.restore_version(Item(ROOT, "plan"), final.number))
         self.save("bob", "plan", "stale again", "stale still", "stale forever")
         self.assertIn("final", self.past("ann", "plan"))
+
+    def test_correcting_a_clock_that_was_a_year_behind_thins_nothing(self):
+        jobs = self.world.cloud.jobs
+        jobs.retention = Jobs(self.world.table, self.world.environment).retention
+        for text in "123":
+            self.world.time += 60
+            self.save("ann", "plan", text)
+        self.world.time += 365 * 86_400
+        self.save("ann", "plan", "4")
+        self.assertEqual(self.past("ann", "plan"), ["start", "1", "2", "3"])
 
     def test_endless_turns_keep_a_bounded_number(self):
         for turn in range(80):

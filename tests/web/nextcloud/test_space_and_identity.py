@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from base64 import b64encode
 
+from penncloud.web.nextcloud import _uploads
 from tests.web.nextcloud.client import FILES, ClientCase
 
 _UPLOAD = "/remote.php/dav/uploads/ann/up"
@@ -99,6 +100,17 @@ class SpaceTests(QuotaCase):
             await self.check(
                 status, "MOVE", f"{_UPLOAD}/.file", destination=f"{FILES}/f", oc_checksum=checksum
             )
+
+    async def test_checksum_that_is_not_verified_is_not_stored(self) -> None:
+        self.patch(_uploads, "_MAX_CHECKED_BYTES", 2)
+        await self.check(201, "MKCOL", _UPLOAD)
+        await self.check(201, "PUT", f"{_UPLOAD}/1", b"abc")
+        checksum = f"SHA256:{hashlib.sha256(b'abd').hexdigest()}"
+        await self.check(
+            201, "MOVE", f"{_UPLOAD}/.file", destination=f"{FILES}/f", oc_checksum=checksum
+        )
+        file = await self.frontend.context.cloud.files.home("ann").lookup(["f"])
+        self.assertEqual(file.checksum, "")
 
 
 class DeletedFolderTests(ClientCase):

@@ -11,7 +11,6 @@ past of the group, however late they joined.
 from __future__ import annotations
 
 import math
-import sys
 from collections import defaultdict
 from collections.abc import Sequence
 
@@ -98,7 +97,9 @@ async def _passed_on_folders(
     for folder_id in sorted({each for moment in moments for each in moment.ids[:-1]}):
         if moved := await find_moved(tree.table, folder_id):
             owner, new_id = moved
-            found[folder_id] = owner, Moment((new_id,), sys.maxsize)
+            grants = await tree.storage.grants.given(FILES, owner, new_id)
+            since = max((each.since for each in grants if each.audience), default=0)
+            found[folder_id] = owner, Moment((new_id,), since + 1)
     return found
 
 

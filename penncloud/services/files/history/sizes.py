@@ -91,7 +91,8 @@ async def _may_be_deletable(tree: Tree[Read]) -> int:
 async def _deletable(tree: Tree[Read], row: ReadOnlyRow) -> list[tuple[str, FileVersion]]:
     """Return the versions that may make room, oldest first."""
     cells = await row.take(VERSIONS, _MAX_COMPARED)
-    latest, recent_from = {}, tree.now() - GUARDED_S
+    timeline = await tree.storage.common.jobs.retention.timeline()
+    latest, recent_from = {}, timeline.cutoff(GUARDED_S)
     async for cell in paced(tree.environment, cells):
         if cell.value.replaced > recent_from:
             latest[cell.key[0], cell.value.author] = cell.key

@@ -10,6 +10,7 @@ or by the next cleanup.
 from __future__ import annotations
 
 import contextlib
+import math
 import re
 from collections.abc import AsyncIterator, Iterable, Sequence
 from itertools import pairwise
@@ -25,6 +26,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import (
     MARK,
     UNKNOWN,
+    USED,
     Identity,
     Record,
     json_of,
@@ -292,9 +294,13 @@ class Trash(Generic[Checked]):
             found = await self._tree.row.get_many(some)
             await self._delete(list(filter(None, found)))
 
-    async def empty(self: Trash[Manage]) -> None:
-        """Permanently delete everything that is in the trash now."""
-        await self._delete_until(self._tree.now())
+    async def version(self) -> int:
+        """Return a number for `empty` that stands for what is in the trash now."""
+        return (await self._tree.row.read(USED)).version
+
+    async def empty(self: Trash[Manage], version: float = math.inf) -> None:
+        """Permanently delete everything that is in the trash now, or that was there at a `version`."""
+        await self._delete_until(self._tree.now(), version)
 
     async def delete_expired(self: Trash[Manage]) -> float | None:
         """Permanently delete entries older than `KEPT_S`. Return the Unix time when the next one expires."""
@@ -366,11 +372,12 @@ class Trash(Generic[Checked]):
         except NameTaken:
             return numbered_name(name, int.from_bytes(self._tree.environment.entropy(4), "big"))
 
-    async def _delete_until(self: Trash[Manage], time: float) -> None:
+    async def _delete_until(self: Trash[Manage], time: float, version: float = math.inf) -> None:
         """Permanently delete entries that were deleted at this time or before."""
         span = TRASHED.before(f"{int(time) + 1:011}/")
         while page := await self._tree.row.page(span, _DELETED_AT_ONCE):
-            await self._delete(page.values())
+            if chosen := [each for each in page.values() if each.version <= version]:
+                await self._delete(chosen)
             span = span.after(page[-1])
 
     async def _delete(self: Trash[Manage], trashed: Sequence[TrashedEntry]) -> None:

@@ -20,6 +20,7 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.jobs.retention import Timeline
 from penncloud.services.base.records import Identity
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.files.history.past import visible_versions
@@ -116,7 +117,11 @@ async def retire_content(
     now = tree.now()
     operations: list[SubOperation] = []
     versions = await tree.versions(replaced)
-    deleted = superfluous_versions(versions, replaced.author, now)[:_MAX_DELETED_VERSIONS]
+    deleted = []
+    # Most saves delete nothing, and so need not read whether the clock was wrong.
+    if superfluous_versions(versions, replaced.author, Timeline(now)):
+        timeline = await tree.storage.common.jobs.retention.timeline()
+        deleted = superfluous_versions(versions, replaced.author, timeline)[:_MAX_DELETED_VERSIONS]
     if displaced and displaced not in deleted:
         deleted.append(displaced)
     for version in deleted:
@@ -253,7 +258,7 @@ def take_version(file_id: str, version: FileVersion) -> list[SubOperation]:
 
 
 def superfluous_versions(
-    versions: Sequence[FileVersion], next_author: Identity, now: float
+    versions: Sequence[FileVersion], next_author: Identity, timeline: Timeline
 ) -> list[FileVersion]:
     """Return the versions of a file, given oldest first, that no longer need to be kept.
 
@@ -271,16 +276,16 @@ def superfluous_versions(
     ]
     typed = [each for each in versions if each.is_typed]
     guarded = *typed[-GUARDED_VERSIONS:], *overwritten[-GUARDED_VERSIONS:]
-    firsts = {_interval(each, now): each.number for each in reversed(versions)}
-    lasts = {(_interval(each, now), each.author): each.number for each in overwritten}
+    firsts = {_interval(each, timeline): each.number for each in reversed(versions)}
+    lasts = {(_interval(each, timeline), each.author): each.number for each in overwritten}
     kept = {*firsts.values(), *lasts.values()}
-    kept.update(each.number for each in guarded if now - each.replaced < GUARDED_S)
+    kept.update(each.number for each in guarded if timeline.age_s(each.replaced) < GUARDED_S)
     return [each for each in versions if each.number not in kept]
 
 
-def _interval(version: FileVersion, now: float) -> tuple[float, float]:
+def _interval(version: FileVersion, timeline: Timeline) -> tuple[float, float]:
     """Return the length in seconds and the number of the interval in which a version was replaced."""
-    age_s = now - version.replaced
+    age_s = timeline.age_s(version.replaced)
     interval_s = next(
         (interval_s for max_age_s, interval_s in _INTERVALS if age_s < max_age_s),
         _LONGEST_INTERVAL_S,

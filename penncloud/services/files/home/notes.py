@@ -55,6 +55,7 @@ class Notes:
     _environment: Environment
     _home: Home
     _user: str
+    _guards_versions: bool = False  # see `NewFile`
 
     async def locate(self, path: str) -> tuple[str, str]:
         """Return the id of the folder and the name for a path such as /Thesis/notes.md."""
@@ -118,7 +119,13 @@ class Notes:
             return SavedNote(entry, "saved")
         if is_unchanged:
             with suppress(FileLocked):
-                saved = await home.create_file(folder_id, name, content, replace=entry.version)
+                saved = await home.create_file(
+                    folder_id,
+                    name,
+                    content,
+                    replace=entry.version,
+                    guards_version=self._guards_versions,
+                )
                 return SavedNote(saved, "saved")
         user = tr("Guest") if is_guest(self._user) else self._user
         remark = trc("in the name of a file", "version of {user}", user=user)
@@ -170,7 +177,8 @@ class NoteAdministration:
 
     async def _notes(self, user: str) -> Notes:
         await get_account(self._trees.table, user)
-        return Notes(self._trees.environment, Home(self._trees, user), user)
+        # The user counts as the author, but has not seen what is replaced.
+        return Notes(self._trees.environment, Home(self._trees, user), user, guards_versions=True)
 
 
 def check_size(size_bytes: int) -> None:

@@ -90,9 +90,6 @@ class Team:
         trash = Trash(self.tree_to_purge())
         await trash.delete_forever([await trash.separate(each, names) for each in trash_ids])
 
-    async def empty_trash(self) -> None:
-        await Trash(self.tree_to_purge()).empty()
-
     def _seen(self, trashed: TrashedEntry) -> TrashedEntry:
         return msgspec.structs.replace(trashed, path=(self.name, *trashed.path[1:]))
 

@@ -23,6 +23,7 @@ from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
 from penncloud.services.files.documents.comments import exported_comments
 from penncloud.services.files.documents.unsaved import document_rows
+from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.history.trash import all_trashed
 from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.home.home import Home
@@ -108,7 +109,7 @@ async def _with_versions(
         yield ExportedFile(path, tree.read(entry), entry.modified, entry.size)
     if row and (comments := await exported_comments(row)):
         yield json_file(f"comments/{path}/comments.json", comments)
-    for number, version in enumerate(await tree.versions(entry), 1):
+    for number, version in enumerate(await visible_versions(tree, entry), 1):
         version_path = f"versions/{path}/{numbered_name(entry.name, number)}"
         yield ExportedFile(
             version_path, tree.read(version.of(entry)), version.modified, version.size

@@ -6,8 +6,10 @@ from msgspec.structs import replace
 
 from penncloud.services.files.documents.history.rows import INDEX
 from penncloud.services.files.documents.history.states import PAUSE_S
+from penncloud.services.files.shares.shares import CannotShare
 from penncloud.services.files.tree.entries import ROOT, Item
 from tests.web.files.documents.feature_cases import CommentCase, HistoryCase
+from tests.web.files.documents.sheet_case import SheetCase, setting
 
 SECRET = "salaries"
 
@@ -93,6 +95,56 @@ class HistoryTests(PastCase):
         target = self.do(self.home.lookup(["In"]))
         self.do(self.home.move([Item(self.folder.id, "a.md")], target.id)).single()
         self.check_hidden_from("eve")
+
+
+class WaitingEditTests(PastCase):
+    def share(self, entry):
+        return self.cloud.sharing.share("ann", entry, ["eve"], can_edit=False)
+
+    def test_edit_reaches_the_file_before_a_share_of_its_folder(self):
+        self.put(SECRET.encode())
+        self.editor("ann").type("clean", replacing=SECRET)
+        self.wait()
+        self.do(self.share(self.folder))
+        self.assertEqual(self.content(), b"clean")
+
+    def test_nothing_new_is_shared_while_an_edit_cannot_be_written(self):
+        self.put(SECRET.encode())
+        self.editor("ann").type("clean" * 100, replacing=SECRET)
+        self.do(self.cloud.accounts.set_quota("ann", 20))
+        self.wait()
+        sharing = self.cloud.sharing
+        link = sharing.create_link(
+            "ann", self.entry(), last_day=None, password="", can_upload=False
+        )
+        for request in (self.share(self.entry()), link):
+            self.assertRaises(CannotShare, self.do, request)
+        self.do(sharing.share("ann", self.folder, ["bob"], can_edit=False))
+
+
+class SheetTests(SheetCase):
+    def test_edit_reaches_the_file_before_a_share(self):
+        self.sheet().edit(setting(1, 1, "clean"))
+        self.wait()
+        self.do(self.cloud.sharing.share("ann", self.entry(), ["eve"], can_edit=False))
+        self.assertIn(b"clean", self.content())
+
+    def test_log_is_not_sent_to_an_editor_who_has_not_seen_its_start(self):
+        ann = self.sheet()
+        for value in (SECRET, "clean"):
+            ann.edit(setting(1, 1, value))
+            self.settle()
+        self.do(self.shares.share(self.entry(), "eve", can_edit=True))
+        self.assertEqual(self.sheet("eve", tip={"position": 0, "key": ""}).entries, [])
+        self.assertNotIn(SECRET, self.load("eve").body)
+
+    def test_last_values_of_an_author_stay_in_a_version(self):
+        for user, values in (("ann", ("draft", "final")), ("bob", ("stale", "stale again"))):
+            editor = self.sheet(user)
+            for value in values:
+                editor.edit(setting(1, 1, value))
+                self.settle()
+        self.assertIn(b"final", b"".join(self.versions()))
 
 
 class QuoteTests(PastCase):

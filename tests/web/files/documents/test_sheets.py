@@ -27,7 +27,9 @@ class EditingTests(SheetCase):
         self.run_jobs_after(60)
         self.assertEqual(self.entry().version, self.file.version)
 
-    def test_changes_and_selections_reach_another_frontend_and_saves_share_a_version(self):
+    def test_changes_and_selections_reach_another_frontend_and_an_authors_saves_share_a_version(
+        self,
+    ):
         ann, bob = self.sheet(), self.sheet("bob", frontend=1)
         ann.edit(setting(2, 1, "3"))
         ann.send("cursor", cursor="B3")
@@ -36,7 +38,9 @@ class EditingTests(SheetCase):
         self.assertIn("B3", [each["cursor"] for each in bob.people.values()])
         bob.edit(setting(2, 1, "4"))
         self.check_text(TABLE.replace("2", "4"))
-        self.assertEqual(self.versions(), [TABLE.encode()])
+        bob.edit(setting(2, 1, "5"))
+        self.check_text(TABLE.replace("2", "5"))
+        self.assertEqual(self.versions(), [TABLE.encode(), TABLE.replace("2", "3").encode()])
         self.assertTrue(self.entry().author.startswith("bob"))
 
     def test_xlsx_is_saved_with_calculated_values_and_is_still_no_text(self):
