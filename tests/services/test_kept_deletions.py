@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.services.base.rights import SYSTEM
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import ROOT, Item, team_folder_id
@@ -37,6 +38,13 @@ class UserTests(KeptCase):
         self.assertEqual(self.do(self.world.receivers("solo")), ["leavy"])
         self.assertIn("leavy", self.do(self.cloud.groups.get("team")).members)
         self.assertIn(b"Only mine", self.exported("leavy")["mail/INBOX.mbox"])
+
+    def test_api_tokens_do_not_return_with_the_account(self):
+        tokens = self.cloud.api_tokens
+        self.do(tokens.create("leavy", "script", ["files"], 30, actor="leavy", requester=SYSTEM))
+        self.delete("leavy")
+        self.do(self.deletions.cancel("leavy", actor="admin"))
+        self.assertFalse(self.do(tokens.all("leavy")))
 
     def test_data_is_erased_after_14_days(self):
         self.delete("leavy")
