@@ -137,7 +137,9 @@ class ChannelTests(DocumentsCase):
         await self.run_jobs()
         self.assertEqual(await self.editors(document), "ann sam")
         self.assertEqual((await self.dav("sam", 200, "GET", path)).body, b"second")
-        _, file = await self.cloud.files.home("ann").find_address(document)
+        folder, file = await self.cloud.files.home("ann").find_address(document)
+        _, top = await self.cloud.files.tree("ann").find_id(folder.id)
+        await self.cloud.files.shares("ann").share(top, "rita", can_edit=False)
         for user, sees in (("ann", True), ("sam", True), ("bob", False), ("rita", False)):
             versions = await visible_versions(self.cloud.files.trees.tree("ann", user), file)
             self.assertEqual(bool(versions), sees, user)

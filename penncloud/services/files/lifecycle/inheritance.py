@@ -331,7 +331,10 @@ class _Copy:
     async def _copy_version(self, file: Entry, version: FileVersion) -> list[SubOperation]:
         blob, operations = await self._target.blobs.adopt(self._target.writable_row(), version.blob)
         old = msgspec.structs.replace(version.of(file), blob=blob)
-        return [*operations, append_version(old, version.replaced), *add_to_used(version.size)]
+        # What somebody else has moved in stays theirs to see.
+        moment = version.moment if version.moment and version.moment.owner else None
+        kept = append_version(old, version.replaced, moment=moment)
+        return [*operations, kept, *add_to_used(version.size)]
 
     async def _copy_entry(self, entry: Entry) -> list[SubOperation]:
         parent = self._folder_id if entry.folder == self._top_id else entry.folder

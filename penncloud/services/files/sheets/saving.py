@@ -234,7 +234,9 @@ class Saver:
         if result.data == content:
             await tree.writable_row().mutate([if_unchanged(file), *self._marking(mark)])
         else:
-            goes_on = continues_stretch(head.saved_at, head.stretch_began, now)
+            # A spreadsheet has no history, so only a version keeps what somebody else overwrites.
+            is_same_author = file.author == await tree.author()
+            goes_on = is_same_author and continues_stretch(head.saved_at, head.stretch_began, now)
             written = await Uploads(tree).write_file(
                 file.folder,
                 file.name,
