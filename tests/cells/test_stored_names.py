@@ -90,7 +90,7 @@ class StoredNameTests(SynchronousTestCase):
 
     def delete(self, servers, start, name, heir=""):
         deletions = servers.cloud.deletions
-        servers.wait(start(name, heir, actor="admin"))
+        servers.wait(start(name, heir, actor="admin", erase_now=True))
         servers.wait(deletions.complete(name))
         servers.wait(deletions.release(name, actor="admin"))
 

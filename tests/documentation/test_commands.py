@@ -46,6 +46,9 @@ EXECUTED_BY = {
     r"penncloud (user (disable NAME --(mail|forward-to) \w+|delete ada --dry-run)|group (delete|remove))": (
         "tests.cli.people.test_leaving.LeavingCommandTests"
     ),
+    r"penncloud (purge --empty-trash|group delete NAME --cancel|user erase NAME --yes)": (
+        "tests.defaults.test_leaving.DeletionTests"
+    ),
     r"penncloud purge": "tests.processes.test_purge.PurgeTests",
     r"CELLS=.*|curl .*\$CELLS.*": "tests.web.files.documents.test_cells.CellTests",
     r"penncloud note show": "tests.cli.test_control_characters.ControlCharacterTests",

@@ -215,7 +215,7 @@ class GroupChannelTests(ChannelCase):
         channel = await self.cloud.chat.of_groups.find("lab")
         self.assertEqual(await self.admin.refusal("DELETE", "/groups/lab"), (409, "group_has_data"))
         preview = await self.admin.call("GET", "/preview?action=delete_group&name=lab")
-        self.assertIn("channel of lab is always deleted", str(preview))
+        self.assertIn("channel of lab is deleted", str(preview))
         await self.admin.call(
             "POST", "/groups/lab/deletion", {"transfer_to": None, "erase_now": True}
         )

@@ -82,7 +82,7 @@ class HelpTests(ApiCase):
         browser = await self.browser_of("admin")
         for question, answer in {
             "relay": "running/mail#send-through-an-smtp-relay-smart-host",
-            "member leaves": "running/accounts#when-a-member-leaves",
+            "member leaves": "running/deleting-accounts#when-a-member-leaves",
         }.items():
             found = await self.links(browser, f"/help?q={quote(question)}")
             self.assertIn(answer, found[:3], question)

@@ -7,6 +7,7 @@ the last frontend of an upgrade.
 
 from __future__ import annotations
 
+import math
 from typing import Final
 
 from msgspec.structs import replace
@@ -35,7 +36,7 @@ async def end_exposing_links(trees: Trees, _key: str) -> None:
         tree = trees.as_owner(group.name)
         for folder in await received_folders(tree):
             if not await tree.row.get(_CHECKED[folder.id]):
-                await _end_links_before(trees, group.name, folder.created)
+                await _end_links_before(trees, group.name, folder.created or math.inf)
                 await tree.writable_row().mark(_CHECKED[folder.id])
 
 
