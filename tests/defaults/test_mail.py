@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+from pathlib import Path
 
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.mail.lists.management import MAX_PREFIX_CHARS, PrefixTooLong
@@ -50,6 +51,15 @@ class MailDefaultsTests(ApiCase):
         self.assertIn("penncloud alias set '*' ada grace\n", replaced)
         _, removed = await self.command("alias", "remove", "*")
         self.assertIn("penncloud alias set '*' grace\n", removed)
+
+    async def test_command_prints_the_filters_that_it_replaces(self):
+        rule = {"conditions": [{"field": "subject", "text": "urgent"}], "star": True}
+        await self.admin.call("PUT", "/mail/filters", {"filters": [rule]})
+        path = Path(self.mktemp())
+        path.write_text('{"filters": []}')
+        self.assertIn(
+            "urgent", (await self.command("mail", "filters", "admin", f"--set={path}"))[1]
+        )
 
     async def test_long_subject_prefix_is_refused(self):
         prefix = "x" * (MAX_PREFIX_CHARS + 1)

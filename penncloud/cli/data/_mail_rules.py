@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import sys
 from typing import Any
 
 import msgspec
@@ -110,11 +111,15 @@ def _run_filters(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
         user = cloud.renamed.key(typed)
         await cloud.mail.shared.check_owner(user)
+        rules, mailbox = cloud.mail.rules, cloud.mail.mailbox(user)
+        previous = filters = await rules.filters(mailbox)
         if given is not None:
-            await cloud.mail.rules.set_filters(
-                actor(), cloud.mail.mailbox(user), given.filters, SYSTEM
-            )
-        print(format_json(filters=await cloud.mail.rules.filters(cloud.mail.mailbox(user))))
+            await rules.set_filters(actor(), mailbox, given.filters, SYSTEM)
+            filters = await rules.filters(mailbox)
+        if any(each not in filters for each in previous):
+            print("To undo this, set the previous filters again:", file=sys.stderr)
+            print(format_json(filters=previous), file=sys.stderr)
+        print(format_json(filters=filters))
 
     return with_cloud(arguments, run)
 

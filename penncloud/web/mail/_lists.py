@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.rights import SYSTEM, NotAllowed
@@ -286,7 +286,12 @@ class _ManagerPages(Pages):
     ) -> bytes:
         """Show a page that asks before it posts `fields` to a `path` below the list's page."""
         back = f"/account/groups/{name}/list"
-        values = {"entry": "profile", "action": f"{back}/{path}", "back": back, **texts}
+        values: dict[str, Any] = {
+            "entry": "profile",
+            "action": f"{back}/{path}",
+            "back": back,
+            **texts,
+        }
         return self._context.page(request, "mail/confirm_removal.html", fields=fields, **values)
 
     async def _open(self, request: WebRequest, name: str) -> ManagedList:

@@ -47,7 +47,7 @@ ROWS = [
     changes(f"POST {PAGE}/subscribers remove=kim@example.org&confirmed=yes", READ),
     does(f"POST {PAGE}/subscribers resume=kim@example.org", READ),
     changes(f"POST {PAGE}/held/$post action=(approve|discard&confirmed=yes)", READ),
-    sees(f"POST {PAGE}/held/$post action=discard", READ),
+    sees(f"POST {PAGE}/held/$post action=discard", READ, shows="Held"),
     sees(f"GET {API}", MANAGE, shows="Held"),
     sees(f"GET {API}/subscribers", MANAGE),
     changes(f'PATCH {API} {{"public": false}}', MANAGE),

@@ -239,7 +239,7 @@ class OutboxTests(TestCase):
         # The user has sent more messages, and the administrator has set a lower limit.
         mailbox = world.local_delivery.mailbox("alice")
         await SendingLimits(mailbox).count_recipients(7, 9)
-        await world.outbox_of(world.queue, max_recipients_per_day=1).cancel(claimed)
+        await world.outbox_of(world.queue, max_recipients_per_day=1).cancel(claimed, "undone")
         with self.assertRaisesRegex(TooManyRecipients, "you have 2 left"):
             await SendingLimits(mailbox).check_recipients(3, 9)
         world.restart()
