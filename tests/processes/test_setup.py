@@ -42,12 +42,14 @@ class SetupTests(SynchronousTestCase):
         self.addCleanup(self.pebble.stop)
         self.patch(os, "environ", os.environ | {"REQUESTS_CA_BUNDLE": self.pebble.ca})
         self.cluster = RunningCluster(self.mktemp())
+        self.backups = Path(self.mktemp()).absolute()
 
     def run_setup(self) -> str:
         """Return the output. The exit code is 1, because most DNS records are missing."""
         done = self.cluster.command(
             [
                 *("setup", "example.org", f"--data={self.cluster.layout.root}", "--admin=ada"),
+                *(f"--backup={self.backups}", f"--backup-key-file={self.backups}.key"),
                 *(
                     f"--set=cluster.acme_url={self.pebble.url}",
                     f"--set=smtp.resolver={self.pebble.dns}",
@@ -67,6 +69,7 @@ class SetupTests(SynchronousTestCase):
         output = self.machine.call(self.run_setup)
         self.addCleanup(self.cluster.kill_all)
         self.assertIn("Certificate: ok", output)
+        self.assertIn("Backups: ok", output)
         self.assertIn("port 25 is not checked: example.org is not a domain on the internet", output)
         self.assertIn("The cloud is at https://cloud.example.org/", output)
         self.assertNotIn(PASSWORD, self.cluster.layout.configuration("http-1").read_text())

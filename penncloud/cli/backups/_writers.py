@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from attrs import frozen
+from attrs import field, frozen
 from msgspec.structs import replace
 from twisted.internet.task import deferLater
 
@@ -33,6 +33,7 @@ class Pause:
     _directory: ServerDirectory
     _control: AgentControl
     _report: Callable[[str], None]
+    not_started: list[str] = field(init=False, factory=list)
 
     async def begin(self, writers: Sequence[str]) -> None:
         row = BACKUPS_ROW.open(self._table)
@@ -57,6 +58,7 @@ class Pause:
                     await self._control.start(node.id)
                 except PennCloudError as error:  # Its machine may have failed since.
                     self._report(f"{node.id} has not started: {error}")
+                    self.not_started.append(node.id)
                 else:
                     started.append(replace(node, state="live"))
         await self.forget()

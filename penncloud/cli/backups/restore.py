@@ -25,7 +25,7 @@ from penncloud.cli._cluster import (
     get_directory,
     with_table,
 )
-from penncloud.cli._command import DONE, actor, add_command
+from penncloud.cli._command import DONE, FAILED, actor, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.cli._preview import add_dry_run_option, print_preview
 from penncloud.cli._progress import Progress
@@ -336,7 +336,7 @@ def _restore(
                 await _restore_settings(cloud, manifest, progress)
             if not is_new:
                 await wait_until_serving(environment, directory, before)
-        return DONE
+        return FAILED if pause.not_started else DONE
 
     return with_table(arguments, run)
 

@@ -10,8 +10,6 @@ from typing import Final
 from twisted.internet.task import deferLater
 
 from penncloud.cli._backup_target import TARGET_HELP, key_file, plan_target
-from penncloud.cli._cloud import with_cloud
-from penncloud.cli._command import DONE, FAILED
 from penncloud.cli._progress import printable
 from penncloud.cli.running._questions import ask, optional_input
 from penncloud.platform.errors import ConfigurationError
@@ -53,43 +51,46 @@ def check_backup_options(arguments: argparse.Namespace) -> None:
         )
 
 
-def set_up_backups(arguments: argparse.Namespace, penncloud: Callable[..., None]) -> bool:
-    """Set the plan of backups, and return whether the cloud has backups or the administrator wants none.
+def ask_for_target(arguments: argparse.Namespace) -> None:
+    """On a terminal, ask for what the options do not say, and add the answer to `arguments`."""
+    if arguments.backup or arguments.no_backup or not sys.stdout.isatty():
+        return
 
-    `penncloud` runs a command.
-    """
-    if arguments.no_backup:
-        return True
-    target = arguments.backup
-    if target is None:
-        if with_cloud(arguments, _report_backups) == DONE:
-            return True
-        # Scripts give --admin, and must get no question, even on a terminal.
-        target = "" if arguments.admin or not sys.stdout.isatty() else _ask_for_target()
-    if target == _NONE:
-        print("The cloud has no backups. If its disk fails, all data is lost.")
-        return True
-    if not target:
-        print(
-            "Add --backup TARGET --backup-key-file FILE, with another disk or a bucket as the target."
-            " To do without backups, add --no-backup."
-        )
-        return False
-    key = [f"--key-file={arguments.backup_key_file}"] if arguments.backup_key_file else []
-    penncloud("backup-plan", "set", plan_target(target), f"--data={arguments.data}", *key)
-    return with_cloud(arguments, _report_backups) == DONE
-
-
-def _ask_for_target() -> str:
     def check(answer: str) -> str:
         return answer.lower() if answer.lower() in ("", _NONE) else plan_target(answer)
 
     question = f"Target for backups: a directory on another disk, s3://BUCKET/PREFIX, or `{_NONE}`"
-    return ask(question, "", check, optional_input)
+    answer = ask(question, "", check, optional_input)
+    if answer == _NONE:
+        arguments.no_backup = True
+    elif answer:
+        arguments.backup = answer
 
 
-async def _report_backups(cloud: Cloud) -> int:
-    """Wait for the first backup, print the state, and return FAILED if the cloud gets no backups."""
+async def set_up_backups(
+    cloud: Cloud, arguments: argparse.Namespace, penncloud: Callable[..., None]
+) -> bool:
+    """Set the plan of backups, and return whether the cloud has backups or the administrator wants none.
+
+    `penncloud` runs a command, and blocks.
+    """
+    if arguments.backup:
+        command = ["backup-plan", "set", plan_target(arguments.backup), f"--data={arguments.data}"]
+        if arguments.backup_key_file:
+            command.append(f"--key-file={arguments.backup_key_file}")
+        print(flush=True)
+        await cloud.environment.run_in_thread(penncloud, *command)
+    if await _report_backups(cloud) or arguments.no_backup:
+        return True
+    print(
+        "If the disk fails, all data is lost. Add --backup TARGET --backup-key-file FILE, with another disk"
+        " or a bucket as the target. To do without backups, add --no-backup."
+    )
+    return False
+
+
+async def _report_backups(cloud: Cloud) -> bool:
+    """Wait for the first backup, print the state, and return whether the cloud gets backups."""
     status = await cloud.backup_plans.status()
     for _ in range(_FIRST_BACKUP_S):
         if status.backups or status.problem or not status.running:
@@ -98,6 +99,6 @@ async def _report_backups(cloud: Cloud) -> int:
         status = await cloud.backup_plans.status()
     if status.problem or not (status.latest or status.running):
         print(f"Backups: {printable(status.problem) or 'none'}")
-        return FAILED
+        return False
     print("Backups: ok" if status.latest else "Backups: the first one is running")
-    return DONE
+    return True

@@ -210,9 +210,9 @@ def run(arguments: argparse.Namespace) -> int:
     # Scripts give --admin, and must get no question, even on a terminal.
     if provider is None and is_new and not arguments.admin:
         provider = _setup_dns.ask_provider()
+    if is_new and not arguments.admin:
+        _setup_backups.ask_for_target(arguments)
     code = _finish(arguments, provider, name, password)
-    if not _setup_backups.set_up_backups(arguments, _penncloud):
-        code = code or FAILED
     has_options = bool(provider or arguments.invite or arguments.no_backup)
     _print_next_steps(layout, domain, is_complete=code == DONE, has_options=has_options)
     return code
@@ -240,7 +240,7 @@ def _certificate_answers(
 def _finish(
     arguments: argparse.Namespace, provider: Provider | None, name: str, password: str
 ) -> int:
-    """Finish setup on the running cloud: create the administrator, set up DNS and run the checks.
+    """Finish setup on the running cloud: create the administrator, set up DNS and backups, and check them.
 
     Returns the exit code.
     """
@@ -253,15 +253,18 @@ def _finish(
                 await cloud.set_up_if_new()
                 await _create_administrator(cloud.accounts, name, password)
             # Nothing is looked up before the records exist, because name servers would remember that.
-            if provider and not await _setup_dns.connect(
+            is_complete = not provider or await _setup_dns.connect(
                 environment, directory, provider, arguments
-            ):
-                return FAILED
-            await show_network(environment, layout)
-            is_complete = await check_cloud(cloud, arguments)
-            if arguments.invite:
-                await _invite(MachineInvitations(environment, directory), layout, arguments.invite)
-        return DONE if is_complete else FAILED
+            )
+            if is_complete:
+                await show_network(environment, layout)
+                is_complete = await check_cloud(cloud, arguments)
+                if arguments.invite:
+                    invitations = MachineInvitations(environment, directory)
+                    await _invite(invitations, layout, arguments.invite)
+            # Last, so that the recovery key stays on the screen.
+            has_backups = await _setup_backups.set_up_backups(cloud, arguments, _penncloud)
+        return DONE if is_complete and has_backups else FAILED
 
     return with_table(arguments, finish)
 

@@ -119,7 +119,11 @@ class BackupPages(AdminPages):
                     may_delete=form.text("delete_backups", "").split(),
                 )
         except DeletesBackups as error:
-            return await self.show(request, sentence(error), base, error.names)
+            problem = tr(
+                "Nothing was saved, because this change deletes backups. To agree, select the checkbox"
+                " that names them, and save again."
+            )
+            return await self.show(request, problem, base, error.names)
         except PlanRemoved as error:
             return await self.show(request, sentence(error))
         except (BadPlan, BadKey) as error:

@@ -28,7 +28,9 @@ class SetupStepTests(LocalCloudCase):
         self.patch(_setup_backups, "optional_input", lambda _: typed)
         arguments = self.connector.parse("setup", "a.test", f"--data={self.layout.root}", *options)
         with contextlib.redirect_stdout(stream()) as output, contextlib.redirect_stderr(output):
-            is_complete = _setup_backups.set_up_backups(arguments, self.penncloud)
+            _setup_backups.ask_for_target(arguments)
+            step = _setup_backups.set_up_backups(self.world.cloud, arguments, self.penncloud)
+            is_complete = self.successResultOf(step)
         self.output = output.getvalue()
         return is_complete
 

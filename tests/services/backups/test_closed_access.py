@@ -12,7 +12,13 @@ from penncloud.services.backups.storage.closed_access import ASSUMPTIONS
 from penncloud.services.backups.storage.reopening import Reopening, find_closed
 from penncloud.services.base.restoration import was_moved
 from penncloud.services.cloud import DECLARATIONS
+from penncloud.services.files.shares.links import NoSuchLink
+from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.files.writing.editing import Editor
 from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.credentials import REVOCATION_ID
+from penncloud.services.identity.rows import USER_ROWS
+from tests.harness.jobs import run_due_jobs
 from tests.rights.attempts import Attempt, _roles, try_attempts, world
 from tests.rights.rows import FEATURES
 from tests.rights.servers import Servers, Snapshot
@@ -114,6 +120,12 @@ class ReopeningTests(RuleCase):
         self.assertNotEqual(self.account("ada").password_hash, self.saved.password_hash)
         self.assertTrue(self.account("bob").has_password)
 
+    def test_a_revocation_after_the_restore_stays(self):
+        self.restore()
+        self.wait(self.table.put(USER_ROWS.row("ada"), REVOCATION_ID.name, b"later"))
+        self.assertEqual(self.reopen("all"), ["user/ada account"])
+        self.assertEqual([self.account(x).disabled for x in ("ada", "bob")], [True, False])
+
     def test_a_final_backup_closes_nothing_while_it_is_the_latest(self):
         name = self.repository.latest().name
         self.repository.mark_final(name)
@@ -124,3 +136,21 @@ class ReopeningTests(RuleCase):
         self.repository.close()
         with closing(back_up(self.cloud, self.wait, Path(self.repository.label))):
             self.assertFalse(self.repository.is_final(name))
+
+
+class SharingTests(RuleCase):
+    def test_links_and_shares_return_after_the_cloud_has_run_without_them(self):
+        cloud, files = self.cloud, self.cloud.files
+        folder = self.wait(Editor(files.as_owner("ada")).create_folder(ROOT, "Plans"))
+        self.wait(cloud.grants.give("files", "ada", folder.id, "bob", can_edit=False))
+        token = self.wait(files.shares("ada").create_link(folder)).token
+        self.back_up()
+        self.table.rows().clear()
+        self.restore(reopened={"account"})
+        self.assertRaises(NoSuchLink, self.wait, files.open_link(token))
+        self.assertEqual(self.wait(cloud.grants.received("files", "bob")), [])
+        self.servers.clock.advance(3 * 86400)
+        self.wait(run_due_jobs(cloud.jobs, self.table, cloud.environment))
+        self.assertEqual(reopen(cloud, self.wait, self.repository, "link", "share:ada"), [])
+        self.assertEqual(self.wait(files.open_link(token)).owner, "ada")
+        self.assertEqual(len(self.wait(cloud.grants.received("files", "bob"))), 1)
