@@ -6,6 +6,8 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import ROOT, Item, team_folder_id
+from penncloud.services.forms.feature import FormsFeature
+from penncloud.services.forms.questions import Design
 from penncloud.services.identity.accounts import NameTaken
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.services.leaving.deletions import DELETION, DeletionRefused
@@ -130,9 +132,12 @@ class GroupTests(KeptCase):
         file = self.do(self.world.upload("team", "plan.txt", b"plan", team_folder_id("team")))
         self.link = self.do(self.cloud.files.shares("team").create_link(file))
         self.do(self.cloud.files.shares("team").share(file, "heir", can_edit=False))
+        self.forms = self.cloud.feature(FormsFeature).forms
+        self.form = self.do(self.forms.create("other", Design("Fair", ()), owner="team")).form
         self.delete("team", is_group=True)
 
     def test_access_ends_at_once(self):
+        self.assertIsNone(self.do(self.forms.find("heir", self.form.address)))
         self.assertNotIn("team", self.do(self.world.names("other")))
         self.assertEqual(self.do(self.world.names("heir")), [])
         self.fails(NoSuchLink, self.cloud.files.open_link(self.link.token))
@@ -146,6 +151,7 @@ class GroupTests(KeptCase):
         self.wait(13)
         self.do(self.deletions.cancel("team", actor="admin"))
         self.assertEqual(self.do(self.cloud.groups.get("team")), self.before)
+        self.assertTrue(self.do(self.forms.find("heir", self.form.address)))
         self.assertEqual(self.do(self.world.read("other", "team", "plan.txt")), b"plan")
         self.assertEqual(self.do(self.cloud.files.open_link(self.link.token)).owner, "team")
 
