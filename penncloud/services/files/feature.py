@@ -53,7 +53,7 @@ from penncloud.services.files.sheets.room import SheetRoom
 from penncloud.services.files.sheets.rows import SHEET_SAVING
 from penncloud.services.files.sheets.service import SheetHistoryDeletion, Sheets
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING, NAME_ROWS, POINTER_ROWS
-from penncloud.services.files.waiting_edits import WaitingEdits
+from penncloud.services.files.waiting_edits import EditorLogs
 from penncloud.services.files.word.rows import SESSIONS
 from penncloud.services.files.word.service import WordDocuments
 from penncloud.services.identity.public_links import StolenLinks
@@ -131,7 +131,7 @@ class FilesFeature(Feature):
         return (
             AudienceDocuments(self._trees),
             SheetHistoryDeletion(self.documents),
-            WaitingEdits(self.documents, self.sheets),
+            EditorLogs(self.documents, self.sheets),
             self._links,
         )
 

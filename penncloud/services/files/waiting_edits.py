@@ -6,7 +6,7 @@ The editors show an edit before the file has it. Until then, a recipient could d
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Final
+from typing import Final, Protocol
 
 from attrs import frozen
 
@@ -27,15 +27,21 @@ from penncloud.services.files.tree.tree import Tree
 _AT_ONCE: Final = 8
 
 
-@frozen
-class WaitingEdits:
+class WaitingEdits(Protocol):
     """Saves the edits that are confirmed, but not yet in their files."""
+
+    async def save(self, tree: Tree[Read], entry: Entry) -> None:
+        """Save those of a file, or of all files in a folder. Raises CannotShare if some have to wait."""
+
+
+@frozen
+class EditorLogs(WaitingEdits):
+    """The waiting edits in the logs of documents and spreadsheets."""
 
     _documents: Documents
     _sheets: Sheets
 
     async def save(self, tree: Tree[Read], entry: Entry) -> None:
-        """Save those of a file, or of all files in a folder. Raises CannotShare if some have to wait."""
         if not entry.is_folder:
             if mark := await tree.row.get(MARKS[entry.id]):
                 await self._save(entry, mark.document_id)
