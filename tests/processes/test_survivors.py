@@ -1,6 +1,5 @@
 """A machine loses power. Connections through the others stay, and the administrator is told."""
 
-import http.client
 import imaplib
 import os
 import smtplib
@@ -13,7 +12,7 @@ from tests.certificates import TestAuthority
 from tests.disasters import disaster
 from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.machines import PASSWORD, Machines
-from tests.processes.user import ROOT, User, url_of
+from tests.processes.user import ROOT, User, connect, url_of
 from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -94,7 +93,7 @@ class SurvivorTests(SynchronousTestCase):
         cookies = self.admin.cookies | {"penncloud_frontend": "http-1"}
         headers = {"Content-Length": length, "X-CSRF-Token": self.admin.csrf}
         headers["Cookie"] = "; ".join(map("=".join, cookies.items()))
-        connection = http.client.HTTPConnection(self.machine.host, self.machine.port, PATIENCE_S)
+        connection = connect(self.admin.url, PATIENCE_S)
         self.addCleanup(connection.close)
         connection.request(method, target, headers=headers)
         return connection
