@@ -58,6 +58,21 @@ class TwoFactorJourney(Journey):
         page.get_by_role("button", name="Log in with a passkey").click()
         expect(page.get_by_role("heading", name="Hello, tove")).to_be_visible()
 
+        # After a new password, a passkey that was not kept needs the password once.
+        page.goto(self.origin(visitor) + "/account?section=security")
+        page.locator("summary", has_text="Change password").click()
+        form = page.locator("form#password")
+        for field in ("old", "new", "again"):
+            form.locator(f"input[name={field}]").fill(PASSWORD)
+        expect(form.get_by_label("Login with only the passkey")).not_to_be_checked()
+        self.check_page(visitor)
+        form.get_by_role("button", name="Change password").click()
+        expect(page.get_by_role("status").filter(has_text="Password changed")).to_be_visible()
+        self.log_out(page)
+        self._enter_password(page)
+        page.get_by_role("button", name="passkey").click()
+        expect(page.get_by_role("heading", name="Hello, tove")).to_be_visible()
+
     def _enter_password(self, page: Page) -> None:
         page.get_by_label("Username").fill("tove")
         page.get_by_label("Password").fill(PASSWORD)
