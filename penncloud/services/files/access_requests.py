@@ -20,8 +20,8 @@ from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.home.addresses import Address, heirs_of
 from penncloud.services.files.service import Files
-from penncloud.services.files.shares.audience_index import find_moved
 from penncloud.services.files.shares.shares import unmount
+from penncloud.services.files.tree.audience_index import find_moved
 from penncloud.services.files.tree.entries import if_exists
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.identity.accounts import find_account

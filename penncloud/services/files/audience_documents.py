@@ -28,7 +28,7 @@ from penncloud.services.files.audience_folders import AudienceFolders
 from penncloud.services.files.home.addresses import Address, parse_address
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX, FOLDERS, find_moved
+from penncloud.services.files.tree.audience_index import AUDIENCE_INDEX, FOLDERS, find_moved
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,

@@ -27,14 +27,14 @@ from penncloud.services.files.history.trash import Trash, all_trashed
 from penncloud.services.files.history.versions import add_version
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.shares.audience_index import (
+from penncloud.services.files.shares.shares import unmount
+from penncloud.services.files.tree.audience_index import (
     AUDIENCE_INDEX,
     FOLDERS,
     add_folder,
     find_moved,
     record_moves,
 )
-from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.cells import TREE
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Item, if_exists
 from penncloud.services.files.tree.rows import FILES

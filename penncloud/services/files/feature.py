@@ -46,12 +46,12 @@ from penncloud.services.files.notifications import FileNotifications
 from penncloud.services.files.search.word_index import WORD_ROWS
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.access_rules import ACCESS_RULES
-from penncloud.services.files.shares.audience_index import AUDIENCE_INDEX, MOVED_ROW
 from penncloud.services.files.shares.links import LINK_INDEX
 from penncloud.services.files.sharing import NOTICE_LIMIT
 from penncloud.services.files.sheets.room import SheetRoom
 from penncloud.services.files.sheets.rows import SHEET_SAVING
 from penncloud.services.files.sheets.service import SheetHistoryDeletion, Sheets
+from penncloud.services.files.tree.audience_index import AUDIENCE_INDEX, MOVED_ROW
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING, NAME_ROWS, POINTER_ROWS
 from penncloud.services.files.waiting_edits import EditorLogs
 from penncloud.services.files.word.rows import SESSIONS

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from penncloud.services.base.records import UNKNOWN, Identity, name_of
 from penncloud.services.base.rights import Read
-from penncloud.services.files.shares.audience_index import find_moved
+from penncloud.services.files.tree.audience_index import find_moved
 from penncloud.services.files.tree.entries import Entry, FileVersion, Folder, Moment
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree

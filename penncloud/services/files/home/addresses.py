@@ -18,7 +18,7 @@ from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Places
-from penncloud.services.files.shares.audience_index import find_moved
+from penncloud.services.files.tree.audience_index import find_moved
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import Entry, Folder, NoSuchEntry, share_of, stored_id

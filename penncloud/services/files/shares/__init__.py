@@ -1,1 +1,1 @@
-"""The `shares` and public `links` of an owner, with their `share_options`, `caches` and `audience_index`."""
+"""The `shares` and public `links` of an owner, with their `share_options` and `caches`."""

@@ -27,7 +27,6 @@ from penncloud.services.base.locks import Locks, NoSuchLock
 from penncloud.services.base.records import UNKNOWN, Row
 from penncloud.services.base.rights import Checked, Edit, Manage, Right
 from penncloud.services.files.history.trash import take_from_trash
-from penncloud.services.files.shares.audience_index import replace_folder
 from penncloud.services.files.shares.legacy import HIDES_DOWNLOAD, OPENED_BY
 from penncloud.services.files.shares.links import (
     INDEXED_LINKS,
@@ -40,6 +39,7 @@ from penncloud.services.files.shares.links import (
     last_day_of,
     with_limits,
 )
+from penncloud.services.files.tree.audience_index import replace_folder
 from penncloud.services.files.tree.cells import (
     MOUNTS,
     delete_entry,

@@ -6,4 +6,5 @@
 - `lookups`, `paths`, `path_hints`: doing much with one request
 - `reading`: the bytes of a file
 - `document_marks`: the cells that connect files with their documents
+- `audience_index`: the folders of channels and events, and where they have moved
 """
