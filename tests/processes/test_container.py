@@ -142,7 +142,9 @@ class OneHostTests(DockerTestCase):
         self.assertIn("Exited (0)", host.compose("ps", "--all"))
         host.compose("down")
         host.run("docker", "volume", "rm", "penncloud_data", "penncloud_files")
-        host.penncloud("restore /mnt/backup --key-file - --data /var/lib/penncloud", stdin=key)
+        host.penncloud(
+            "restore /mnt/backup --key-file - --data /var/lib/penncloud --reopen all", stdin=key
+        )
         host.up()
         self.assertEqual(self.get(f"[{host.ipv6}]", "note.txt"), "kept")
         self.assertIn("ada", host.penncloud("user list"))

@@ -31,13 +31,17 @@ _QUEUE_PAGE: Final = "/admin/mail-queue"
 
 
 def check_queue(oldest: Sequence[Item], now: float, *, has_more: bool) -> Finding:
-    """Check the oldest messages of the queue. Messages on hold are ignored."""
+    """Check the oldest messages of the queue. Messages that an administrator has held are ignored."""
 
     def counted(items: Sequence[Item]) -> str:
         if has_more and len(items) == len(oldest):
             return trn("more than {count} message", "more than {count} messages", len(items))
         return trn("{count} message", "{count} messages", len(items))
 
+    if undecided := [each for each in oldest if each.is_held and each.is_restored]:
+        text = tr("a restore has put {messages} on hold", messages=counted(undecided))
+        advice = tr("release or delete the messages on hold")
+        return Finding("warn", _QUEUE, text, advice, url=_QUEUE_PAGE)
     active = [each for each in oldest if not each.is_held]
     if has_more and not active:
         text = tr("the oldest messages are all on hold, so the later ones are not checked")

@@ -1,6 +1,7 @@
 """A restore sends no queued mail twice, and drops none that was not sent."""
 
 from penncloud.services.calendars.cells import PERSONAL_ROWS, SENT
+from penncloud.services.health.mail_findings import check_queue
 from penncloud.services.mail.queue.items import SHARDS, AlreadyQueued, Item, Queue, Recipient
 from penncloud.services.mail.queue.waiting import QueueList
 from tests.services.backups.rule_case import RuleCase
@@ -52,6 +53,8 @@ class QueueTests(RuleCase):
         self.restore(reopened={"all"})
         self.assertEqual(self.due(), {})
         self.assertEqual(self.listed(), {"outgoing.1": True, "submission": True})
+        held = [self.wait(self.queue.find(each)) for each in self.listed()]
+        self.assertIn("a restore has put 2", check_queue(held, 0, has_more=False).text)
         for item_id in self.listed():
             self.wait(self.queue.release(item_id))
         self.assertEqual(self.due(), {"outgoing.1": 2, "submission": 2})

@@ -54,7 +54,7 @@ async def _item(cell: Difference[Item]) -> Item | None:
     )
     cell.comparison.consequences.append(Consequence("unknown", "mail", saved.id, text))
     cell.new_cells.append(WAITING[queue_position(saved)].mark())
-    return replace(saved, is_held=True, lease=None)
+    return replace(saved, is_held=True, is_restored=True, lease=None)
 
 
 async def _index_cell(cell: Difference[_V], item_id: str, *, lists_held: bool) -> _V | None:

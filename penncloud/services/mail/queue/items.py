@@ -113,6 +113,8 @@ class Item(Stored, frozen=True):
     told_delay: bool = False
     keeps_copy: bool = True  # in the author's folder Sent
     is_held: bool = False  # not sent until an administrator releases it
+    # A restore has held it, because it may have been sent after the backup.
+    is_restored: bool | msgspec.UnsetType = msgspec.UNSET
     is_deleted: bool = False  # returned to the author instead of being sent
     # With `is_deleted`: the local recipients were deleted before the delivery.
     has_left: bool = False
