@@ -246,6 +246,15 @@ test("a full outbox says so, and a logout asks before it deletes it", () => {
   }
 });
 
+test("a logout asks before it deletes the draft of a chat message", async () => {
+  const { drafts } = await import("../../static/js/chat/drafts.js");
+  drafts.save("C1-", { text: "half a thought", attachments: [], alsoToChannel: false });
+  const event = new Event("submit", { cancelable: true });
+  globalThis.confirm = (question) => assert.match(question, /^1 item.*• Chat: half a thought/s) ?? false;
+  prepareLogout(event);
+  assert.ok(event.defaultPrevented);
+});
+
 const listed = (versions) => Object.entries(versions).map(([name, version]) => ({ address: KEPT + name, url: name + version, version, places: [`/${name}`] }));
 const contents = (cache) => [...cache.texts].filter(([address]) => !address.endsWith("index")).map(([, text]) => text).sort();
 const echo = async (url) => new Response(url);
