@@ -9,7 +9,7 @@ The copy is shared before the original is deleted. A crash can leave a second co
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Final
 
@@ -113,7 +113,7 @@ class AudienceFolders:
             return given
         return [x for x in given if not await grants.audiences.includes(x.audience, owner)]
 
-    async def _successors(self, grant: Grant) -> AsyncIterator[str]:
+    async def _successors(self, grant: Grant) -> AsyncGenerator[str, None]:
         audiences, count = self._trees.grants.audiences, 0
         for user in await audiences.members(grant.audience):
             if user == grant.owner or is_guest(user):
