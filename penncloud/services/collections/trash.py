@@ -188,7 +188,7 @@ class Trash:
 
     async def latest(self, place: str, limit: int, before: Position | None = None) -> list[Trashed]:
         """Return the items deleted from one collection, newest first, continuing from the cursor `before`."""
-        span = TRASH.under(place)
+        span: Span[str, TrashEntry] = TRASH.under(place)
         if before is not None:
             time = _time_text(before[0])
             # The position can be that of an item in another feature.

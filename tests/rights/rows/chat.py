@@ -179,12 +179,12 @@ MEMBERSHIP = [
 ]
 PRIVACY = [
     changes(f"POST {PAGE}/add members=newcomer", EDIT),
-    changes(f'PATCH {API} {{"private": false}}', MANAGE),
+    changes(f'PATCH {API} {{"private": false, "confirm_public": true}}', MANAGE),
 ]
 FIXED_MEMBERSHIP = [
     changes(f"POST {PAGE}/(add members=newcomer|remove member=colleague|join)", NOBODY),
     changes(f"(PUT {API}/members/newcomer|DELETE {API}/members/colleague)", NOBODY),
-    changes(f'PATCH {API} {{"private": false}}', NOBODY),
+    changes(f'PATCH {API} {{"private": false, "confirm_public": true}}', NOBODY),
 ]
 NOTIFICATIONS = [is_notified("(mention|reply|channel|saved_message)", READ)]
 # Those who have left a public channel can still read it, so it stays in their views.
