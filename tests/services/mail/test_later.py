@@ -9,7 +9,7 @@ from itertools import count, product
 
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.base.restoration import Restoration
+from penncloud.services.base.restoration import BACKUPS_ROW, MOVED, Restoration
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.formats.addresses import NamedAddress, parse_address
 from penncloud.services.identity.accounts import Revocation
@@ -458,6 +458,14 @@ class ScheduleTests(LaterCase):
         await self.world.mail.repair_restored(MAILBOX_ROWS.row("alice"))
         await self.world.run_jobs(HOUR_S)
         self.assertEqual(await self.counts(), [0, 0, 0, 2])
+
+    async def test_a_moved_cloud_keeps_its_scheduled_messages(self) -> None:
+        await self.schedule()
+        before = await self.counts()
+        await BACKUPS_ROW.open(self.world.table).mark(MOVED)
+        await self.world.mail.repair_restored(MAILBOX_ROWS.row("alice"))
+        await self.world.run_jobs(10)
+        self.assertEqual(await self.counts(), before)
 
     async def test_an_owner_from_a_backup_gets_snoozed_mail_back_and_sends_nothing(self) -> None:
         await self.schedule()
