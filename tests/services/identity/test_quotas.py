@@ -52,10 +52,10 @@ class FileQuotaTests(FilesCase):
         self.assertEqual(self.used(), 0)
 
     def test_replacement_without_space_for_a_version(self) -> None:
-        """If the quota has no space for both contents, the old one is deleted instead of kept."""
+        """If the quota has no space for both contents, the old one stays."""
         first = self.run_now(self.world.upload(ROOT, "a", b"x" * 600))
-        self.run_now(self.world.upload(ROOT, "a", b"x" * 900, replace=first.version))
-        self.assertEqual(self.used(), 900)
+        self.fails(self.world.upload(ROOT, "a", b"x" * 900, replace=first.version), QuotaExceeded)
+        self.assertEqual(self.used(), 600)
 
     def test_too_large(self) -> None:
         """An upload is refused before it begins if its size is known, and otherwise as soon as possible."""
