@@ -375,3 +375,12 @@ test("the name of a function is no value", () => check({
   "LAMBDA(x,x)": "#CALC!",
   "BYCOL(C2:C4,SUM)": 70,
 }));
+
+test("unusual arguments for which Excel has another result are uncertain", () => check({
+  "GCD(,5)": "uncertain 5",
+  "MROUND(5,)": "uncertain 0",
+  "LCM(B5:C5)": "uncertain 12",
+  'TEXTAFTER("del","deli",1,1,0,"none")': "uncertain none",
+  "XMATCH(D1,C2:C4,1,2)": "uncertain 1",
+  "GCD(4,6)+MROUND(5,2)+LCM(C2:C3)": 28,
+}));

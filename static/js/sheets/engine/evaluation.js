@@ -361,7 +361,7 @@ export class Evaluation {
       const isOmitted = values[index] === undefined && definition.hasDefaultAt(index);
       converted.push(isOmitted ? undefined : this.#convert(values[index], definition.kindAt(index)));
     }
-    if (definition.isUnspecified?.(...converted)) {
+    if (definition.isUnspecified?.(...converted) || (definition.doubtsOmissions && values.includes(undefined))) {
       this.formula.isUncertain = true;
     }
     return definition.run.apply(this, converted);

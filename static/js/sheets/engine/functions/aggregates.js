@@ -312,6 +312,8 @@ const ofWholeNumbers = (combine) => define("operand | operand", function (...ope
   if (!numbers.length && operands.some((each) => this.values(each) instanceof Matrix)) {
     return 0;
   }
+  // Excel can count an empty first cell as 0, which changes a common multiple.
+  this.formula.isUncertain ||= combine !== commonDivisor && this.first(operands[0]) === null;
   return numbers.length ? numbers.reduce((result, each) => exact(combine(result, each))) : VALUE;
 });
 

@@ -21,6 +21,9 @@ function presentValue(flows, times, rate) {
   return flows.reduce((total, each, index) => total + (each && each / (1 + rate) ** times[index]), 0);
 }
 
+// Nearer to a total loss, Excel finds no rate.
+const LOWEST_CERTAIN_RATE = -0.999_999;
+
 /** @param {number[]} flows @param {number[]} times @param {number} guess */
 function internalRate(flows, times, guess) {
   demand(minimum(flows) < 0 && maximum(flows) > 0 && guess > -1);
@@ -62,7 +65,9 @@ export const CASH_FLOWS = {
   }),
   XIRR: define("array array number?", function (amounts, dates, guess = 0.1) {
     const { flows, years } = datedFlows(this, amounts, dates);
-    return internalRate(numbersOf(this, flows), years, guess);
+    const rate = internalRate(numbersOf(this, flows), years, guess);
+    this.formula.isUncertain ||= typeof rate === "number" && rate < LOWEST_CERTAIN_RATE;
+    return rate;
   }),
   XNPV: define("number array array", function (rate, amounts, dates) {
     const { flows, years } = datedFlows(this, amounts, dates);

@@ -20,6 +20,8 @@ export class Definition {
    * @type {((...values: any[]) => boolean) | undefined}
    */
   isUnspecified;
+  /** Whether an argument of which only the comma is there makes the result uncertain. */
+  doubtsOmissions = false;
   /** Whether a workbook can override this function with a named LAMBDA. */
   canBeReplaced = false;
 

@@ -30,7 +30,7 @@ import { STATISTICS } from "./statistics.js";
 import { SUBTOTALS } from "./subtotals.js";
 import { TEXTS } from "./texts.js";
 import { UNITS } from "./units.js";
-import { UNSPECIFIED_ARGUMENTS } from "./unspecified.js";
+import { DOUBTING_OMISSIONS, UNSPECIFIED_ARGUMENTS } from "./unspecified.js";
 import { XML } from "./xml.js";
 
 /** @typedef {import("./definitions.js").Definition} Definition */
@@ -90,6 +90,7 @@ export class Functions {
         definition.truthValues = "uncertain";
       }
       definition.isUnspecified = UNSPECIFIED_ARGUMENTS[name];
+      definition.doubtsOmissions = DOUBTING_OMISSIONS.includes(name);
       definition.canBeReplaced = NOT_IN_EXCEL.has(name);
       this.#known.set(name, definition);
     }

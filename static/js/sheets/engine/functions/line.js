@@ -144,7 +144,7 @@ export class Line {
    * @param {Scalar} wanted @param {number} side 0 for none @param {number} direction 1 if they ascend
    */
   findSorted(wanted, side, direction) {
-    this.context.formula.isUncertain ||= !this.#isSorted(direction); // Excel may take other steps.
+    this.context.formula.isUncertain ||= wanted === null || !this.#isSorted(direction); // Excel may take other steps.
     const low = firstPassing(this.count, (index) => {
       const order = this.at(index) === null ? 1 : compare(this.at(index), wanted) * direction;
       return order > 0 || (order === 0 && direction > 0);

@@ -110,6 +110,7 @@ const besideDelimiter = (isBefore) => define("text operand number? integer? inte
   if (!place) {
     // If an instance is given, Excel takes a delimiter that is longer than the text for a mistake.
     const isMistake = instance !== undefined && text !== "" && parts.every((part) => part.length > text.length);
+    this.formula.isUncertain ||= isMistake && otherwise !== NA;
     return isMistake && otherwise === NA ? VALUE : (otherwise ?? "");
   }
   return isBefore ? text.slice(0, place[0]) : text.slice(place[1]);

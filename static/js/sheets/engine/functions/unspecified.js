@@ -10,6 +10,9 @@ const isEmptyAt = (index) => (...values) => index < values.length && values[inde
 /** @param {any[]} values */
 const hasUnknownCaseMode = (...values) => ![undefined, 0, 1].includes(values[3]);
 
+/** Excel returns #N/A for some omitted arguments of these functions. */
+export const DOUBTING_OMISSIONS = ["GCD", "LCM", "MROUND"];
+
 /** @type {Record<string, (...values: any[]) => boolean>} */
 export const UNSPECIFIED_ARGUMENTS = {
   EXPAND: isEmptyAt(3),
