@@ -27,9 +27,14 @@ PHASE = "servers"
 
 
 def with_corrections(text):
-    """Return the answers of a release with the corrected result that upgrade.md names for shares."""
+    """Return the answers of a release with the corrected results that upgrade.md names for shares."""
     allowed = json.dumps('[{"scope":"permissions","key":"download","value":true}]')
-    return json.loads(text.replace('"attributes": null', f'"attributes": {allowed}'))
+    expected = json.loads(text.replace('"attributes": null', f'"attributes": {allowed}'))
+    # These versions are older than alice's share with bob.
+    dav = expected["data"]["bob"].get("dav", {})
+    for href in [each for each in dav if each.startswith("/remote.php/dav/versions/bob/")]:
+        del dav[href]
+    return expected
 
 
 class ReleaseMixin:
