@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from copy import copy
 from io import BytesIO
+from itertools import pairwise
 from typing import Final
 from xml.etree.ElementTree import Element
+from xml.parsers import expat
 from zipfile import ZIP_DEFLATED, ZipFile
 
-from penncloud.services.sheets.xlsx import markup
 from penncloud.services.word.package import (
     CONTENT_TYPES,
     Package,
@@ -88,10 +89,11 @@ class _Cleaner:
         content = self._package.read(part)
         if part not in self._removed:
             return content
-        root = markup.parse(BytesIO(content))  # Unlike the package's tree, it has the prefixes.
-        pairs = zip(root, self._package.tree(part), strict=True)
-        root[:] = [each for each, parsed in pairs if parsed not in self._removed[part]]
-        return (markup.DECLARATION + markup.serialize(root)).encode()
+        # The bytes are cut, because writing the tree would rename the prefixes that Word depends on.
+        offsets = _offsets_of_children(content)
+        spans = zip(self._package.tree(part), pairwise(offsets), strict=True)
+        kept = [content[start:end] for x, (start, end) in spans if x not in self._removed[part]]
+        return b"".join([content[: offsets[0]], *kept, content[offsets[-1] :]])
 
     def _remove(self, part: str, children: Iterable[Element]) -> None:
         for each in children:
@@ -171,3 +173,27 @@ class _Cleaner:
 
 def _paragraph_ids(comments: Iterable[Element]) -> set[str]:
     return {attribute(each, "paraId") for comment in comments for each in comment.iter("p")} - {""}
+
+
+def _offsets_of_children(xml: bytes) -> list[int]:
+    """Return where each child of the root element begins, and where the root's end tag does."""
+    parser = expat.ParserCreate()
+    offsets: list[int] = []
+    depth = 0
+
+    def start(*_: object) -> None:
+        nonlocal depth
+        if depth == 1:
+            offsets.append(parser.CurrentByteIndex)
+        depth += 1
+
+    def end(_: str) -> None:
+        nonlocal depth
+        depth -= 1
+        if depth == 0:
+            offsets.append(parser.CurrentByteIndex)
+
+    parser.StartElementHandler = start
+    parser.EndElementHandler = end
+    parser.Parse(xml, True)
+    return offsets

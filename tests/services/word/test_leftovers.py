@@ -66,6 +66,12 @@ class LeftoverTests(SynchronousTestCase):
         self.assertNotIn(b"Secret", text)
         self.assertIn(f"<w:footnotes {NAMESPACES}>{separator}</w:footnotes>".encode(), text)
 
+    def test_a_part_in_utf_16_stays_well_formed(self):
+        parts = parts_of(paragraph("Stays"))
+        parts["word/footnotes.xml"] = parts["word/footnotes.xml"].encode("utf-16")
+        notes = ZipFile(BytesIO(clean(pack(parts)))).read("word/footnotes.xml")
+        self.assertEqual(notes.decode("utf-16"), f"<w:footnotes {NAMESPACES}></w:footnotes>")
+
     def test_replies_stay_as_long_as_their_comment(self):
         threads = {
             "comments": comment(1, "Question") + comment(2, "Reply"),
