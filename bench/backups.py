@@ -127,7 +127,7 @@ def _measure_penncloud(
     yield "backup", cost
     site.stop()
     machine = Machine(results / "cloud")
-    restore = ["restore", *backup, "--reopen=all", *site.options, *port_options(free_base_port())]
+    restore = ["restore", *backup, *site.options, *port_options(free_base_port())]
     try:
         cost = _measure_restore(code, machine, restore)
         _check_mailbox(machine, corpus, numbers)

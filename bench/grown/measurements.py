@@ -198,9 +198,7 @@ def restore(subject: Subject) -> Rows:
     shutil.rmtree(machine.layout.root, ignore_errors=True)
     try:
         with measured(pids) as cost:
-            machine.start_with(
-                "restore", str(site.directory / "backups"), "--reopen=all", *site.options
-            )
+            machine.start_with("restore", str(site.directory / "backups"), *site.options)
         with measured(pids) as jobs:
             # The first visit requests the jobs, and its searches may find nothing yet.
             with suppress(WrongAnswer):

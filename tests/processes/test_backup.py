@@ -10,7 +10,8 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.forked_python import ForkedPython
-from tests.processes.user import User
+from tests.processes.ports import free_base_port, port_options
+from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S
 
 PASSWORD = "alice's password"
@@ -84,13 +85,32 @@ class BackupTests(SynchronousTestCase):
         self.user(new).log_in(PASSWORD)
         new.stop()
         # The new cloud has gone on, so the backup is no longer the last word.
-        again = new.command(["restore", directory, f"--data={self.mktemp()}", "--dry-run"])
+        elsewhere = f"--data={self.mktemp()}"
+        again = new.command(["restore", directory, elsewhere, "--host=0.0.0.0", "--dry-run"])
         self.assertIn(b"[account:alice]", again.stdout)
         self.assertIn(
             b"stop that cloud", old.penncloud("backup", directory, "--cancel-final").stderr
         )
         old.start()
         self.user(old).log_in(PASSWORD)
+
+    def test_access_is_closed_if_others_could_reach_the_original(self) -> None:
+        directory = str(Path(self.mktemp()).absolute())
+        old, new = (RunningCluster(self.mktemp(), ["--single"]) for _ in range(2))
+        for each in (old, new):
+            self.addCleanup(each.kill_all)
+        old.start()
+        self.user(old).sign_up(PASSWORD)
+        old.penncloud("settings", "--set=http.host_names=cloud.example.test")
+        old.penncloud("backup", directory)
+        old.stop()
+
+        output = new.penncloud("restore", directory, "--single", *port_options(free_base_port()))
+        self.assertIn(b"Closed until you reopen it", output.stderr)
+        self.assertIn(b"--access-only", new.penncloud("doctor", expect=None).stdout)
+        self.assertRaises(RequestFailed, self.user(new).log_in, PASSWORD)
+        new.penncloud("restore", directory, "--access-only", "--reopen=all")
+        self.user(new).log_in(PASSWORD)
 
     def user(self, cluster: RunningCluster, name: str = "alice") -> User:
         return User(f"http://localhost:{cluster.document.http[0].port}", name, timeout_s=PATIENCE_S)
@@ -100,7 +120,7 @@ class BackupTests(SynchronousTestCase):
         return cluster.command(command, timeout_s=180).stdout.decode()
 
     def restore(self, cluster: RunningCluster, directory: str) -> str:
-        command = ["restore", directory, "--replace", "--stop-frontends", "--reopen=all"]
+        command = ["restore", directory, "--replace", "--stop-frontends"]
         command.append(f"--data={cluster.layout.root}")
         output = cluster.command(command, timeout_s=300).stdout.decode()
         self.assertTrue(cluster.is_listening("http-1") and cluster.is_listening("smtp-1"))

@@ -122,9 +122,6 @@ class DisasterTests(SynchronousTestCase):
         running.command(["restore", url, key, *options])
         for new in (empty, running):
             wait_until(lambda new=new: new.is_listening("http-1"), "no frontend", PATIENCE_S)
-            closed = new.penncloud("restore", url, key, "--access-only").stdout
-            self.assertIn(b"[password:alice]", closed)
-            new.penncloud("restore", url, key, "--access-only", "--reopen=all")
             self.user(new).log_in("alice's password")
             self.assertEqual(new.document.domain, "example.test")
             self.assertIn("relay_port = 2525", new.layout.configuration("smtp-1").read_text())

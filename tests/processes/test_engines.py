@@ -145,7 +145,7 @@ class MoveTests(SynchronousTestCase):
             source.command(["backup", directory, f"--data={source.layout.root}"])
             source.stop()
             source = self.create_cluster(*options)
-            restore = ["restore", directory, "--replace", "--stop-frontends", "--reopen=all"]
+            restore = ["restore", directory, "--replace", "--stop-frontends"]
             output = source.command([*restore, f"--data={source.layout.root}"]).stdout.decode()
             # Restoring compares all cells with the backup.
             found = re.search("digest ([0-9a-f]+)", output)

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from penncloud.cli._default_cloud import DefaultData
+from penncloud.cli.backups._privacy import is_private_setup
 from penncloud.cli.running.up import mail_domain
 from penncloud.deploy.data_directory import cloud_configuration as shared
 from penncloud.deploy.data_directory.configuration import (
@@ -97,6 +98,18 @@ def is_new(arguments: argparse.Namespace) -> bool:
                 f"--{option} is only for a new cloud, in an empty --data directory"
             )
     return False
+
+
+def will_be_private(arguments: argparse.Namespace, manifest: Manifest) -> bool:
+    """Return whether the new cloud is private once it has its settings. Raises ConfigurationError."""
+    if container.runs(Layout.at(arguments.data).root):
+        return False  # The container's start opens its ports.
+    settings = map(parse_setting, arguments.set or ())
+    given = {f"{each.section}.{each.key}": each.value for each in settings}
+    setup = SavedSetup.parse(manifest.configuration).for_new_cloud(given)
+    host, advertise = _addresses(arguments, setup)
+    cloud = shared.CloudConfiguration(setup.cloud.values | given)
+    return is_private_setup(SavedSetup(cloud, host, advertise))
 
 
 def _is_no_content(layout: Layout, path: Path) -> bool:

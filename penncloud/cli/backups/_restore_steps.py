@@ -33,7 +33,8 @@ def naming_damage(manifest: Manifest) -> Iterator[None]:
 
 def choices_of(arguments: argparse.Namespace) -> Choices:
     typed = ",".join(arguments.reopen or ()).replace(",", " ").split()
-    return Choices({each.strip("[]") for each in typed}, arguments.new_passwords)
+    reopened = {each.strip("[]") for each in typed}
+    return Choices(reopened, arguments.new_passwords, arguments.is_private)
 
 
 def use_up_final(repository: Repository, manifest: Manifest) -> None:

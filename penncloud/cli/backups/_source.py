@@ -13,6 +13,7 @@ from typing import Final
 from penncloud.cli._backup_target import get_host
 from penncloud.cli._cluster import get_cluster, get_directory
 from penncloud.cli._progress import Progress
+from penncloud.cli.backups._privacy import is_private_host
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
@@ -136,6 +137,7 @@ class Source:
                     configuration=setup.text if setup else "",
                     plan=plan,
                     domains=self._domains,
+                    is_private=is_private_host(self.host),
                     progress=self._progress.show,
                 )
                 break

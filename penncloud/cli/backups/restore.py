@@ -14,6 +14,7 @@ from attrs import evolve
 
 from penncloud.cli._backup_target import (
     add_target_options,
+    get_host,
     newest_with_later_key,
     open_repository,
     plan_target,
@@ -30,6 +31,7 @@ from penncloud.cli._connector import connector_of
 from penncloud.cli._preview import add_dry_run_option, print_preview
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups import _restore_new
+from penncloud.cli.backups._privacy import is_private_host, was_private
 from penncloud.cli.backups._restore_access import restore_access
 from penncloud.cli.backups._restore_offline import restore_offline
 from penncloud.cli.backups._restore_owner import (
@@ -122,6 +124,12 @@ def add_to(commands: Any) -> None:
         " share, all:lab or all; --dry-run lists it",
     )
     restore.add_argument(
+        "--close-access",
+        action="store_true",
+        help="on a new machine: close all access even though the cloud is private",
+    )
+    restore.set_defaults(is_private=False)
+    restore.add_argument(
         "--access-only",
         action="store_true",
         help="after a restore on a new machine: list the access that it has closed, or give back what"
@@ -150,6 +158,7 @@ def run_restore(arguments: argparse.Namespace) -> int:
         if arguments.user is not None:
             return restore_owner(arguments, repository, manifest, progress)
         is_new = _restore_new.is_new(arguments)
+        arguments.is_private = _stays_private(arguments, manifest, is_new=is_new)
         if not is_new:
             get_cluster(arguments)  # Report a wrong option before the long check.
             access = _verify(arguments, repository, manifest, progress)
@@ -170,6 +179,14 @@ def run_restore(arguments: argparse.Namespace) -> int:
             use_up_final(repository, manifest)
         _report_withheld(setup, progress)
         return DONE
+
+
+def _stays_private(arguments: argparse.Namespace, manifest: Manifest, *, is_new: bool) -> bool:
+    if arguments.close_access or not was_private(manifest):
+        return False
+    if is_new:
+        return _restore_new.will_be_private(arguments, manifest)
+    return is_private_host(get_host(arguments, get_cluster(arguments)))
 
 
 def _preview_new_cloud(

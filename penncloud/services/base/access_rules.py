@@ -30,10 +30,12 @@ class Choices:
     reopened: what returns as it is in the backup, each as `KIND` or `KIND:NAME`. The kind can be `all`.
         The name `OWNER` also selects each `OWNER/ITEM`.
     trusts_new_secrets: passwords and second factors that were set after the backup stay valid.
+    is_private: the original and the restored cloud are private, so only known revocations count.
     """
 
     reopened: Collection[str] = ()
     trusts_new_secrets: bool = False
+    is_private: bool = False
 
     def reopening(self, kind: str, name: str) -> set[str]:
         """Return the items of `reopened` that select a revocation."""

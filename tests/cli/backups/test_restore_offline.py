@@ -61,7 +61,7 @@ class ComparisonTests(OfflineCase):
 
     def compare(self, directory):
         self.layout = Layout.at(self.mktemp())
-        self.restore("--single", "--domain=example.org", target=directory)
+        self.restore("--single", "--domain=example.org", "--close-access", target=directory)
         found = self.values_of("storage-1")
         del found[BACKUP_ROW, STATE.name]  # The command records the backup.
         expected = self.restored_by_mutations(Repository(directory), "example.org")

@@ -76,6 +76,14 @@ _ALL_REOPENED: Final = Consequence(
     " backup. Repeat those changes; `penncloud user revoke NAME` ends a person's sessions and tokens.",
 )
 
+_PRIVATE: Final = Consequence(
+    "unknown",
+    "access",
+    "",
+    "Only this machine can reach the cloud, and the backup shows no sign that others could reach the"
+    " original, so all access is as in the backup, also what was revoked after it.",
+)
+
 CREDENTIALS_LOST: Final = Consequence(
     "loss",
     "credentials",
@@ -227,8 +235,11 @@ class SavedAccess:
         manifest = self._manifest
         if self._repository.is_final(manifest.name):
             return AccessPlan({}, [_FINAL], {}, is_move=True)
-        closure = await self.close(choices, now)
         note = _ALL_REOPENED if "all" in choices.reopened else NOTHING_KNOWN
+        if choices.is_private and not choices.reopened:
+            choices = Choices({"all"})
+            note = _PRIVATE
+        closure = await self.close(choices, now)
         closed = ClosedAccess(manifest.name, manifest.digest, now, tuple(sorted(choices.reopened)))
         return AccessPlan(closure.substitutes, [*closure.consequences, note], {}, closed=closed)
 

@@ -109,6 +109,7 @@ async def create_backup(
     configuration: str = "",
     plan: StoredPlan | None = None,
     domains: tuple[str, ...] = (),
+    is_private: bool = False,
     progress: ShowProgress = no_progress,
 ) -> Manifest:
     """Write a backup of a snapshot and return its manifest. `report` receives messages about the progress.
@@ -175,6 +176,7 @@ async def create_backup(
                 configuration=configuration if repository.key else "",
                 plan=plan if plan and plan.key == repository.key else None,
                 domains=domains,
+                is_private=is_private,
                 pack_uses=backup.totals.pack_uses,
             )
         )

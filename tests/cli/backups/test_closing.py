@@ -1,0 +1,55 @@
+"""When a restore into an empty directory closes all access."""
+
+from msgspec.structs import replace
+
+from penncloud.cli.backups._privacy import was_private
+from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.saved_setup import SavedSetup
+from tests.cli.backups.offline import OfflineCase
+from tests.cli.backups.test_restored_cloud import backup_of
+
+
+class ClosingCase(OfflineCase):
+    """The backup is unencrypted and of an earlier release, so it does not tell whether it was private."""
+
+    def setUp(self):
+        super().setUp()
+        self.old_backup = backup_of(self, "0.3")
+
+    def restored(self, *options):
+        self.layout = Layout.at(self.mktemp())
+        return self.restore("--single", *options, target=self.old_backup)
+
+
+class PrivateCloudTests(ClosingCase):
+    def test_a_private_cloud_keeps_its_access_and_holds_its_mail(self):
+        output = self.restored()
+        self.assertIn("all access is as in the backup", output)
+        self.assertIn("is on hold", output)
+        self.assertNotIn(b'"disabled":true', self.values_of("storage-1")[b"user/alice", b"account"])
+
+    def test_a_cloud_that_others_will_reach_is_closed(self):
+        for option in (
+            "--host=0.0.0.0",
+            "--set=http.lb_url=https://cloud.example.test",
+            "--set=lb.trusted_proxies=127.0.0.1",
+            "--close-access",
+        ):
+            self.assertIn("[account:alice]", self.restored(option, "--dry-run"), option)
+
+    def test_the_record_of_a_backup_comes_before_its_settings(self):
+        manifest = self.save()
+        self.assertFalse(was_private(manifest))
+        self.assertTrue(was_private(replace(manifest, is_private=True)))
+
+        def by_settings(values, host="127.0.0.1", advertise=""):
+            setup = SavedSetup(CloudConfiguration(values), host, advertise)
+            return was_private(replace(manifest, is_private=None, configuration=setup.text))
+
+        self.assertTrue(by_settings({"cluster.domain": "example.test"}))
+        self.assertFalse(by_settings({"cluster.acme_names": ["cloud.example.test"]}))
+        self.assertFalse(by_settings({"http.host_names": ["cloud.example.test"]}))
+        self.assertFalse(by_settings({}, host="::", advertise="127.0.0.1"))
+        self.assertFalse(by_settings({}, advertise="192.0.2.1"))
+        self.assertFalse(by_settings({}, host=""))
