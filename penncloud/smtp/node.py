@@ -20,7 +20,7 @@ from penncloud.platform.config import Cluster, Role, Smtp
 from penncloud.platform.connections.floating_ports import FloatingPorts
 from penncloud.platform.connections.listening import PortTaken, listen, port_of
 from penncloud.platform.connections.proxy_protocol import listen_for_balancers
-from penncloud.platform.dns.lookups import DnsClient, configured_resolver
+from penncloud.platform.dns.lookups import configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import over_tls
@@ -47,6 +47,7 @@ from penncloud.smtp.server import SmtpServer, SubmissionServer
 from penncloud.smtp.signer import Signer
 from penncloud.smtp.smart_host import OutgoingRelay
 from penncloud.smtp.submission import SubmissionService
+from penncloud.smtp.watched_dns import WatchedDns
 from penncloud.store.client.connect import StoreTable
 from penncloud.store.client.directory import ServerDirectory, ServerRegistration
 
@@ -94,7 +95,7 @@ class SmtpNode:
         self._role = role
         self._table = table
         config = self._with_hostname(role)
-        self._dns = DnsClient(configured_resolver(environment.reactor, config.resolver))
+        self._dns = WatchedDns(configured_resolver(environment.reactor, config.resolver), registry)
         self.cloud = cloud = Cloud(table, environment, cluster, role)
         cloud.authenticator.is_private &= may_be_private
         mail = cloud.mail

@@ -335,6 +335,7 @@ class Checks:
         nodes, reports = await self.reports()
         answers = {each.id: each for each in reports.values() if not each.error}
         findings = mail_findings.check_trust(list(answers.values()), self._now())
+        findings += mail_findings.check_resolvers(list(answers.values()))
         is_known = findings or all(node.id in answers for node in nodes if node.role == "smtp")
         return Result(findings, () if is_known else [mail_findings.INCOMING])
 

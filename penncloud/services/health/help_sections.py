@@ -48,6 +48,7 @@ SECTIONS: Final = {
     "queue": "running/mail#manage-the-mail-queue",
     "trust": "running/mail#set-trusted-networks",
     "trust:hidden-addresses": "running/mail#preserve-senders-ip-addresses-behind-nat",
+    "trust:resolver": "running/mail#authenticate-mail-with-spf-dkim-and-dmarc",
     "dns": "running/mail#set-up-dns-records-for-mail",
     "network": "running/install#check-the-network",
     "network:ipv6": "running/install#turn-ipv6-on-or-off",

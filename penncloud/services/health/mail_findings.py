@@ -108,6 +108,19 @@ def check_trust(reports: Sequence[ServerReport], now: float) -> list[Finding]:
     return [Finding("warn", INCOMING, text, advice, "hidden-addresses")]
 
 
+def check_resolvers(reports: Sequence[ServerReport]) -> list[Finding]:
+    """Report the mail servers whose last DNS lookups have failed for several domains."""
+    failing = sorted(x.id for x in reports if x.highest("penncloud_smtp_failing_dns_domains") > 1)
+    if not failing:
+        return []
+    text = tr(
+        "is deferred, and outgoing mail waits, because the DNS resolver of {servers} does not answer",
+        servers=", ".join(failing),
+    )
+    advice = tr("check the DNS servers, or `resolver` in [smtp]")
+    return [Finding("bad", INCOMING, text, advice, "resolver")]
+
+
 def check_encryption(smtp: Smtp) -> list[Finding]:
     if smtp.relay_tls != "off" or smtp.smart_host:
         return []
