@@ -14,7 +14,7 @@ from typing import Any, Final, TypedDict, Unpack, cast
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr, trn
+from penncloud.platform.i18n import Number, tr, trn
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import TaskPool, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
@@ -63,6 +63,7 @@ FOLLOW_MEMBERS: Final = JobKind(
     "group-members", "Shows the members of a group what is shared with it.", is_per_owner=True
 )
 INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups and shares of each user.")
+MAX_DESCRIPTION: Final = 1000
 MAX_OUTSIDE_MEMBERS: Final = 500
 # The settings that are sets of names or addresses.
 SET_FIELDS: Final = ("managers", "readers", "outside")
@@ -159,11 +160,12 @@ class Groups:
     async def create(
         self, name: str, description: str = "", members: Collection[str] = ()
     ) -> Group:
-        """Create a group. Raises BadName, NoSuchAccount.
+        """Create a group. Raises BadGroup, BadName, NoSuchAccount.
 
         Raises NameTaken if a user, group or alias has this name.
         """
         check_not_foreign(name)
+        description = _checked_description(description)
         if not is_valid_name(name):
             raise BadName(tr("Group names have lowercase letters, digits, “.”, “_” and “-”."))
         if await self._accounts.exists(name):
@@ -345,6 +347,8 @@ class Groups:
         """
         group, version = await self._read(name)
         changes = _merged(changes, group, base)
+        if (description := changes.get("description", group.description)) != group.description:
+            changes["description"] = _checked_description(description)
         members = set(changes.get("members", group.members))
         await self._check_accounts(members - {*group.members})
         if strangers := {*changes.get("readers", ()), *changes.get("managers", ())} - members:
@@ -455,6 +459,14 @@ def _checked_put(name: str, group: Group) -> PutCell:
         if len(put.value) <= MAX_VALUE_BYTES:
             return put
     raise GroupFull(name)
+
+
+def _checked_description(text: str) -> str:
+    if len(text := text.strip()) > MAX_DESCRIPTION:
+        raise BadGroup(
+            tr("A description can have at most {limit} characters.", limit=Number(MAX_DESCRIPTION))
+        )
+    return text
 
 
 def _members_among(group: Group, users: Collection[str]) -> list[str]:

@@ -12,6 +12,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.identity.accounts import Account, AccountChanged, AccountLeaving
+from penncloud.services.identity.groups import MAX_DESCRIPTION
 from penncloud.services.identity.rows import Group
 from penncloud.services.ldap.entries import (
     LdapGroup,
@@ -224,7 +225,10 @@ class Links:
         await self._row.update(column, lambda link: link and change(link))
 
     async def create_group(self, actor: str, name: str, source: LdapGroup) -> None:
-        group = await self._common.user_admin.create_group(actor, name, source.title)
+        # Nobody here can shorten a directory's text, and its group must not be refused for that.
+        group = await self._common.user_admin.create_group(
+            actor, name, source.title[:MAX_DESCRIPTION]
+        )
         await self._row.put(GROUPS[source.id], GroupLink(name, group.identity, source.title))
 
     async def link_group(self, actor: str, group: Group, source: LdapGroup) -> None:
@@ -238,7 +242,7 @@ class Links:
 
     async def set_title(self, source: LdapGroup) -> None:
         if link := await self._row.get(GROUPS[source.id]):
-            await self._common.groups.update(link.name, description=source.title)
+            await self._common.groups.update(link.name, description=source.title[:MAX_DESCRIPTION])
             await self._row.put(GROUPS[source.id], replace(link, title=source.title))
 
     async def add_members(self, group_id: str, people: Sequence[str]) -> None:

@@ -102,7 +102,7 @@ class GroupPages(AdminPages):
     def _settings(self, form: Form) -> GroupChanges:
         """Parse the group's settings from the form. Raises AmbiguousNames, BadSize."""
         return GroupChanges(
-            description=form.text("description").strip()[:1000],
+            description=form.text("description"),
             managers=self._names(form, "managers"),
             readers=self._names(form, "readers"),
             outside=self._names(form, "outside"),

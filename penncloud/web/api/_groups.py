@@ -10,7 +10,13 @@ from msgspec import UNSET, Meta, UnsetType
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.administration import OwnGroups, UserGroup, public_group
-from penncloud.services.identity.groups import BadGroup, GroupFull, NoSuchGroup, find_group
+from penncloud.services.identity.groups import (
+    MAX_DESCRIPTION,
+    BadGroup,
+    GroupFull,
+    NoSuchGroup,
+    find_group,
+)
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, GROUPS_SCOPE
 from penncloud.services.identity.rows import Group
 from penncloud.services.identity.user_names import bare_address
@@ -45,7 +51,7 @@ _FIELDS: Final = {
     "quota_bytes": "quota",
 }
 _Names = Annotated[list[Name], Meta(max_length=MAX_NAMES)]
-_Description = Annotated[str, Meta(max_length=1000)]
+_Description = Annotated[str, Meta(max_length=MAX_DESCRIPTION)]
 
 aliases_api = Endpoints(ADMIN_SCOPE)
 
