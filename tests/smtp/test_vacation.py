@@ -2,6 +2,7 @@
 
 from email import message_from_bytes
 
+from penncloud.services.identity.accounts import ProviderLink
 from penncloud.services.mail.settings.filters import FilterCondition, MailFilter
 from tests.services.mail.world import START_S
 from tests.smtp.forwarding_case import DAY_S, VacationCase, letter
@@ -12,6 +13,13 @@ from tests.smtp.vacation_cases import CASES
 class VacationTests(VacationCase):
     async def test_only_personal_mail_from_people_is_answered(self):
         self.assertEqual([x for x in CASES if bool(await self.reply_to(x)) != x.is_answered], [])
+
+    async def test_no_reply_while_access_has_lapsed(self):
+        accounts, now = self.world.accounts, self.world.environment.now()
+        await accounts.set_link("bob", ProviderLink("https://id.example", "7", ends=now - 1))
+        self.assertIsNone(await self.reply("bob"))
+        await accounts.set_link("bob", ProviderLink("https://id.example", "7", ends=now + 3600))
+        self.assertIsNotNone(await self.reply("bob"))
 
     async def test_addresses_that_are_not_personal_do_not_answer(self):
         await self.group(members=["bob"])

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from penncloud.services.identity.accounts import ProviderLink
 from tests.web.api.case import DAY_S, ApiCase, basic
 
+SETTINGS = {"title": "Office hours", "time_zone": "berlin", "hours": ["9-11"] * 7}
 FORM = {"title": "Poll", "questions": [{"id": "q", "kind": "text", "title": "Why?"}]}
 
 
@@ -58,6 +59,9 @@ class LapseTests(ApiCase):
             return (await grace.send("GET", f"/forms/{form['id']}")).status == 200
 
         await self.check_pause(works)
+
+    async def test_booking_page(self):
+        await self.check_url((await self.ada.call("POST", "/booking-pages", SETTINGS))["path"])
 
     async def test_forwarding(self):
         script = await self.with_token("ada", "forwarding")
