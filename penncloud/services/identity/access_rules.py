@@ -159,6 +159,7 @@ async def carry_grant(cell: Difference[Grant], feature: str) -> Grant | None:
     limited = replace(
         saved,
         can_edit=saved.can_edit and present.can_edit,
+        is_paused=saved.is_paused or present.is_paused,
         earlier_makers=(*saved.earlier_makers, *more_makers),
         terms=replace(
             saved.terms,

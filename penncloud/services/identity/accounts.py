@@ -47,6 +47,7 @@ from penncloud.services.identity.credentials import (
     LAST_LOGIN,
     PASSWORD_SET,
     PASSWORD_SET_BY_ADMINISTRATOR,
+    PAUSES_ALL,
     PENDING_LOGINS,
     RESET_LINK,
     REVOCATION_ID,
@@ -124,11 +125,13 @@ class Revocation:
     """Options for revoking an account's credentials.
 
     `kept` has the key of each `Revocable` that the user has chosen to keep.
+    `pauses_all`: it pauses the account's shares and links of any age, not only the recent ones.
     """
 
     kept: frozenset[str] = frozenset()
     is_by_administrator: bool = False
     keeps_recovery_address: bool = False
+    pauses_all: bool = False
 
     def applied_to(self, account: Account) -> Account:
         """Return the account without the login methods that are stored in the account record itself.
@@ -960,6 +963,8 @@ class Accounts:
 
     async def _begin_revocation(self, name: str, revocation: Revocation) -> Sequence[SubOperation]:
         operations: list[SubOperation] = [REVOKING.put(True)]
+        if revocation.pauses_all:
+            operations.append(PAUSES_ALL.put(True))
         # What an unfinished revocation has to end cannot be kept.
         kept = frozenset[str]() if await self._row(name).read(REVOKING) else revocation.kept
         if kept:

@@ -265,13 +265,13 @@ class UserAdministration:
         return revoked
 
     async def revoke(self, actor: str, name: str) -> Revoked:
-        """Revoke a user's credentials (see `Revocations.revoke`).
+        """Revoke a user's credentials, and pause all shares and links (see `Revocations.revoke`).
 
         Raises OwnAccount if the actor could not log in again.
         """
         if name == actor and not (await self.user(name)).account.has_password:
             raise OwnAccount
-        return await self._revocations.revoke(actor, name)
+        return await self._revocations.revoke(actor, name, pauses_all=True)
 
     async def check_disabling(self, actor: str, name: str) -> None:
         """Raise the error with which `set_enabled` would refuse to disable an account."""
@@ -349,7 +349,7 @@ class UserAdministration:
         account = await get_account(self._table, name)
         account.check_password_is_local()
         if name != actor and not await self._revocations.is_unused(account):
-            await self.revoke(actor, name)
+            await self._revocations.revoke(actor, name)
         token = await self._accounts.create_reset_token(name, actor)
         await self._audit.record(actor, "reset password", name)
         await self._check_still_logged_in(requester)

@@ -242,6 +242,6 @@ async def _links_of(source: LinkSource, owner: str) -> AsyncIterator[LinkInfo]:
     position = ""
     while links := await source.following(position, _LINKS_AT_ONCE, owner):
         for link in links:
-            if link.state in ("active", "suspended"):
+            if link.state in ("active", "paused", "suspended"):
                 yield link
         position = links[-1].position

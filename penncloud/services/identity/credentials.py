@@ -123,6 +123,11 @@ REVOCATION_ID: Final = USER_ROWS.column(
     "random, and new at each revocation; a connection that was opened with another has to end",
 )
 REVOKING: Final = USER_ROWS.column("revoking", json_of(bool), "exists during a revocation")
+PAUSES_ALL: Final = USER_ROWS.column(
+    "revoking-all",
+    json_of(bool),
+    "exists during a revocation that also pauses old shares and links",
+)
 KEPT_BY_REVOCATION: Final = USER_ROWS.column(
     "revoking-keeps",
     json_of(list[str]),

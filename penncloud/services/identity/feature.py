@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from functools import cached_property
 from typing import Final, Self
 from urllib.parse import quote
@@ -24,6 +24,7 @@ from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.restoration import Restoration
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.text_index.query import SearchQuery
@@ -34,6 +35,7 @@ from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.cloud_settings import SETTINGS_ROW
 from penncloud.services.identity.consequences import identity_consequences
 from penncloud.services.identity.credentials import SESSIONS
+from penncloud.services.identity.given_access import PAUSED_SHARES
 from penncloud.services.identity.grants import GRANT_ROWS
 from penncloud.services.identity.groups import (
     FOLLOW_MEMBERS,
@@ -173,6 +175,12 @@ class IdentityFeature(Feature):
         """Give the profile of an account the username that the restore has kept."""
         for name in USER_ROWS.values_of(row) or ():
             await self._services.renaming.follow(name)
+
+    async def revocable(self, user: str) -> Sequence[Revocable]:
+        return await self._services.given_access.revocable(user)
+
+    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
+        return {PAUSED_SHARES: await self._services.given_access.pause(user, kept)}
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {

@@ -14,7 +14,7 @@ everybody else.
 
 An item can have one grant to an audience (see `audiences`), which has no index cell. It counts only while
 the owner belongs to the audience, who would otherwise read what the others write after leaving. An expired
-grant gives no access, even if its cell has not been deleted yet.
+grant gives no access, even if its cell has not been deleted yet. Nor does a paused one (see `given_access`).
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trn
 from penncloud.platform.stored import Stored, keep_unknown, unknown_fields
-from penncloud.services.base.concurrency import both, gather, gather_limited
+from penncloud.services.base.concurrency import both, gather, gather_limited, retry_on_conflict
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.records import (
     MARK,
@@ -132,6 +132,10 @@ class Terms(Stored, frozen=True, omit_defaults=True):
             valid_until(self.expires)
         return self.expires is not None and self.expires <= now
 
+    def lifts_limit_of(self, old: Terms) -> bool:
+        lasts_longer = (self.expires or math.inf) > (old.expires or math.inf)
+        return lasts_longer or not set(old.denied) <= set(self.denied)
+
 
 NO_TERMS: Final = Terms()
 _K = TypeVar("_K")
@@ -153,6 +157,18 @@ class Grant(Stored, frozen=True, omit_defaults=True):
     audience: str = ""  # its name, if the grantee is `AUDIENCE`
     # In `INLINE_GRANTS`: the version of the owner's row since which it has existed without a gap.
     since: int = 0
+    is_paused: bool = False
+    widened: float = (
+        0.0  # the Unix time at which a limit was last lifted, or it was resumed or put back
+    )
+
+    @property
+    def opened(self) -> float:
+        """The Unix time at which the grantee last got more access."""
+        return max(self.created, self.widened)
+
+    def is_in_effect(self, now: float) -> bool:
+        return not self.is_paused and not self.terms.has_expired(now)
 
     @property
     def makers(self) -> set[Identity]:
@@ -386,8 +402,9 @@ class Grants:
 
     async def _counts(self, grant: Grant, user: str) -> bool:
         """Return whether a grant to a user, or to one of the user's groups, is currently in effect."""
-        has_expired = grant.terms.has_expired(self._environment.now())
-        return not has_expired and not await self.is_made_by(grant, user)
+        return grant.is_in_effect(self._environment.now()) and not await self.is_made_by(
+            grant, user
+        )
 
     async def given(self, feature: str, owner: str, item: str = "") -> list[Grant]:
         """Return the grants that an owner has given, optionally for one item, including expired grants."""
@@ -438,8 +455,8 @@ class Grants:
     ) -> bool:
         """Create or change a grant to a user, guest or group. Return whether it is new. Raises CannotGrant.
 
-        `replaces` is another item, whose grant ends and passes on its makers. An expired grant counts as new.
-        Raises Conflict unless the `conditions` from `if_unchanged` hold.
+        `replaces` is another item, whose grant ends and passes on its makers. An expired or paused grant
+        counts as new. Raises Conflict unless the `conditions` from `if_unchanged` hold.
         """
         if grantee == owner:
             raise CannotGrant(tr("the owner has all permissions"))
@@ -465,9 +482,10 @@ class Grants:
         earlier = {Identity(maker), *(x for each in old if each for x in each.makers)} - {made_by}
         grant = msgspec.structs.replace(grant, earlier_makers=tuple(sorted(earlier)))
         grant = msgspec.structs.replace(grant, terms=terms)
-        live = None if old[0] is None or old[0].terms.has_expired(grant.created) else old[0]
+        live = old[0] if old[0] and old[0].is_in_effect(grant.created) else None
         if live and live.can_edit == can_edit and live.terms != grant.terms:
-            grant = msgspec.structs.replace(grant, created=live.created)
+            widened = grant.created if terms.lifts_limit_of(live.terms) else live.widened
+            grant = msgspec.structs.replace(grant, created=live.created, widened=widened)
         if live:
             grant = msgspec.structs.replace(grant, since=live.since)
         if replaces:
@@ -485,7 +503,36 @@ class Grants:
     async def put_back(self, feature: str, grant: Grant) -> None:
         """Store a revoked grant again, with its makers and terms. Raises CannotGrant."""
         _check_number(await self.given(feature, grant.owner))
-        await self._put(feature, msgspec.structs.replace(grant, since=0))
+        now = self._environment.now()
+        await self._put(feature, msgspec.structs.replace(grant, since=0, widened=now))
+
+    @retry_on_conflict
+    async def pause(self, feature: str, grant: Grant) -> None:
+        """Make a grant give no access until `resume`, if it still exists."""
+        row, given = self._open(feature, grant.owner)
+        slot = await row.read(given[grant.item, _stored_name(grant)])
+        if slot.value:
+            await row.mutate(slot.replace(msgspec.structs.replace(slot.value, is_paused=True)))
+
+    @retry_on_conflict
+    async def resume(self, feature: str, grant: Grant, user: str) -> bool:
+        """End the pause of a grant, and return whether it had one. A group's member becomes a maker.
+
+        Like a new grant, it shows nothing of the item's past: that includes the time of the pause.
+        """
+        row, given = self._open(feature, grant.owner)
+        slot = await row.read(given[grant.item, _stored_name(grant)])
+        if not (slot.value and slot.value.is_paused):
+            return False
+        now = self._environment.now()
+        resumed = msgspec.structs.replace(slot.value, is_paused=False, since=0, widened=now)
+        if user != grant.owner:
+            makers = {*resumed.earlier_makers, await find_identity(self._table, user)} - {
+                resumed.maker
+            }
+            resumed = msgspec.structs.replace(resumed, earlier_makers=tuple(sorted(makers)))
+        await row.mutate(slot.replace(resumed))
+        return True
 
     async def if_unchanged(
         self, feature: str, owner: str, items: Sequence[str], grantee: str
@@ -623,7 +670,7 @@ class Grants:
         grants, account = await both(
             self._scan_with_limits(feature, owner, item), self._accounts.get(owner)
         )
-        grants = [each for each in grants if not each.terms.has_expired(self._environment.now())]
+        grants = [each for each in grants if each.is_in_effect(self._environment.now())]
         names = [each.grantee for each in grants if each.is_group and not each.audience]
         groups = await read_group_states(self._table, names if account else [*names, owner])
         state = grants, account is not None and account.is_suspended(self._environment.now())

@@ -23,6 +23,7 @@ from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.credentials import end_guest_logins
+from penncloud.services.identity.given_access import GivenAccess, GivenSource
 from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.group_watches import GroupWatches
 from penncloud.services.identity.groups import Groups
@@ -164,6 +165,10 @@ class IdentityServices:
             accounts=self.accounts,
             two_factor=self.authenticator.two_factor,
         )
+
+    @cached_property
+    def given_access(self) -> GivenAccess:
+        return GivenAccess(self.table, self.groups, self.jobs, list(self.all_offered(GivenSource)))
 
     @cached_property
     def revocations(self) -> Revocations:

@@ -6,7 +6,7 @@ from functools import partial
 
 from penncloud.services.identity.oidc.links import LinkRefused
 from penncloud.services.identity.oidc.provider import CALLBACK_PATH
-from penncloud.web.account import _groups
+from penncloud.web.account import _groups, _paused
 from penncloud.web.account._first_steps import MAX_FILE_BYTES, FirstStepPages, OldMailPage
 from penncloud.web.account._oidc import ProviderPages
 from penncloud.web.account._pages import AccountPages, RecoveryPages
@@ -47,6 +47,7 @@ def mount(app: Application, context: WebContext) -> None:
 
     _mount_settings(app, context)
     _groups.mount(app, context)
+    _paused.mount(app, context)
     _mount_two_factor(app, context)
     _mount_first_steps(app, context)
 

@@ -7,6 +7,7 @@ from typing import Any, Final
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.edits import Base
 from penncloud.services.identity.accounts import AccountChanged, ManagedByDirectory
+from penncloud.services.identity.given_access import EVERY_SHARE, PAUSED_SHARES
 from penncloud.services.identity.logins.app_passwords import NewAppPassword, TooManyPasswords
 from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.identity.oidc.provider import plain_issuer
@@ -138,12 +139,15 @@ class AccountSettings(LoginSteps):
 
     async def _read_security(self, request: WebRequest) -> dict[str, Any]:
         account = await self._own_account(request)
+        revocable = await self._cloud.revocations.revocable(account)
         return {
             "account": account,
             "recovery_base": Base.of({"address": account.recovery_address}),
             "provider": self._provider_name,
             "issuer": plain_issuer(self._context.config.oidc_issuer),
-            "revocable": await self._cloud.revocations.revocable(account),
+            "revocable": [each for each in revocable if each.kind != PAUSED_SHARES],
+            "recent_shares": [each for each in revocable if each.kind == PAUSED_SHARES],
+            "every_share": EVERY_SHARE,
             "kept": (),
             "min_characters": MIN_CHARACTERS,
         }

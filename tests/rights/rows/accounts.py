@@ -100,6 +100,8 @@ PAGES = [
     does("POST /account/tokens label=a&days=30&scope=admin&password=$password", ADMINS),
     does("POST /account/(recovery address=a@b.test|tokens label=a&days=30&scope=files)", NOBODY),
     changes("POST /account/tokens/revoke id=$token", HOLD),
+    does("GET /account/paused", USERS),
+    does("POST /account/paused resume=a", USERS),
     changes("POST /account/sessions/end id=$taken", HOLD, **_first_id("sessions/end")),
     changes("POST /account/app-passwords label=New", HOLD),
     changes(

@@ -5,11 +5,12 @@ Names come from `user_names`, which leaves the `@` only in addresses outside the
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.rights import Actor
+from penncloud.services.identity.grants import Grant
 from penncloud.services.identity.guests.guests import CannotInvite, Guests
 from penncloud.services.identity.profiles import Person, is_match, words_of
 from penncloud.services.identity.rows import is_guest
@@ -37,6 +38,14 @@ async def invite_addresses(
         return [(await guests.invite(inviter, x)).name if "@" in x else x for x in names]
     except CannotInvite as error:
         raise refusal(message_of(error)) from error
+
+
+async def recipient_names(
+    guests: Guests, username: Callable[[str], str], grants: Sequence[Grant]
+) -> dict[str, str]:
+    """Return the present username, group name or guest's address of each grantee."""
+    names = {each.grantee: username(each.grantee) for each in grants}
+    return names | await guests.addresses(names)
 
 
 async def stored_name(guests: Guests, name: str) -> str:

@@ -240,6 +240,7 @@ LOGIN_RULES: Final = (
     AccessRule(USER_ROWS, "known-clients", _known_clients),
     AccessRule(USER_ROWS, "revoked", _revocation, sees_new=True),
     AccessRule(USER_ROWS, "revoking", _revocation, sees_new=True),
+    AccessRule(USER_ROWS, "revoking-all", _revocation, sees_new=True),
     AccessRule(USER_ROWS, "revoking-keeps", _revocation, sees_new=True),
     AccessRule(APP_LOGIN_ROW, "DAY/ID", _unless_gone),
 )

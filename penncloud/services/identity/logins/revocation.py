@@ -6,7 +6,7 @@ Every way to recover an account is a revocation: a new password, whoever sets it
 One mutation deletes the credentials in the account's row, and writes the cell `revoking`. While that cell
 exists, no app password, token, webhook or forwarding works, and none can be added (see `requesters`). Then
 each login method and each feature deletes its own credentials, and the cell is deleted. After an
-interruption, a job finishes the work.
+interruption, a job finishes the work. Shares and public links are only paused, see `given_access`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import Listed, tr, trc
+from penncloud.platform.i18n import Listed, tr, trc, trn
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, Jobs
@@ -33,7 +33,13 @@ from penncloud.services.base.revocable import (
 )
 from penncloud.services.formats.times import day_message, utc_time
 from penncloud.services.identity.accounts import Account, Accounts, Revocation, get_account
-from penncloud.services.identity.credentials import KEPT_BY_REVOCATION, REVOKING, SESSIONS
+from penncloud.services.identity.credentials import (
+    KEPT_BY_REVOCATION,
+    PAUSES_ALL,
+    REVOKING,
+    SESSIONS,
+)
+from penncloud.services.identity.given_access import EVERY_SHARE, PAUSED_PAGE, PAUSED_SHARES
 from penncloud.services.identity.logins.authentication import Authenticator
 from penncloud.services.identity.logins.ways import LoginMethod
 from penncloud.services.identity.logins.ways_in import CredentialIssuer
@@ -75,7 +81,8 @@ _SHARES_PAGE: Final = "/file/shared"
 class Revoked(msgspec.Struct, frozen=True):
     """The result of revoking an account's access.
 
-    `ended` counts the revoked items by kind, such as `app_passwords`.
+    `ended` counts the revoked items by kind, such as `app_passwords`. `paused_shares` is the number of
+    shares and public links that were paused.
 
     The password and the second factor stay. An account that was linked to a provider has to be linked
     again, or unlinked, before `access_ends`.
@@ -102,17 +109,28 @@ class Revocations:
     _authenticator: Authenticator
     _features: Sequence[Feature]
 
-    async def revoke(self, actor: str, name: str, password: str | None = None) -> Revoked:
+    async def revoke(
+        self,
+        actor: str,
+        name: str,
+        password: str | None = None,
+        *,
+        pauses_all: bool = False,
+        may_be_common: bool = False,
+    ) -> Revoked:
         """Revoke all of a user's credentials, except the password and the second factor.
 
         An administrator does this, and can set a new `password` at the same time.
+        For `pauses_all`, see `Revocation`.
         """
         old, ended = await self._prepare(name)
-        revocation = Revocation(is_by_administrator=True)
+        revocation = Revocation(is_by_administrator=True, pauses_all=pauses_all)
         if password is None:
             new = await self._accounts.revoke(name, revocation)
         else:
-            new = await self._accounts.set_password(name, password, revocation=revocation)
+            new = await self._accounts.set_password(
+                name, password, may_be_common=may_be_common, revocation=revocation
+            )
         return await self._complete(actor, old, new, ended)
 
     async def revocable(self, account: Account) -> list[Revocable]:
@@ -136,7 +154,11 @@ class Revocations:
     ) -> Account:
         """Change a user's own password, and revoke all of `revocable` but those whose keys are `kept`."""
         name = account.name
-        keys = frozenset(each.key for each in await self.revocable(account) if each.key in kept)
+        keys = frozenset(
+            each.key
+            for each in await self.revocable(account)
+            if each.key in kept or (each.kind == PAUSED_SHARES and EVERY_SHARE in kept)
+        )
         old, ended = await self._prepare(name, keys)
         new = await self._accounts.change_password(
             account, password, client=name, revocation=Revocation(keys)
@@ -214,6 +236,8 @@ class Revocations:
     def sentences(self, revoked: Revoked, name: str) -> list[str]:
         """Describe a revocation for an administrator: what was revoked, and what remains to be done."""
         found: list[str] = [tr("Ended: {things}.", things=self._summary(revoked.ended))]
+        if paused := revoked.ended.get(PAUSED_SHARES):
+            found.append(_paused_text(paused))
         if not revoked.has_password:
             found.append(tr("{name} has no password, and needs a link to choose one.", name=name))
         if revoked.two_factor:
@@ -236,6 +260,7 @@ class Revocations:
         counts = [
             Listed.of((labels.get(kind, kind.replace("_", " ")), f"({count})"), " ")
             for kind, count in ended.items()
+            if kind != PAUSED_SHARES
         ]
         return Listed.of(counts, ", ") if counts else trc("ended", "nothing")
 
@@ -269,11 +294,18 @@ class Revocations:
         return revoked
 
     async def _tell_user(self, name: str, ended: Counter[str]) -> None:
-        if set(+ended) - _OF_SESSIONS:
+        if paused := ended[PAUSED_SHARES]:
+            text = tr(
+                "An intruder may have made them. Open this to resume those that you recognize."
+            )
+            await self._ways_in.announce(
+                name, _paused_text(paused), PAUSED_PAGE, text, tells_outside=False
+            )
+        if set(+ended) - _OF_SESSIONS - {PAUSED_SHARES}:
             title = tr("Ended: {things}.", things=self._summary(+ended))
             text = tr(
-                "Your password was changed, or your access was reset. Shares and public links were kept: open"
-                " this to review them."
+                "Your password was changed, or your access was reset. Open this to review your shares and"
+                " public links."
             )
             await self._ways_in.announce(name, title, _SHARES_PAGE, text, tells_outside=False)
         for way in self._ending_ways():
@@ -308,8 +340,14 @@ class Revocations:
                 ended.update(await feature.end_administration(name))
         # Conflict: another revocation has begun, and deletes the cell itself.
         with suppress(Conflict):
-            await row.mutate([*mark.replace(None), KEPT_BY_REVOCATION.delete()])
+            await row.mutate(
+                [*mark.replace(None), KEPT_BY_REVOCATION.delete(), PAUSES_ALL.delete()]
+            )
         return ended
+
+
+def _paused_text(count: int) -> str:
+    return trn("{count} share or link was paused.", "{count} shares and links were paused.", count)
 
 
 async def _ending(way: LoginMethod, user: str, kept: Collection[str]) -> list[str]:
