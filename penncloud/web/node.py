@@ -174,7 +174,7 @@ class HttpNode:
             await _when_available(self._environment, self.cloud.migrations.check)
             await _when_available(self._environment, self.cloud.finalization.notice_rollback)
         await _when_available(self._environment, self.cloud.set_up_if_new)
-        await ensure_admin(self.cloud.accounts, self._environment, self._cluster, self._role)
+        await ensure_admin(self.cloud, self._cluster, self._role)
         if not self.cloud.is_private:
             await _when_available(self._environment, lambda: mark_demo_users(self.cloud.accounts))
         # Jobs have to know which features are off.
@@ -204,28 +204,31 @@ class HttpNode:
         self._server.use_coordinators(addresses)
 
 
-async def ensure_admin(
-    accounts: Accounts, environment: Environment, cluster: Cluster, role: Http
-) -> None:
+async def ensure_admin(cloud: Cloud, cluster: Cluster, role: Http) -> None:
     """Create the first administrator if the cloud has none. Wait until the store is available.
 
-    If the account still has the default password, a configured password replaces it.
+    If the account still has the default password, a configured password replaces it. That is a
+    revocation, because anybody can have logged in.
 
     Raises ConfigurationError if a password has to be configured: the default password is allowed only if
     other machines cannot reach the cluster.
     """
+    accounts = cloud.accounts
     role = msgspec.structs.replace(role, admin_name=user_name(role.admin_name, cluster.domains))
 
     async def ensure() -> None:
         if await accounts.needs_first_administrator(role.admin_name):
             await _create_admin(accounts, cluster, role)
         elif role.admin_password and await accounts.has_default_password(role.admin_name):
-            await accounts.set_password(
-                role.admin_name, role.admin_password, may_be_common=is_private(cluster, role)
+            await cloud.revocations.revoke(
+                "configuration",
+                role.admin_name,
+                role.admin_password,
+                may_be_common=is_private(cluster, role),
             )
 
     try:
-        await _when_available(environment, ensure)
+        await _when_available(cloud.environment, ensure)
     except BadName as error:
         raise ConfigurationError(f"[http]: admin_name: {error}") from error
     except BadPassword as error:

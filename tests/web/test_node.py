@@ -19,6 +19,8 @@ from penncloud.platform.environment import LocalServers
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.exposure import is_private
 from penncloud.services.base.migrations import DataVersion
+from penncloud.services.base.rights import SYSTEM
+from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import (
     CERTIFICATE_ROW,
     CURRENT,
@@ -44,10 +46,11 @@ class FirstAdminTests(TestCase):
         self.clock = Clock()
         self.table = MemoryTable()
         self.environment = environment_for(self.clock)
-        self.accounts = Accounts(self.table, self.environment, QUICK)
+        self.cloud = Cloud(self.table, self.environment, LOCAL, hasher=QUICK)
+        self.accounts = self.cloud.accounts
 
     async def ensure(self, cluster: Cluster, config: Http) -> None:
-        await ensure_admin(self.accounts, self.environment, cluster, config)
+        await ensure_admin(self.cloud, cluster, config)
 
     async def test_loopback_cluster_gets_the_known_password(self) -> None:
         """The default password has to be changed."""
@@ -108,6 +111,13 @@ class FirstAdminTests(TestCase):
         await self.ensure(LOCAL, Http(id="http-1", admin_password="correct horse"))
         await self.ensure(LOCAL, Http(id="http-1", admin_password="battery staple"))
         self.assertIsNotNone(await self.accounts.verify("admin", "correct horse"))
+
+    async def test_replacing_the_default_is_a_revocation(self) -> None:
+        await self.ensure(LOCAL, Http(id="http-1"))
+        tokens = self.cloud.api_tokens
+        await tokens.create("admin", "stranger", ["admin"], 1, actor="admin", requester=SYSTEM)
+        await self.ensure(LOCAL, Http(id="http-1", admin_password="correct horse"))
+        self.assertEqual(await tokens.all("admin"), [])
 
     async def test_administrator_with_another_name(self) -> None:
         """No account is added to a restored cloud whose administrator has another name."""
