@@ -73,7 +73,10 @@ volumes:
   address:
   files:
   data:
+  # External, so that `docker compose down --volumes` does not delete the backups together with the data.
   backups:
+    external: true
+    name: ${COMPOSE_PROJECT_NAME:-penncloud}_backups
 
 secrets:
   admin_password:

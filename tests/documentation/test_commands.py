@@ -39,7 +39,7 @@ LONG_RUNNING = re.compile(r"python -m bench\.\w+|scripts/simulate")
 EXECUTED_BY = {
     r"scripts/check-advisories": "tests.packaging.test_advisories.AdvisoryTests",
     r"penncloud user (revoke( NAME)?|passwd (NAME|admin))": "tests.cli.people.test_user_revoke.RevokeTests",
-    r"docker compose .*": "tests.processes.test_container.OneHostTests",
+    r"docker (compose|volume) .*": "tests.processes.test_container.OneHostTests",
     r"penncloud upgrade (--force|--rollback (IMAGE|SOURCE))|git pull": (
         "tests.processes.test_container_upgrade.RollbackTests"
     ),

@@ -52,6 +52,11 @@ class ComposeTests(SynchronousTestCase):
             self.assertIn("--domain=example.org", service["command"])
             self.assertEqual(service["environment"]["PENNCLOUD_HOST"], NAME)
 
+    def test_removing_the_volumes_spares_the_backups(self):
+        for tool in compose_tools():
+            backups = yaml.safe_load(compose_config(tool))["volumes"]["backups"]
+            self.assertEqual(backups, {"external": True, "name": "penncloud_backups"})
+
     def test_missing_domain_is_named(self):
         for tool in compose_tools():
             done = compose_config(tool, {"PENNCLOUD_HOST": NAME}, check=False)

@@ -201,6 +201,7 @@ class DockerHost:
         self.configure()
         resolver = self._start_name_server()
         self._daemon = _Daemon(stack, self._link_images(), (), self._prefix, resolver)
+        self.run("docker", "volume", "create", "penncloud_backups")
         stack.callback(self.compose, "kill", check=False)
 
     def _start_name_server(self):
