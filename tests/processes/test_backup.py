@@ -108,7 +108,7 @@ class BackupTests(SynchronousTestCase):
         output = new.penncloud("restore", directory, "--single", *port_options(free_base_port()))
         self.assertIn(b"Closed until you reopen it", output.stderr)
         self.assertIn(b"--access-only", new.penncloud("doctor", expect=None).stdout)
-        self.assertRaises(RequestFailed, self.user(new).log_in, PASSWORD)
+        self.assertRaisesRegex(RequestFailed, "403", self.user(new).log_in, PASSWORD)
         new.penncloud("restore", directory, "--access-only", "--reopen=all")
         self.user(new).log_in(PASSWORD)
 

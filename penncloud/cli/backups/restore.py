@@ -6,7 +6,7 @@ import argparse
 import json
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -46,6 +46,7 @@ from penncloud.cli.backups._restore_steps import (
     naming_damage,
     use_up_final,
 )
+from penncloud.cli.backups._revocations import ask_what_to_reopen, may_ask
 from penncloud.cli.backups._source import open_confirmations, shares_disk
 from penncloud.cli.backups._writers import Pause, running_writers, wait_until_serving
 from penncloud.cli.running import _configuration
@@ -58,6 +59,7 @@ from penncloud.services.backups.plan.state import StoredPlan, is_in_future
 from penncloud.services.backups.storage.access import (
     CREDENTIALS_LOST,
     AccessCells,
+    AccessPlan,
     SavedAccess,
     plan_access,
     restore_with_plan,
@@ -75,6 +77,7 @@ from penncloud.services.backups.storage.restore import (
     check_data_version,
     check_empty,
 )
+from penncloud.services.base.access_rules import Choices
 from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.cluster.configuration import read_report
@@ -169,6 +172,8 @@ def run_restore(arguments: argparse.Namespace) -> int:
         if arguments.dry_run:
             return _preview_new_cloud(arguments, repository, manifest, access)
         arguments.replace = arguments.stop_frontends = True
+        if may_ask(arguments, repository, manifest):
+            arguments.reopen = ask_what_to_reopen(manifest, progress)
         setup = _setup_of_new_cloud(arguments, repository, manifest, progress)
         job = arguments, repository, manifest, progress
         with _restore_new.new_cloud(arguments, setup) as cloud:
@@ -306,11 +311,11 @@ def _restore(
         )
         async with started(directory):
             check_data_version(repository, manifest, target.features)
-            choices = choices_of(arguments)
+            plan_with = partial(plan_access, repository, manifest, target, cells=access)
             if arguments.dry_run:
                 if not arguments.replace:
                     await check_empty(target)
-                plan = await plan_access(repository, manifest, target, choices, access)
+                plan = await plan_with(choices_of(arguments))
                 print_preview(_preview(manifest, plan.consequences), is_dry_run=True)
                 return DONE
             writers = await running_writers(directory, control)
@@ -322,6 +327,10 @@ def _restore(
             if not arguments.replace:
                 # Do not interrupt the users for a restore that would fail.
                 await check_empty(target)
+            if not is_new:  # Before the frontends stop, so that no user waits for the answer.
+                await _ask_if_closing(
+                    arguments, repository, manifest, progress, environment, plan_with=plan_with
+                )
             nodes = (await directory.view()).nodes
             before = [node for node in nodes if node.id in writers]
             target = evolve(target, loader=connect_loader(environment, cluster, table))
@@ -329,12 +338,8 @@ def _restore(
             await pause.begin(writers)
             try:
                 # Only now, because until the frontends have stopped, people can revoke more.
-                plan = await plan_access(repository, manifest, target, choices, access)
-                if is_new:
-                    preview = Preview.of([CREDENTIALS_LOST, *plan.shown])
-                else:
-                    preview = _preview(manifest, plan.shown)
-                print_preview(preview, is_dry_run=False)
+                plan = await plan_with(choices_of(arguments))
+                _print_plan(manifest, plan, is_new=is_new)
                 async with started(target.loader):
                     await restore_with_plan(
                         repository, manifest, target, plan, audit=cloud.audit, actor=actor()
@@ -356,6 +361,27 @@ def _restore(
         return FAILED if pause.not_started else DONE
 
     return with_table(arguments, run)
+
+
+async def _ask_if_closing(
+    arguments: argparse.Namespace,
+    repository: Repository,
+    manifest: Manifest,
+    progress: Progress,
+    environment: Environment,
+    *,
+    plan_with: Callable[[Choices], Awaitable[AccessPlan]],
+) -> None:
+    """Set `arguments.reopen` from the administrator's answer, if the restore would close all access."""
+    if may_ask(arguments, repository, manifest) and (await plan_with(Choices())).closed:
+        arguments.reopen = await environment.run_in_thread(ask_what_to_reopen, manifest, progress)
+
+
+def _print_plan(manifest: Manifest, plan: AccessPlan, *, is_new: bool) -> None:
+    if is_new:
+        print_preview(Preview.of([CREDENTIALS_LOST, *plan.shown]), is_dry_run=False)
+    else:
+        print_preview(_preview(manifest, plan.shown), is_dry_run=False)
 
 
 def _preview(manifest: Manifest, of_access: Sequence[Consequence]) -> Preview:

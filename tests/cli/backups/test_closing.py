@@ -1,7 +1,11 @@
 """When a restore into an empty directory closes all access."""
 
+import io
+from types import SimpleNamespace
+
 from msgspec.structs import replace
 
+from penncloud.cli.backups import _revocations
 from penncloud.cli.backups._privacy import was_private
 from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration
 from penncloud.deploy.data_directory.layout import Layout
@@ -53,3 +57,36 @@ class PrivateCloudTests(ClosingCase):
         self.assertFalse(by_settings({}, host="::", advertise="127.0.0.1"))
         self.assertFalse(by_settings({}, advertise="192.0.2.1"))
         self.assertFalse(by_settings({}, host=""))
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+class QuestionTests(ClosingCase):
+    def setUp(self):
+        super().setUp()
+        self.questions = []
+        self.patch(_revocations, "sys", SimpleNamespace(stdin=Terminal(), stdout=Terminal()))
+
+    def is_closed(self, answer, *options):
+        def answer_with(question):
+            self.questions.append(question)
+            return answer
+
+        self.patch(_revocations, "optional_input", answer_with)
+        self.output = self.restored(*options)
+        return b'"disabled":true' in self.values_of("storage-1")[b"user/alice", b"account"]
+
+    def test_only_the_word_nothing_reopens_access(self):
+        for answer, is_closed in (("", True), ("y", True), ("Nothing", False)):
+            self.assertEqual(self.is_closed(answer, "--host=0.0.0.0"), is_closed, answer)
+        self.assertRegex(self.output, r"is from \d{4}-\d\d-\d\d \d\d:\d\d UTC")
+
+    def test_scripts_private_clouds_and_options_get_no_question(self):
+        self.assertFalse(self.is_closed(""))
+        self.assertTrue(self.is_closed("nothing", "--close-access"))
+        _revocations.sys.stdin = io.StringIO()
+        self.assertTrue(self.is_closed("nothing", "--host=0.0.0.0"))
+        self.assertEqual(self.questions, [])

@@ -99,11 +99,13 @@ class BackupPlanFeature(Feature):
         closed = await BACKUPS_ROW.open(self._table).get(CLOSED)
         if closed is not None and not closed.reopened:
             text = tr(
-                "the restore of {name} has closed all accounts, links and shares",
+                "the restore of {name} has closed all accounts, links and shares,"
+                " because it could not tell what was revoked after that backup",
                 name=closed.backup,
             )
             advice = tr(
-                "`penncloud restore TARGET --access-only` lists them, and `--reopen` opens them"
+                "`penncloud restore TARGET --access-only` lists them. Add `--reopen all:NAME` for one"
+                " person, or `--reopen all` if nothing was revoked"
             )
             found.append(Finding("warn", "restore", text, advice, key="closed", help=_CLOSED))
         if (

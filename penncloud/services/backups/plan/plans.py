@@ -29,6 +29,7 @@ from penncloud.services.backups.plan.plan import (
 )
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.state import (
+    CLOSED,
     HOLDERS,
     PLAN,
     SHARES_DISK,
@@ -50,6 +51,8 @@ from penncloud.store.coordinator.machines import by_machine
 from penncloud.store.table import IfVersion, Unavailable
 
 BACKUP: Final = JobKind("backup", "Makes, checks and thins the automatic backups.", runs=1)
+# For this long, a restore of which only a part was reopened is a likely cause of a failed login.
+_REOPENING_S: Final = 30 * 86400
 _MAX_LISTED: Final = 400
 _MAX_CREDENTIAL_CHARACTERS: Final = 500
 
@@ -112,6 +115,13 @@ class BackupPlans(BackupSetup):
     async def is_set_up(self) -> bool:
         stored, state = await self.read()
         return stored is not None or state.latest is not None
+
+    async def is_access_closed(self) -> bool:
+        """Return whether a restore has closed all access, and people probably still wait for theirs."""
+        closed = await self._row.get(CLOSED)
+        if closed is None or "all" in closed.reopened:
+            return False
+        return not closed.reopened or self._now() < closed.at + _REOPENING_S
 
     async def status(self) -> BackupStatus:
         stored, state = await self.read()
