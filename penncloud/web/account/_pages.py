@@ -70,10 +70,17 @@ class AccountPages(LoginSteps):
             _log.warn("responded with status 503: {error}", error=str(error))
             return self._login_page(request, target, error.for_users, 503, name)
         if response is None:
-            return self._login_page(
-                request, target, tr("Incorrect username or password."), name=name
-            )
+            return self._login_page(request, target, await self._why_login_failed(), name=name)
         return response
+
+    async def _why_login_failed(self) -> str:
+        """Return the same text for every name, so that it tells nothing about an account."""
+        if await self._cloud.backup_plans.is_access_closed():
+            return tr(
+                "Incorrect username or password, or your account is still closed after a restore from a"
+                " backup. Ask your administrator to reopen it."
+            )
+        return tr("Incorrect username or password.")
 
     async def log_out(self, request: WebRequest) -> bytes:
         await self._cloud.sessions.end(request.login)
