@@ -6,6 +6,7 @@ import argparse
 import os
 from collections.abc import Iterator
 from contextlib import closing
+from typing import Final
 
 import msgspec
 from attrs import frozen
@@ -27,6 +28,9 @@ from penncloud.services.backups.storage.restore import saved_data_version
 from penncloud.services.base.restoration import BACKUPS_ROW
 from penncloud.services.cloud import Cloud
 from penncloud.services.common import Common
+
+# That of 0.9, the first release whose restore into an empty cloud closes all access.
+_CLOSING_DATA_VERSION: Final = 13
 
 
 async def find_backup(arguments: argparse.Namespace, common: Common, version: int) -> Backup | None:
@@ -107,6 +111,7 @@ class _Search:
             resumes_plan=is_active and manifest.plan is not None,
             # Earlier releases record a restored backup only together with its plan.
             unrecorded="" if manifest.plan else msgspec.json.encode(state).decode(),
+            reopens_access=self.version >= _CLOSING_DATA_VERSION,
             key=key.text if key else "",
             credentials=credentials,
         )

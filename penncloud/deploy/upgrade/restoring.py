@@ -38,6 +38,7 @@ class Backup:
 
     `resumes_plan`: the backup has the plan of automatic backups, which is not paused.
     `unrecorded`: the state of backups to store, as JSON, if the earlier release would not record this one.
+    `reopens_access`: the earlier release would close all access, because it restores into an empty cloud.
     """
 
     target: str
@@ -46,6 +47,7 @@ class Backup:
     missing: int = 0
     resumes_plan: bool = False
     unrecorded: str = ""
+    reopens_access: bool = False
     key: str = field(default="", repr=False)
     credentials: tuple[str, str] | None = field(default=None, repr=False)
 
@@ -57,6 +59,8 @@ class Backup:
             words += ["--key-file", "-"]
         if self.missing:
             words.append("--allow-missing")
+        if self.reopens_access:
+            words += ["--reopen", "all"]
         return words
 
 
