@@ -167,6 +167,11 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
 
     Return how to log in, or "" if one exists. Raises ConfigurationError, Unavailable.
     """
+    if not cluster.is_private:
+        raise ConfigurationError(
+            "--demo: everyone knows the passwords of the sample people, so other machines must not be"
+            " able to connect. Start this cloud without --demo"
+        )
     topology = cluster.agent.topology
     async with cluster.open_table() as table:
         cloud = Cloud(table, environment, Cluster(domain=topology.domain))
@@ -174,11 +179,6 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         for name in PEOPLE:
             if await accounts.exists(name):
                 return ""
-        if not cluster.is_private:
-            raise ConfigurationError(
-                "--demo: everyone knows the passwords of the sample people, so other machines must not be"
-                " able to connect"
-            )
         for name in PEOPLE:
             await accounts.create(name, PASSWORD)
         await _add_profiles(cloud)
