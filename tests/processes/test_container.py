@@ -140,8 +140,7 @@ class OneHostTests(DockerTestCase):
         key = host.inside("cat", "recovery-key.txt")
         host.compose("stop")
         self.assertIn("Exited (0)", host.compose("ps", "--all"))
-        host.compose("down")
-        host.run("docker", "volume", "rm", "penncloud_data", "penncloud_files")
+        host.compose("down", "--volumes")
         host.penncloud(
             "restore /mnt/backup --key-file - --data /var/lib/penncloud --reopen all", stdin=key
         )
