@@ -142,12 +142,12 @@ def _shares(arguments: argparse.Namespace) -> int:
             (
                 x.address or x.name,
                 "group" if x.is_group else "guest" if x.address else "user",
-                x.right,
+                x.right + (" (paused)" if x.is_paused else ""),
             )
             for x in shares
         ]
         if link:
-            note = " (suspended)" if link.state == "suspended" else ""
+            note = "" if link.state == "active" else f" ({link.state})"
             rows.append((link.path, "link", link.right + note))
         print_list(arguments, ("RECIPIENT", "KIND", "RIGHT"), rows, shares=shares, link=link)
 

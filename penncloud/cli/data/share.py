@@ -64,7 +64,7 @@ def _list(arguments: argparse.Namespace) -> int:
 def _row(share: Share) -> tuple[str, ...]:
     return (
         share.address or share.recipient,
-        "edit" if share.can_edit else "view",
+        ("edit" if share.can_edit else "view") + (",paused" if share.is_paused else ""),
         share.owner,
         share.path or "-",
     )

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from penncloud.services.base.access_rules import AccessRule, Comparison, Difference, keep_present
 from penncloud.services.calendars.calendars import link_position
 from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS, PERSONAL_ROWS
-from penncloud.services.calendars.sharing import LINK_MAKER
+from penncloud.services.calendars.sharing import LINK_MAKER, LINK_PAUSED
 from penncloud.services.calendars.view import LINK, LINK_RIGHT
 from penncloud.services.collections.cells import COLLECTIONS, TRASHED_COLLECTIONS
 from penncloud.services.collections.collections import Collection
@@ -33,6 +33,8 @@ async def _calendar(cell: Difference[Collection]) -> Collection | None:
             properties.pop(name, None)
     elif properties.get(LINK_RIGHT) == "read" and present.get(LINK_RIGHT) != "read":
         properties[LINK_RIGHT] = "busy"
+    if present.get(LINK_PAUSED) == saved.properties[LINK]:
+        properties[LINK_PAUSED] = present[LINK_PAUSED]
     closed = replace(saved, properties=properties)
     return cell.choose(closed, "link", *_revocation(cell.owner, saved))
 

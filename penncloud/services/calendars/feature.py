@@ -44,6 +44,7 @@ from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS, P
 from penncloud.services.calendars.consequences import calendar_consequences
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
+from penncloud.services.calendars.given_access import GivenCalendars
 from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.leaving import (
     check_transfer,
@@ -144,6 +145,7 @@ class CalendarsFeature(Feature):
             self.scheduling.reception,
             Birthdays(self.calendars),
             self._audiences,
+            GivenCalendars(self._common, self.calendars, self.sharing),
             self._planner,
             self.links,
         )

@@ -11,7 +11,12 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import Row
 from penncloud.services.calendars.calendars import Calendars, link_position
 from penncloud.services.calendars.cells import LINKS
-from penncloud.services.calendars.sharing import LINK_PATH, CalendarSharing, maker_of
+from penncloud.services.calendars.sharing import (
+    LINK_PATH,
+    CalendarSharing,
+    is_link_paused,
+    maker_of,
+)
 from penncloud.services.calendars.view import LINK, SEPARATOR, BusyTimes, CalendarView
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.people import People
@@ -73,6 +78,8 @@ class CalendarLinks(LinkSource):
         maker = maker_of(view.collection)
         creator = (await self._people.identify([maker.name]))[maker.name].name if maker else None
         state: LinkState = "suspended" if await self._sharing.is_suspended(view) else "active"
+        if is_link_paused(view.collection):
+            state = "paused"
         return LinkInfo(
             id=link_id,
             kind="calendar",

@@ -54,6 +54,10 @@ ShareRight = Literal["busy", "read", "write"]
 LinkRight = Literal["busy", "read"]
 LINK_PATH: Final = "/public/calendars/"
 LINK_MAKER: Final = "link-maker"  # a key of `Collection.properties`: `Maker` as JSON
+LINK_PAUSED: Final = "link-paused"  # another: the secret of the link, while that is paused
+LINK_OPENED: Final = (
+    "link-opened"  # another: the Unix time and the user of its last widening or resuming
+)
 _TEXTS: Final = {
     "busy": tr("You can see its free/busy information."),
     "read": tr("You can see its events."),
@@ -83,6 +87,7 @@ class Share(msgspec.Struct, frozen=True):
     right: ShareRight
     is_group: bool
     address: str | UnsetType = UNSET
+    is_paused: bool = False
 
 
 class PublicLink(msgspec.Struct, frozen=True):
@@ -90,7 +95,7 @@ class PublicLink(msgspec.Struct, frozen=True):
 
     path: str
     right: LinkRight
-    state: Literal["active", "suspended"]
+    state: Literal["active", "paused", "suspended"]
 
 
 @frozen
@@ -110,7 +115,9 @@ class CalendarSharing:
             for grant in (each for each in grants if each.item == item):
                 right: ShareRight = "write" if grant.can_edit else "read"
                 right = right if item == details else "busy"
-                found[grant.grantee] = Share(grant.grantee, right, grant.is_group)
+                found[grant.grantee] = Share(
+                    grant.grantee, right, grant.is_group, is_paused=grant.is_paused
+                )
         for name, address in (await self._common.guests.addresses(found)).items():
             found[name] = msgspec.structs.replace(found[name], address=address)
         return [found[name] for name in sorted(found)]
@@ -224,6 +231,8 @@ class CalendarSharing:
             return None
         right: LinkRight = "read" if properties.get(LINK_RIGHT) == "read" else "busy"
         path = f"{LINK_PATH}{view.owner}/{properties[LINK]}"
+        if is_link_paused(view.collection):
+            return PublicLink(path, right, "paused")
         return PublicLink(path, right, "suspended" if await self.is_suspended(view) else "active")
 
     @retry_on_conflict
@@ -246,6 +255,11 @@ class CalendarSharing:
         links, column = LINK_ROW.open(table), LINKS[link_position(view.owner, secret)]
         if right is not None:
             properties |= {LINK: secret, LINK_RIGHT: right}
+            properties |= {
+                k: x for k, x in old.properties.items() if k in (LINK_PAUSED, LINK_OPENED)
+            }
+            if right == "read" and old.properties.get(LINK_RIGHT) == "busy":
+                properties[LINK_OPENED] = f"{environment.now()} {view.user}"
             if group := await find_group(table, view.owner):
                 maker, own = maker_of(old), await link_maker(table, view.user, environment.now())
                 if maker is None or await is_orphaned(table, group, maker, environment.now()):
@@ -328,7 +342,15 @@ class CalendarSharing:
 
 
 def without_link(properties: dict[str, str]) -> dict[str, str]:
-    return {k: x for k, x in properties.items() if k not in (LINK, LINK_RIGHT, LINK_MAKER)}
+    of_link = LINK, LINK_RIGHT, LINK_MAKER, LINK_PAUSED, LINK_OPENED
+    return {k: x for k, x in properties.items() if k not in of_link}
+
+
+def is_link_paused(calendar: Collection) -> bool:
+    return (
+        LINK in calendar.properties
+        and calendar.properties.get(LINK_PAUSED) == calendar.properties[LINK]
+    )
 
 
 def maker_of(calendar: Collection) -> Maker | None:
@@ -339,6 +361,8 @@ def maker_of(calendar: Collection) -> Maker | None:
 
 async def is_active(table: Table, calendar: Collection, now: float) -> bool:
     """Return whether the link of a calendar works. Raises Unavailable."""
+    if is_link_paused(calendar):
+        return False
     if account := await find_account(table, calendar.owner):
         return not account.is_suspended(now)
     group = await find_group(table, calendar.owner)

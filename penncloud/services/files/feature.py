@@ -30,6 +30,7 @@ from penncloud.services.files.contents.photo_sizes import PHOTO_SIZE_ROWS
 from penncloud.services.files.documents.rooms import Rooms
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, SAVING
 from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.given_access import GivenFiles
 from penncloud.services.files.home import team_folders
 from penncloud.services.files.home.addresses import HEIR_ROW, add_heir, address_of, remove_heir
 from penncloud.services.files.home.trees import Trees
@@ -133,6 +134,7 @@ class FilesFeature(Feature):
             SheetHistoryDeletion(self.documents),
             EditorLogs(self.documents, self.sheets),
             self._links,
+            GivenFiles(self._common, self._trees),
         )
 
     def secrets(self) -> Sequence[Secret]:

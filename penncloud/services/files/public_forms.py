@@ -24,6 +24,7 @@ class Share(msgspec.Struct):
 
     `owner` is you, or the group in whose team folder it is. `denied_edits` has those of `add`, `change` and
     `delete` that `can_edit` does not include. Only the share with a guest has an `address`.
+    A share that `is_paused` after a new password gives no access until you resume it, or share again.
     """
 
     id: str
@@ -37,6 +38,7 @@ class Share(msgspec.Struct):
     hide_download: bool
     denied_edits: list[str]
     note: str
+    is_paused: bool
     address: str | UnsetType = UNSET
 
 
@@ -78,6 +80,7 @@ def public_share(given: ManagedShare[StoredShare]) -> Share:
     grant = given.access
     return Share(
         id=given.id,
+        is_paused=grant.is_paused,
         path=None if given.path is None else path_text(given.path),
         recipient=grant.user,
         can_edit=grant.can_edit,

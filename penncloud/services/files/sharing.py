@@ -328,7 +328,8 @@ class Sharing:
         guests = self._common.guests
         members = {name: await self._check_recipient(user, origin, stored, name) for name in names}
         now = self._common.environment.now()
-        old = {x.user: x.terms for x in await origin.shares.grants(stored.id)}
+        shares = await origin.shares.grants(stored.id)
+        old = {x.user: x.terms for x in shares}
 
         async def change(terms: Terms) -> Terms:
             expires = terms.expires
@@ -340,7 +341,8 @@ class Sharing:
 
         before = [old.get(await stored_name(guests, each)) for each in members]
         changed = [await change(each or NO_TERMS) for each in before]
-        if any(each is None or each.has_expired(now) for each in before):
+        may_be_new = any(each is None or each.has_expired(now) for each in before)
+        if may_be_new or any(each.is_paused for each in shares):
             await self._save_waiting_edits(origin, stored)
         names = await invite_addresses(guests, SYSTEM if is_command else user, members, CannotShare)
         terms = dict(zip(names, changed, strict=True))
@@ -439,6 +441,8 @@ class Sharing:
             link = msgspec.structs.replace(link, can_upload=can_upload)
         link = options.change_link(link)
         maker, now = await link_maker(self._common.table, user, self._common.environment.now())
+        if link.lifts_limit_of(given.access):
+            link = msgspec.structs.replace(link, widened=now)
         if await self._is_orphaned(given):
             link = msgspec.structs.replace(link, creator=maker, created=now, opened_by=())
         elif given.origin.team and maker != link.creator and link.lifts_limit_of(given.access):

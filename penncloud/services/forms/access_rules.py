@@ -56,6 +56,13 @@ async def _closed(cell: Difference[Any], saved: Form) -> Form:
         and comparison.keeps_closed("form", saved.owner, f"Nobody can answer {name}.")
     ):
         form = replace(form, is_closed=True)
+    if (
+        present
+        and present.is_paused
+        and not saved.is_paused
+        and comparison.keeps_closed("link", saved.owner, f"Sharing {name} stays paused.")
+    ):
+        form = replace(form, is_paused=True)
     closes_s = earlier(saved.design.closes_s, present.design.closes_s if present else None)
     text = f"The earlier deadline of {name} stays."
     if closes_s != saved.design.closes_s and comparison.keeps_closed("form", saved.owner, text):

@@ -27,6 +27,7 @@ from penncloud.services.forms.answers import Answers, id_for
 from penncloud.services.forms.consequences import form_consequences
 from penncloud.services.forms.dates import DatePolls
 from penncloud.services.forms.forms import SEALED, Access, Change, Forms
+from penncloud.services.forms.given_access import GivenForms
 from penncloud.services.forms.links import FormLinks
 from penncloud.services.forms.polls import AudiencePolls
 from penncloud.services.forms.rows import (
@@ -90,7 +91,11 @@ class FormsFeature(Feature):
         self._upkeep = FormMaintenance(common, self.forms, self.answers, self.dates)
 
     def offers(self) -> Sequence[object]:
-        return AudiencePolls(self._table, self.forms), self.links
+        return (
+            AudiencePolls(self._table, self.forms),
+            self.links,
+            GivenForms(self._common, self.forms),
+        )
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {UPKEEP: self._upkeep.run, TRASH_EXPIRY: self._trash.expire}

@@ -112,7 +112,7 @@ class Access(Generic[Checked]):
 
     @property
     def sees_totals(self) -> bool:
-        return self.is_insider or self.form.design.shows_results
+        return self.is_insider or (self.form.design.shows_results and not self.form.is_paused)
 
     @property
     def sees_answers(self) -> bool:
@@ -253,7 +253,9 @@ class Forms:
             right = member_right(owner, user) if user else Right.NONE
         if right:
             return evolve(found, form=form, user=user, right=right)
-        has_link = bool(secret) and hmac.compare_digest(secret, form.link_secret)
+        has_link = (
+            bool(secret) and not form.is_paused and hmac.compare_digest(secret, form.link_secret)
+        )
         if form.audience or has_link or (user and await find_account(self._table, user)):
             return evolve(found, form=form, user=user, right=Right.READ, is_insider=False)
         return None
@@ -343,6 +345,11 @@ class Forms:
             if not base and revision not in (None, old.revision):
                 raise FormChanged(tr("Somebody has changed this form in the meantime."))
             change.form = self._with_link(replace(old, design=new, revision=old.revision + 1))
+            if new.is_public > old.design.is_public or new.shows_results > old.design.shows_results:
+                opened = change.form.opened(
+                    access.user or old.owner, self._common.environment.now()
+                )
+                change.form = replace(opened, is_paused=old.is_paused and old.is_shared)
             if (added := len(FORM.encode(change.form)) - len(FORM.encode(old))) > 0:
                 room.check(added)
             change.totals.promote(new)
@@ -475,7 +482,7 @@ class Forms:
         account = await find_account(self._table, form.owner)
         groups = () if account else (await read_group_state(self._table, form.owner),)
         is_suspended = account and account.is_suspended(self._common.environment.now())
-        stamp = AccessStamp(f"{form.owner} {form.revision} {is_suspended}", groups)
+        stamp = AccessStamp(f"{form.owner} {form.revision} {is_suspended} {form.is_paused}", groups)
         return stamp + await self._audiences.stamp(form.audience) if form.audience else stamp
 
     def watched_rows(self, form_id: str) -> Sequence[bytes]:

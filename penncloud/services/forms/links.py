@@ -69,7 +69,9 @@ class FormLinks(LinkSource):
         closes_s = form.design.closes_s
         state: LinkState = "active"
         if not await self._forms.find(None, form.address):
-            state = "deleted" if await self._forms.row(form.id).read(TRASHED) else "suspended"
+            state = "paused" if form.is_paused else "suspended"
+            if await self._forms.row(form.id).read(TRASHED):
+                state = "deleted"
         return LinkInfo(
             id=form.address,
             kind="form",

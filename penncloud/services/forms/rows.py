@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final, Literal, TypeAlias
 
+from msgspec.structs import replace
+
 from penncloud.platform.i18n import Locale
 from penncloud.platform.stored import Stored
 from penncloud.services.base.blobs import BLOB_CELLS, BlobRef
@@ -55,6 +57,8 @@ class Form(Stored, frozen=True, omit_defaults=True):
     creator: the member who has made the form of a group, and is told of its answers. For the poll of
         an audience, it is the former owner after a transfer.
     zone: the time zone in which the times of a poll for a date were offered.
+    is_paused: its link does not work, and only insiders see results. See `identity.given_access`.
+    opened_s, opened_by: when its link or results were last switched on or resumed, and all who did that.
     """
 
     id: str
@@ -70,6 +74,18 @@ class Form(Stored, frozen=True, omit_defaults=True):
     zone: str = ""
     event: ChosenEvent | None = None
     creator: Identity = UNKNOWN
+    is_paused: bool = False
+    opened_s: float = 0.0
+    opened_by: tuple[str, ...] = ()
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether it has a public link or shows results to others, and is not the poll of an audience."""
+        return not self.audience and (self.design.is_public or self.design.shows_results)
+
+    def opened(self, user: str, now: float) -> Form:
+        """Return the form with the record that a user has given others more access."""
+        return replace(self, opened_s=now, opened_by=tuple(sorted({*self.opened_by, user})))
 
     @property
     def address(self) -> str:

@@ -95,6 +95,7 @@ class Link(msgspec.Struct):
 
     In a team folder, `owner` is the group and `creator` the member who made it. The link `is_suspended`
     while that member cannot edit there. Whoever changes it then becomes its creator.
+    A link that `is_paused` after a new password does not work until you resume it in the browser.
     """
 
     id: str
@@ -107,6 +108,7 @@ class Link(msgspec.Struct):
     owner: str
     creator: str | None
     is_suspended: bool
+    is_paused: bool
     can_add: bool
     can_edit: bool
     can_edit_xlsx: bool
@@ -225,6 +227,7 @@ def _link(call: Call, given: ManagedShare[StoredLink], creator: str) -> Link:
         owner=given.origin.owner,
         creator=creator or None,
         is_suspended=given.is_orphaned,
+        is_paused=link.is_paused,
         can_add=link.can_add,
         can_edit=link.can_edit,
         can_edit_xlsx=link.can_edit_xlsx,

@@ -10,6 +10,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.files.shares.links import Link, NoSuchLink
 from penncloud.services.files.shares.shares import NoSuchShare, Share
 from penncloud.services.files.sharing import ManagedShare
+from penncloud.services.identity.given_access import given_id
 from penncloud.web.core.application import see_other
 from penncloud.web.core.endpoints import Paging
 from penncloud.web.core.request import WebRequest
@@ -54,6 +55,7 @@ class SharedByMe(FilePages):
     def _row(self, given: ManagedShare[Share | Link]) -> dict[str, Any]:
         access = given.access
         row: dict[str, Any] = {"id": given.id, "access": access, "entry": None, "link": None}
+        row["given_id"] = given_id(given.origin.owner, given.id)
         if given.found is not None:
             folder, entry = given.found
             row["entry"] = describe(entry, folder.names)

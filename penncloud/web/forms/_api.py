@@ -140,6 +140,7 @@ class PublicForm(msgspec.Struct, frozen=True):
     path: str
     revision: int
     is_closed: bool
+    is_paused: bool
     design: FormDesign
     results: FormResults | None
     chosen_option: str | None
@@ -351,6 +352,7 @@ def _public(access: Access[Read]) -> PublicForm:
         path=f"/forms/{form.address if access.is_insider else form.id}",
         revision=form.revision,
         is_closed=form.is_closed,
+        is_paused=form.is_paused and form.is_shared,
         design=FormDesign(**fields, closes=None if closes_s is None else utc_time(closes_s)),
         results=FormResults(totals.count(), len(totals.waiting), counts)
         if access.sees_totals and not access.is_sealed

@@ -77,7 +77,9 @@ class RightTests(SharingCase):
             refusal = await self.grace.refusal("DELETE", f"/calendars/{SHARED}/shares/{name}")
             self.assertEqual(refusal, (403, "not_allowed"))
         shares = (await self.ada.call("GET", "/calendars/default/shares"))["shares"]
-        self.assertEqual(shares, [{"name": "lab", "right": "busy", "is_group": True}])
+        self.assertEqual(
+            shares, [{"name": "lab", "right": "busy", "is_group": True, "is_paused": False}]
+        )
 
     async def test_unknown_name_shares_with_nobody(self):
         browser = await self.logged_in("ada")

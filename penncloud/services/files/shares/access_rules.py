@@ -44,6 +44,7 @@ async def _link(cell: Difference[Link]) -> Link | None:
         saved,
         expires=earlier(saved.expires, present.expires),
         password_hash=present.password_hash or saved.password_hash,
+        is_paused=saved.is_paused or present.is_paused,
         can_add=saved.can_add and present.can_add,
         can_edit=saved.can_edit and present.can_edit,
         can_edit_xlsx=saved.can_edit_xlsx and present.can_edit_xlsx,

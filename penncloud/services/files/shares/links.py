@@ -54,7 +54,7 @@ _LATEST_END_S: Final = 10 * 3600
 
 
 class NoSuchLink(FilesError):
-    """The link does not exist, has expired, leads to something deleted, or is suspended."""
+    """The link does not exist, has expired, leads to something deleted, or is paused or suspended."""
 
     def __init__(self) -> None:
         super().__init__(tr("this link does not exist or has expired"))
@@ -87,6 +87,8 @@ class Link(Stored, frozen=True, omit_defaults=True):
     can_edit: bool = False
     can_edit_xlsx: bool = False
     can_edit_docx: bool = False
+    is_paused: bool = False  # see `identity.given_access`
+    widened: float = 0.0  # the Unix time at which a limit was last lifted, or it was resumed
 
     @property
     def accepts_files(self) -> bool:
@@ -128,7 +130,9 @@ class Link(Stored, frozen=True, omit_defaults=True):
         """Return "active", or why the link does not work. `exists`: its file or folder is not deleted."""
         if not exists:
             return "deleted"
-        return "expired" if self.has_expired(now) else "suspended" if is_suspended else "active"
+        if self.has_expired(now):
+            return "expired"
+        return "paused" if self.is_paused else "suspended" if is_suspended else "active"
 
 
 LINKS: Final = FILE_ROWS.columns(
@@ -192,6 +196,7 @@ async def open_link(storage: Storage, token: str) -> OpenLink[Read]:
     link = link and pointer.complete(link)
     if (
         link is None
+        or link.is_paused
         or link.has_expired(tree.now())
         or await is_suspended(table, tree.user, account, link, tree.now())
     ):

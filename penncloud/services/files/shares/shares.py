@@ -99,6 +99,7 @@ class Share:
     created: float  # Unix seconds
     terms: Terms = NO_TERMS
     audience: str = ""  # see `Grant`
+    is_paused: bool = False
 
     @property
     def last_day(self) -> date | None:
@@ -133,6 +134,7 @@ class Shares(Generic[Checked]):
                 created=x.created,
                 terms=x.terms,
                 audience=x.audience,
+                is_paused=x.is_paused,
             )
             for x in await self._grants.given(FILES, self._owner, entry_id)
         ]
@@ -456,6 +458,7 @@ class Shares(Generic[Checked]):
         _, entry = await self._tree.find_id(link.entry_id)
         if link.accepts_files and not entry.is_folder:
             raise CannotShare(tr("only folders can receive files from others"))
+        link = msgspec.structs.replace(link, is_paused=old.value.is_paused)
         try:
             await self._tree.writable_row().put_if_version(column, old.version, link)
         except Conflict as conflict:
