@@ -93,7 +93,8 @@ PAGES = [
     sees("GET /account(|/tokens|/export)", HOLD),
     does("GET /account/(profile|mail-apps|file-apps|calendar-apps|apple.mobileconfig)", USERS),
     changes("POST /logout", HOLD),
-    changes("POST /account/password old=$password&new=$password-2&again=$password-2", HOLD),
+    # Anybody changes their own, which also ends or pauses what they have made in groups and channels.
+    does("POST /account/password old=$password&new=$password-2&again=$password-2", USERS),
     changes("POST /account/password old=wrong&new=$password-2&again=$password-2", NOBODY),
     changes("POST /account/recovery address=a@example.org&password=$password", HOLD),
     changes("POST /account/tokens label=a&days=30&scope=files&password=$password", HOLD),
