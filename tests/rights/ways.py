@@ -13,6 +13,7 @@ from urllib.parse import parse_qsl, quote
 from zipfile import ZipFile
 
 from attrs import define, field, frozen
+from twisted.web.http import fromChunk
 
 from tests.rights.servers import Connection, Servers
 from tests.rights.sockets import PushClient, SocketClient
@@ -86,16 +87,18 @@ class Http(Way):
         method, path, body = (*request.split(" ", 2), "")[:3]
         content_type, body = _encode(body, login.csrf)
         fields = {"host": "localhost", "content-type": content_type, "content-length": len(body)}
-        fields |= _credentials(login, method, path) | headers
+        fields |= {"connection": "close"} | _credentials(login, method, path) | headers
         lines = "".join(f"{name}: {value}\r\n" for name, value in fields.items())
         target = quote(path, safe="/?&=%:@,+~")
-        self._data = f"{method} {target} HTTP/1.0\r\n{lines}\r\n{body}".encode("latin-1")
+        self._data = f"{method} {target} HTTP/1.1\r\n{lines}\r\n{body}".encode("latin-1")
 
     def finish(self) -> Answer:
         connection = Connection(self._servers, self._servers.web)
         received = connection.exchange(self._data, lambda _: False)
         connection.close()
         head, _, body = received.partition(b"\r\n\r\n")
+        if b"transfer-encoding: chunked" in head.lower():
+            body = _join_chunks(body)
         if body.startswith(b"PK"):
             archive = ZipFile(BytesIO(body))
             body = b"\n".join(name.encode() + archive.read(name) for name in archive.namelist())
@@ -103,6 +106,14 @@ class Http(Way):
         # Version 1 of Nextcloud's API refuses with status 200.
         is_ok = status < 400 and b"<status>failure" not in body
         return Answer(is_ok, status, body.decode(errors="replace"), head.decode())
+
+
+def _join_chunks(data: bytes) -> bytes:
+    chunks = []
+    while data:
+        chunk, data = fromChunk(data)
+        chunks.append(chunk)
+    return b"".join(chunks)
 
 
 def _credentials(login: Login, method: str, path: str) -> dict[str, str]:

@@ -44,7 +44,7 @@ def is_private_host(host: BackupHost) -> bool:
 def was_private(manifest: Manifest) -> bool:
     """Return whether a backup's cloud counts as private.
 
-    Releases before 0.9 did not record it. If they saved no settings either, the restored cloud decides alone.
+    Older backups do not record it. If they have no saved settings either, the restored cloud decides alone.
     """
     if manifest.is_private is not None:
         return manifest.is_private

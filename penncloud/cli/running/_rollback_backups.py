@@ -29,7 +29,7 @@ from penncloud.services.base.restoration import BACKUPS_ROW
 from penncloud.services.cloud import Cloud
 from penncloud.services.common import Common
 
-# That of 0.9, the first release whose restore into an empty cloud closes all access.
+# That of the first release whose restore into an empty cloud closes all access.
 _CLOSING_DATA_VERSION: Final = 13
 
 

@@ -44,7 +44,7 @@ def build(world):
     world.send("newcomer", "SMTP newcomer@penncloud a@outside.test Subject: Hello\r\n\r\n")
     queued = world.make(CONSOLE, f"GET {V1}/queue").find('"id":"([^"]+)')
     world.make(CONSOLE, "POST /admin/add-user name=gone&password=$password")
-    world.make(CONSOLE, f"DELETE {V1}/users/gone")
+    world.make(CONSOLE, f"DELETE {V1}/users/gone?erase_now=true")
     machine = world.make(CONSOLE, f"GET {V1}/machine-invitations").json["invitations"][0]
     world.define(CONSOLE, machine=machine["id"])
     world.define(CONSOLE, move=world.make(CONSOLE, MOVE).json["id"])

@@ -13,18 +13,18 @@ _TAB = f"tab={'t' * 16}"
 _SAVE = f"{_TAB}&session={'s' * 16}&base=$word_digest"
 
 
-def _package(text):
+def _package(text, remark):
     """Return a Word file in which a text can be seen, because it is not compressed."""
     body = paragraph(text, '<w:r><w:commentReference w:id="1"/></w:r>')
     result = BytesIO()
     with ZipFile(result, "w") as archive:
-        for name, content in parts_of(body, comments=comment(1, text)).items():
+        for name, content in parts_of(body, comments=comment(1, remark)).items():
             archive.writestr(ZipInfo(name), content)
     return result.getvalue()
 
 
 def add_file(world, thing):
-    old, new = _package(thing.secret), _package("new")
+    old, new = _package(thing.secret, thing.secret), _package("new", thing.secret)
     world.define(thing, word_old=old.decode("latin-1"), word_new=new.decode("latin-1"))
     world.make(thing, "PUT /dav/$path/together.docx $word_old")
     page = world.make(thing, "GET /files/$path/together.docx?open=1", {"accept": "text/html"})

@@ -34,6 +34,7 @@ from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges, ro
 from penncloud.store.server.backup_messages import SnapshotCell
 from penncloud.store.table import BACKUP_ROW
 from tests.harness.clouds import cloud_on
+from tests.harness.jobs import count_jumps_as_time
 from tests.harness.memory_table import MemoryTable
 from tests.services.mail.world import MailWorld
 from tests.services.unreliable_table import UnreliableTable
@@ -193,7 +194,9 @@ class MailAndFiles(MailWorld):
 
     def __init__(self, table: UnreliableTable | None = None, **options: Any) -> None:
         super().__init__(table=table, **options)
-        self.files = cloud_on(self.table, self.environment).files
+        cloud = cloud_on(self.table, self.environment)
+        count_jumps_as_time(cloud.jobs, self.table, self.environment)
+        self.files = cloud.files
         self.home = self.files.home("alice")
         self.uploads = self.files.partial_uploads("alice")
 

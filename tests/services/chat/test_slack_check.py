@@ -2,6 +2,7 @@
 
 from contextlib import closing
 
+from penncloud.services.base.rights import SYSTEM
 from penncloud.services.chat.model import channel_row, message_column
 from penncloud.services.chat.slack.check import ExportCheck
 from penncloud.services.chat.slack.export import Export
@@ -52,7 +53,7 @@ class CheckTests(SlackCase):
         export = self.files({"lab": [post(1, "a"), post(2, "<#CLAB>")]})
         self.run_files(export)
         self.do(self.messages.edit(self.open("anna", "lab"), self.stored()[0].id, "edited"))
-        self.do(self.channels.update(self.open("anna", "lab"), name="work"))
+        self.do(self.channels.update(self.open(SYSTEM, "lab"), name="work"))
         self.assertEqual(self.check(export), CheckResult(2))
         both = post(1, "there", edited={"ts": "9000000000"})
         self.assertEqual(self.check(self.files({"lab": [both]})), CheckResult(refused=1))

@@ -236,7 +236,7 @@ class HandOverTests(LeavingCase):
         self.run_now(self.feature.hand_over("nobody", "team"))
         self.assertEqual(self.rows(b"files/team") + self.rows(b"files/nobody"), [])
 
-    def test_leaver_keeps_everything_but_can_change_nothing(self):
+    def test_leaver_keeps_only_received_shares_and_can_change_nothing(self):
         before = self.run_now(self.snapshot("ann"))
         ann = self.files.home("ann")
         upload = self.run_now(ann.upload(self.trip.id, "plan.txt", overwrite=True))
@@ -244,7 +244,7 @@ class HandOverTests(LeavingCase):
         self.fails(upload.finish(), NoSuchEntry)
         self.fails(ann.delete([Item(ROOT, "Trip")]), NoSuchEntry)
         self.fails(Space(self.files.as_owner("ann")).delete_all_versions(), NoSuchEntry)
-        self.assertEqual(self.run_now(self.snapshot("ann")), before)
+        self.assertEqual(self.run_now(self.snapshot("ann")), {"Cy's": before["Cy's"]})
         self.fails(self.feature.check_transfer("ann", "cy"), CannotTransfer)
 
     def test_files_and_versions_need_space_but_not_the_trash(self):

@@ -155,12 +155,12 @@ class CalendarTests(LabCase):
             self.assertIsNone(self.access(), right)
             self.assertIsNotNone(self.access("gus"), right)
 
-    def test_a_link_outlasts_its_makers_access_from_a_provider(self):
+    def test_a_link_pauses_when_its_makers_access_from_a_provider_lapses(self):
         secret = self.link()
         self.do(
             self.cloud.accounts.set_link("ada", ProviderLink("https://id.example", "1", ends=1))
         )
-        self.assertTrue(self.works(secret))
+        self.assertFalse(self.works(secret))
 
     def test_a_share_by_another_manager_or_by_a_command_stays(self):
         for maker in ("bob", "lab"):

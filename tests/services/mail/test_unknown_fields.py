@@ -52,7 +52,7 @@ class UnknownFieldTests(TestCase):
         await rules.set_filters("bob", self.box, [replace(RULE, star=True)], SYSTEM)
         for addresses in ([], ["a@far.org"]):
             await rules.set_forwarding("bob", self.box, addresses, keep_copy=True, requester=SYSTEM)
-        await rules.end_forwarding(self.box)
+        await rules.end_forwarding(self.box, ())
         await self.sign("Robert")
         [label] = await self.box.labels()
         await self.box.label_list.change(label.keyword, "Job", 2)

@@ -152,7 +152,9 @@ class Manifest(msgspec.Struct, frozen=True):
     configuration: str = ""
     plan: StoredPlan | None = None
     domains: tuple[str, ...] = ()  # mail domains, the main one first; empty if unknown
-    is_private: bool | None = None  # whether the cloud was known to be private; None before 0.9
+    is_private: bool | None = (
+        None  # whether the cloud was known to be private; None in older backups
+    )
     # For each pack: how many cells have their values there, and the least size that it must have.
     pack_uses: dict[str, tuple[int, int]] | None = None
 

@@ -65,9 +65,7 @@ class Save:
     sequence: int
     base: str  # the digest of the last content that the tab has loaded, or knows to be saved
     content: bytes
-    deleted_letters: int | None = (
-        None  # at most, since `base`. Tabs of release 0.8 do not count them.
-    )
+    deleted_letters: int | None = None  # at most, since `base`; None if the tab has not counted
     accepted_loss: str = ""
 
 
