@@ -28,6 +28,7 @@ import hashlib
 import hmac
 import math
 import re
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import cached_property, partial
@@ -169,6 +170,7 @@ class Authenticator:
     ) -> None:
         self.is_private = is_private  # whether the cloud is, see `exposure`
         self._offered = offered
+        self._releases: deque[DeferredLock] = deque()
         self.login_watches = LoginWatches(table)
         self._table = table
         self._environment = environment
@@ -375,7 +377,15 @@ class Authenticator:
             ):
                 yield
         finally:
-            lock.release()
+            self._release(lock)
+
+    def _release(self, lock: DeferredLock) -> None:
+        """Release a lock without recursion. A release runs the next attempt, which may end at once."""
+        self._releases.append(lock)
+        if len(self._releases) == 1:
+            while self._releases:
+                self._releases[0].release()
+                self._releases.popleft()
 
     async def _count_failure(
         self,
