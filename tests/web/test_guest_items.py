@@ -319,6 +319,7 @@ class ChatTests(GuestCase):
             self.assertIn(refusal, self.request("ann", f"POST /chat/{request}").body)
         self.do(self.chat.channels.update(self.open(), managers=()))
         self.assertFalse(self.do(self.open(self.guest).may_manage()))
+        self.do(self.chat.channels.update(self.open(SYSTEM), managers=("ann",)))
         self.send("ann", f"DELETE /api/v1/chat/channels/deal/members/{ADDRESS}")
         self.assertIn("You are not in any channels", self.send("gina", "GET /chat").body)
 

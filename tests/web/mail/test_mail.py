@@ -308,7 +308,7 @@ class MailTests(MailCase):
         self.assertIn("No mail yet", (await self.bob.get("/mail")).text)
         deleted = re.search('name="delete" value="([^"]+)"', page)
         assert deleted is not None
-        await self.bob.post(path, {"delete": html.unescape(deleted[1])})
+        await self.bob.post(path, {"delete": html.unescape(deleted[1]), "confirmed": "yes"})
         self.assertNotIn("&lt;news", (await self.bob.get("/mail/settings")).text)
         for wrong, status in (
             ({"field": "x"}, 400),
@@ -598,8 +598,9 @@ class MailTests(MailCase):
 
         environment = self.frontend.context.environment
         mail = self.frontend.context.cloud.mail
+        lenient = Zone({"_dmarc.penncloud": [{"TXT": "v=DMARC1; p=none"}]})  # or it would be junk
         delivery = InboundDelivery(
-            environment, mail.delivery, mail.outbox, "penncloud", DnsClient(Zone({}))
+            environment, mail.delivery, mail.outbox, "penncloud", DnsClient(lenient)
         )
         stranger = parse_address("stranger@example.org")
         bob = parse_address("bob@penncloud")
