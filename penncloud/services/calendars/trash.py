@@ -1,6 +1,7 @@
 """The trash of events, tasks and calendars.
 
 Users who can change a calendar see its deleted objects, unless `originals` hides them. Guests see none.
+A share shows only what was deleted after it.
 A deleted calendar gives no access, so only its owner sees it, or the managers of its group.
 """
 
@@ -8,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection as Keys
 from collections.abc import Sequence
+from math import inf
 from typing import Final
 
 from attrs import evolve
@@ -15,7 +17,7 @@ from attrs import evolve
 from penncloud.platform.i18n import tr, trn
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import TEXT
-from penncloud.services.base.rights import Manage
+from penncloud.services.base.rights import Manage, Right
 from penncloud.services.base.trash import (
     LINK_ACCESS,
     CannotRestore,
@@ -24,7 +26,7 @@ from penncloud.services.base.trash import (
     TrashItem,
     returning,
 )
-from penncloud.services.calendars.calendars import LAST_CHANGE, SHARED, Calendars
+from penncloud.services.calendars.calendars import FEATURE, LAST_CHANGE, SHARED, Calendars
 from penncloud.services.calendars.cells import PERSONAL_ROWS, VISITED
 from penncloud.services.calendars.deleted_occurrences import (
     has_all,
@@ -111,10 +113,18 @@ class CalendarBin(CollectionBin):
                 if view.is_of_own_group and not can_remove:
                     can_remove = may_purge(await find_group(self._common.table, view.owner), user)
                 place = Place(view.owner, view.collection.id, view.shown_title, view.can_manage)
-                places.append(evolve(place, can_remove=can_remove))
+                since_s = await self._editor_since(user, view.collection)
+                places.append(evolve(place, can_remove=can_remove, since_s=since_s))
             if view.can_manage and view.collection.name == DEFAULT:
                 places.append(Place(view.owner, HOME, "" if view.is_own else view.owner))
         return places
+
+    async def _editor_since(self, user: str, calendar: Collection) -> float:
+        """Return the Unix time since which shares let a user edit a calendar, or 0 if none is needed."""
+        access = await self._common.grants.access(FEATURE, calendar.owner, calendar.id, user)
+        if access.inherent >= Right.EDIT:
+            return 0
+        return min((each.opened for each in access.grants if each.can_edit), default=inf)
 
     async def describe(
         self, user: str, places: Places, entries: Sequence[Trashed]
@@ -186,7 +196,7 @@ class CalendarBin(CollectionBin):
     async def restore_object(self, user: str, collection: Collection, trashed: Trashed) -> Restored:
         view = self._calendars.owned(collection)
         is_task = trashed.label.kind == "VTODO"
-        subtasks = await self._subtasks(user, trashed) if is_task else []
+        subtasks = await self._subtasks(user, collection, trashed) if is_task else []
         name, remarks = await self._put_back(view, user, trashed)
         remarks += await self._put_back_all(view, user, subtasks)
         key = next(iter(keys_of(trashed)), "")
@@ -268,12 +278,13 @@ class CalendarBin(CollectionBin):
                 remarks.append(tr("Some of what was deleted with it is still in the trash."))
         return remarks
 
-    async def _subtasks(self, user: str, task: Trashed) -> list[Trashed]:
+    async def _subtasks(self, user: str, calendar: Collection, task: Trashed) -> list[Trashed]:
         """Return the subtasks at any depth that were deleted together with a task."""
         by_parent: dict[str, list[Trashed]] = {}
+        since_s = await self._editor_since(user, calendar)
         for each in await self.collections.trash(task.owner).around(task, MAX_SUBTASKS):
             is_close = abs(each.deleted_at - task.deleted_at) <= _TOGETHER_S
-            if is_close and not is_private(each, user):
+            if is_close and each.existed_at >= since_s and not is_private(each, user):
                 by_parent.setdefault(each.label.notes.get(PARENT, ""), []).append(each)
         subtasks = []
         parents = [task]

@@ -60,6 +60,7 @@ class Place:
 
     can_remove: the user may delete its items forever.
     deleted: the entry of a collection that is in the trash itself.
+    since_s: the Unix time at which the user got access. What was deleted earlier is hidden.
     """
 
     owner: str
@@ -68,6 +69,7 @@ class Place:
     can_manage: bool = True
     can_remove: bool = True
     deleted: Trashed | None = None
+    since_s: float = 0
 
 
 Places = Mapping[tuple[str, str], Place]  # by owner and id
@@ -211,6 +213,8 @@ class CollectionBin(ABC):
         if place is None:
             raise NotInTrash
         trashed = await self.collections.trash(owner).get(place_id, stamp)
+        if trashed.existed_at < place.since_s:
+            raise NotInTrash
         for item in await self.describe(user, places, [trashed]):
             return place, trashed, item
         raise NotInTrash
@@ -218,7 +222,11 @@ class CollectionBin(ABC):
     async def _latest(
         self, places: Sequence[Place], limit: int, before: Position | None
     ) -> list[Trashed]:
-        reads = (self.collections.trash(x.owner).latest(x.id, limit, before) for x in places)
+        async def read(place: Place) -> list[Trashed]:
+            latest = await self.collections.trash(place.owner).latest(place.id, limit, before)
+            return [each for each in latest if each.existed_at >= place.since_s]
+
+        reads = map(read, places)
         found = [each for page in await gather_limited(READS_AT_ONCE, reads) for each in page]
         return sorted(found, key=lambda each: each.position, reverse=True)[:limit]
 

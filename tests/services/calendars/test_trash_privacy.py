@@ -101,6 +101,47 @@ class OriginalTests(TrashCase):
         self.assertEqual(await self.titles(), ["a"])
 
 
+class LaterShareTests(TrashCase):
+    async def share(self, name="bob", right="write", view=None):
+        self.clock.advance(1)
+        await self.feature.sharing.share(view or self.work, [name], right)
+
+    async def test_a_share_shows_only_what_is_deleted_after_it(self):
+        await self.discard("Interview", key="work")
+        await self.put("ada", component("SUMMARY:Resign", uid="task", kind="VTODO"), key="work")
+        await self.delete("ada", "task", "work")
+        earlier = await self.bin.items("ada", 9, None)
+        await self.share("bob")
+        await self.discard("Lunch", key="work")
+        await self.share("lab")
+        self.assertEqual((await self.titles("bob"), await self.titles("cy")), (["Lunch"], []))
+        for each in earlier:
+            with self.assertRaises(NotInTrash):
+                await self.bin.restore("bob", each.key)
+        self.assertEqual(len(await self.titles()), 3)
+
+    async def test_an_earlier_share_of_busy_times_does_not_count(self):
+        await self.share(right="busy")
+        await self.discard("Interview", key="work")
+        await self.share()
+        self.assertEqual(await self.titles("bob"), [])
+
+    async def test_a_task_returns_without_the_subtask_that_was_deleted_before_the_share(self):
+        for uid, *lines in (("a",), ("b", "RELATED-TO:a")):
+            task = component(f"SUMMARY:{uid}", *lines, uid=uid, kind="VTODO")
+            await self.put("ada", task, key="work")
+        await self.delete("ada", "b", "work")
+        await self.share()
+        await self.delete("ada", "a", "work")
+        await self.restore("a", "bob")
+        self.assertEqual(await self.titles(), ["b"])
+
+    async def test_a_share_takes_nothing_from_a_member_of_the_owning_group(self):
+        await self.discard("a", key=LAB)
+        await self.share(view=await self.calendars.open("ada", LAB))
+        self.assertEqual(await self.titles("bob"), ["a"])
+
+
 @second_tier
 class SeededTests(TrashCase):
     """The oracle restores each listed entry in a copy of the cloud, and reads the calendars as the user.
