@@ -8,6 +8,7 @@ stores beside it, and that apps cannot write.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone
 from math import inf
@@ -46,6 +47,8 @@ from penncloud.services.calendars.ical.times import (
     zone_of,
 )
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
+from penncloud.services.calendars.scheduling.participants import answer_of, attendees, is_resource
+from penncloud.services.calendars.scheduling.rooms import Rooms
 from penncloud.services.calendars.view import (
     FIRST_UID,
     ORGANIZER,
@@ -59,9 +62,14 @@ from penncloud.services.calendars.view import (
 from penncloud.services.collections.collections import etag_of, new_uid
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
+from penncloud.services.formats.addresses import comparable
 from penncloud.store.table import Unavailable
 
 Scope: TypeAlias = Literal["this", "following", "all"]
+
+
+class RoomTaken(BadEvent):
+    """An edit needs a confirmation, because the event would lose a room that it has booked."""
 
 
 @frozen
@@ -75,6 +83,7 @@ class Editor:
 
     _common: Common
     _alarms: AlarmsOfOthers
+    _rooms: Rooms
 
     async def create(
         self, view: CalendarView[BusyTimes], fields: EventFields, uid: str = ""
@@ -102,10 +111,12 @@ class Editor:
         scope: Scope = "all",
         etag: str | None = None,
         target: CalendarView[BusyTimes] | None = None,
+        release_rooms: bool = False,
     ) -> Item:
         """Change the given fields of an event, and return the object that now contains the occurrence.
 
         The times in the fields are those of the occurrence. `target` is a calendar to move the object to.
+        Raises RoomTaken if a booked room is not free at the new times, unless `release_rooms`.
         """
         view = opened.require(Edit)
         item, occurrence = await _open(view, name, key, etag)
@@ -116,6 +127,8 @@ class Editor:
         if occurrence is None:
             raise NoSuchObject(tr("the event does not exist"))
         scope, earlier = _effective(content, occurrence, scope), None
+        if not release_rooms:
+            await self._check_rooms(view.user, content, occurrence, fields, scope)
         if scope == "following":
             earlier = self._stamped(content, series_changes.before(content, occurrence))
             content = self._with_new_uid(content, series_changes.following(content, occurrence))
@@ -160,6 +173,44 @@ class Editor:
             await view.put(name, rest, item.etag, deleted_from=deleted_from)
         else:
             await view.delete(name, item.etag)
+
+    async def _check_rooms(
+        self,
+        user: str,
+        content: CalendarObject,
+        occurrence: Occurrence,
+        fields: EventFields,
+        scope: Scope,
+    ) -> None:
+        """Raise RoomTaken if a room would decline the new times, which also ends its booking."""
+        events = [occurrence.component] if scope == "this" else content.components
+        booked = _booked_rooms(events, fields)
+        if not booked:
+            return
+        is_moved = _written(*_new_times(fields, occurrence)) != _written(
+            occurrence.start, occurrence.end
+        )
+        if not is_moved and (fields.rule is UNSET or _is_same_rule(fields.rule, content)):
+            return
+        planned = planned_times(fields, content, occurrence, scope)
+        zone = (await self._common.people.get(user)).zone
+        for address in booked:
+            if (room := await self._rooms.at(address)) is None:
+                continue
+            verdict = await self._rooms.check(room.name, planned, zone)
+            reason = verdict.refusal
+            # Days that a new rule adds have no booking to lose.
+            if is_moved and verdict.taken:
+                reason = verdict.taken[0].reason
+            if reason:
+                raise RoomTaken(
+                    tr(
+                        "{room} is not available at the new time. {reason} Choose another time, or "
+                        "edit the event to give up the room",
+                        room=room.title,
+                        reason=reason,
+                    )
+                )
 
     async def _changed(
         self,
@@ -286,6 +337,19 @@ def planned_times(
     return rebuilt(content, series_changes.moved(content, occurrence, start, end, rule))
 
 
+def _booked_rooms(events: Sequence[Component], fields: EventFields) -> list[str]:
+    """Return the addresses of the rooms that have accepted an event, and that an edit does not remove."""
+    booked = {
+        address
+        for event in events
+        for address, line in attendees(event).items()
+        if is_resource(line) and answer_of(line) == "ACCEPTED"
+    }
+    if fields.attendees is not UNSET:
+        booked &= {comparable(each.address) for each in fields.attendees}
+    return sorted(booked)
+
+
 def _set_first_times(event: Component, fields: EventFields) -> None:
     """Give a new event its times and its recurrence rule."""
     if fields.start is UNSET:
@@ -406,7 +470,7 @@ async def _split(
         notes[AUDIENCE_KEY] = item.notes[AUDIENCE_KEY]
     stored = await _inherit(view, name, await view.stored().data_of(item.name), notes)
     try:
-        await view.put(item.name, earlier, item.etag)
+        await view.put(item.name, earlier, item.etag, deleted_from="")
     except Unavailable:
         raise  # It may have been shortened.
     except PennCloudError:

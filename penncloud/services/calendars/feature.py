@@ -112,7 +112,7 @@ class CalendarsFeature(Feature):
         self._search = EventSearch(common, self.calendars)
         self._purging = CalendarPurging(common, self.calendars, self.scheduling.reception)
         self.alarms = AlarmsOfOthers(common, self.calendars)
-        self.editor = Editor(common, self.alarms)
+        self.editor = Editor(common, self.alarms, self.scheduling.rooms)
         rights = self.scheduling.notes_rights
         self.notes = EventNotes(common.offered(SharedDocuments), self.editor, rights)
         self._audiences = EventAudiences(common, self.calendars, rights)

@@ -13,6 +13,7 @@ server stores beside it. A calendar with a `SOURCE`, such as a subscription, is 
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, tzinfo
@@ -42,11 +43,11 @@ from penncloud.services.calendars.ical.alarms import (
     to_store,
 )
 from penncloud.services.calendars.ical.components import Component
-from penncloud.services.calendars.ical.exclusions import deleted_keys
+from penncloud.services.calendars.ical.exclusions import deleted_keys, first_cut_off
 from penncloud.services.calendars.ical.objects import KINDS, CalendarObject, UnsupportedComponent
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
-from penncloud.services.calendars.ical.times import time_text
+from penncloud.services.calendars.ical.times import parse_time, time_text
 from penncloud.services.calendars.ical.todo_details import keep_clock_of_other, parent_of
 from penncloud.services.calendars.ical.todos import is_done
 from penncloud.services.calendars.notes_index import (
@@ -67,6 +68,7 @@ from penncloud.services.calendars.time_index import (
 from penncloud.services.calendars.word_index import word_entries
 from penncloud.services.collections.collections import (
     DEFAULT,
+    MAX_OBJECT_BYTES,
     BadObject,
     Changes,
     Collection,
@@ -116,6 +118,10 @@ _TIMES_ONLY: Final = (
     "-t"  # ends ETags and tokens, so that apps read all again when the right changes
 )
 _READ_AT_ONCE: Final = 200
+# For the occurrences that one change excludes. Each trash entry holds a copy of the series.
+_KEYS_PER_ENTRY: Final = 100
+_MAX_ENTRIES: Final = 9
+_MAY_REPEAT: Final = re.compile(rb"^R(?:RULE|DATE)", re.IGNORECASE | re.MULTILINE)
 FROM_CONTACTS: Final = "contacts"  # the `SOURCE` of birthdays
 _DEFAULT_TITLE: Final = tr("Calendar")
 BIRTHDAYS_TITLE: Final = tr("Birthdays")
@@ -502,14 +508,15 @@ class CalendarView(Generic[_Checked_co]):
         schedules: bool = True,
         moved: StoredObject | None = None,
         source: Header | None = None,
-        deleted_from: str = "",
+        deleted_from: str | None = None,
     ) -> Item:
         """Store an object, and return it. Its `data` differs from that of `content` if scheduling changed it.
 
         etag: the ETag that the stored object must have; "" if there must be none, "*" for any.
         moved: the same object at its former place with this owner, whose notes and alarms it keeps.
         source: see `Put.source`.
-        deleted_from: the key of the occurrence from which on the series goes to the trash.
+        deleted_from: the key of the occurrence from which on the series goes to the trash, or ""
+            for none. By default, it is the first one that an earlier end removes.
         Raises NotAllowed, ObjectChanged, BadObject, NoSuchCollection and QuotaExceeded.
         """
         self.require(Edit)  # Not even a manager can change a calendar with a `SOURCE`.
@@ -656,7 +663,7 @@ class CalendarView(Generic[_Checked_co]):
         *,
         source: Header | None = None,
         is_final: bool = False,
-        deleted_from: str = "",
+        deleted_from: str | None = None,
     ) -> Change:
         scheduler = self._scheduler if schedules else None
         change = await self._store(
@@ -684,7 +691,7 @@ class CalendarView(Generic[_Checked_co]):
         *,
         source: Header | None,
         is_final: bool,
-        deleted_from: str,
+        deleted_from: str | None,
     ) -> Change:
         stored = next(iter(await self._contents.objects([name])), None)
         old = self._item(stored) if stored else None
@@ -709,15 +716,9 @@ class CalendarView(Generic[_Checked_co]):
             replaced = await self._keeping_clocks(earlier.data, change.new) if earlier else b""
             source = moved.header if moved else source
             change.stored = self.as_put(name, change.new, change.notes, replaced, source=source)
-            keys = [deleted_from] if deleted_from else _deleted_occurrences(change)
-            if stored and keys:
-                partial = _label(
-                    stored,
-                    keys,
-                    is_announced=bool(change.operations),
-                    with_following=bool(deleted_from),
-                )
-                change.stored = evolve(change.stored, label=partial)
+            if stored:
+                labels = _deleted_parts(change, stored, deleted_from)
+                change.stored = evolve(change.stored, labels=labels)
         label = None
         if stored and not new and not is_final:
             label = _label(stored, is_announced=bool(change.operations))
@@ -804,11 +805,29 @@ def is_private(trashed: Trashed, user: str) -> bool:
     return user not in (trashed.owner, trashed.label.notes.get(AUTHOR, user))
 
 
-def _deleted_occurrences(change: Change) -> list[str]:
+def _deleted_parts(change: Change, stored: StoredObject, deleted_from: str | None) -> list[Label]:
+    """Return the labels of the trash entries for the occurrences that a change removes from a series."""
     old, new = change.old, change.new
-    if old and new and new.kind == "VEVENT" and new.main.get("EXDATE"):
-        return deleted_keys(old.content, new)
-    return []
+    if old is None or new is None or new.kind != "VEVENT":
+        return []
+    # This spares the edit of a single event from parsing the old version.
+    if not (deleted_from or new.main.get("EXDATE") or _MAY_REPEAT.search(old.data)):
+        return []
+    entries = min(_MAX_ENTRIES, max(1, MAX_OBJECT_BYTES // len(stored.data)))
+    keys = deleted_keys(old.content, new, entries * _KEYS_PER_ENTRY)
+    if deleted_from is None:
+        deleted_from = first_cut_off(old.content, new)
+    is_announced = bool(change.operations)
+    labels = []
+    if deleted_from:
+        position = old.content.series.position
+        keys = [x for x in keys if position(parse_time(x)) < position(parse_time(deleted_from))]
+        labels.append(
+            _label(stored, [deleted_from], is_announced=is_announced, with_following=True)
+        )
+    for some in chunks(keys, _KEYS_PER_ENTRY):
+        labels.append(_label(stored, some, is_announced=is_announced))
+    return labels
 
 
 def _label(

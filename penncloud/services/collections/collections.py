@@ -127,7 +127,7 @@ class Put:
     index: values by keys of at most 200 bytes without control characters, see `Contents.index`.
     notes: a few short strings that the feature keeps beside the client's bytes.
     modified: the Unix time of its last change, if that is not now.
-    label: it deletes a part of the object, so the version that it replaces goes to the trash.
+    labels: the parts of the object that it deletes. For each, the replaced version goes to the trash.
     source: the header of the object that it copies, moves or restores, whose unknown fields it gets.
     """
 
@@ -137,7 +137,7 @@ class Put:
     index: Mapping[str, bytes] = field(factory=dict)
     notes: Mapping[str, str] = field(factory=dict)
     modified: float = 0
-    label: Label | None = None
+    labels: Sequence[Label] = ()
     source: Header | None = None
 
 
@@ -158,6 +158,10 @@ class Delete:
 
     name: str
     label: Label | None = None
+
+    @property
+    def labels(self) -> Sequence[Label]:
+        return [self.label] if self.label else []
 
 
 @frozen

@@ -226,7 +226,7 @@ class Collections:
             counting = add_to_used(added, usage.maximum(self.feature))
         else:
             counting = add_to_used(added)
-        if len(puts) < len(changes) or any(each.label for each in puts):
+        if len(puts) < len(changes) or any(each.labels for each in puts):
             await self.jobs.expect_change(self.cleanup, owner)
         # Users have to be able to make room on a full disk. The trash then tells what it has not kept.
         for is_lost in (False, True):
@@ -247,9 +247,9 @@ class Collections:
         existing = [(x, old) for x, old in zip(changes, old_objects, strict=True) if old]
         operations = []
         for number, (change, old) in enumerate(existing, collection.sequence + 1):
-            if change.label:
+            for part, label in enumerate(change.labels):
                 operations += trash.object_operations(
-                    collection.id, number, change.name, old, change.label, is_lost=is_lost
+                    collection.id, number, change.name, old, label, part=part, is_lost=is_lost
                 )
         return operations
 

@@ -123,11 +123,16 @@ class Trash:
         stored: tuple[Header, bytes],
         label: Label,
         *,
+        part: int,
         is_lost: bool,
     ) -> list[SubOperation]:
-        """Return the operations that put an object into the trash; with `is_lost`, only its entry."""
+        """Return the operations that put an object into the trash; with `is_lost`, only its entry.
+
+        `part` numbers the entries of one change, from 0.
+        """
         header, data = stored
-        key = place, f"{_time_text(self._now)}{sequence:012x}"
+        suffix = f"{part:02x}" if part else ""
+        key = place, f"{_time_text(self._now)}{sequence:012x}{suffix}"
         if is_lost:
             entry = TrashEntry(name, header.uid, MIN_OBJECT_BYTES, label, is_lost=True)
             return [TRASH[key].put(entry), TRASH_SIZE.add(entry.size)]

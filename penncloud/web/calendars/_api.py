@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.busy import Busy, busy_times
-from penncloud.services.calendars.editing import Editor, Scope
+from penncloud.services.calendars.editing import Editor, RoomTaken, Scope
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.calendar_files import MAX_FILE_BYTES
 from penncloud.services.calendars.ical.fields import (
@@ -313,7 +313,7 @@ async def get_calendar_event(
     return _found_event(item, occurrence)
 
 
-@api.route("PATCH", _EVENT, *_REFUSALS)
+@api.route("PATCH", _EVENT, Refusal(409, "room_taken", RoomTaken), *_REFUSALS)
 async def change_calendar_event(
     call: Call,
     calendar: str,
@@ -324,12 +324,14 @@ async def change_calendar_event(
     scope: Scope | None = None,
     etag: _Line | None = None,
     move_to: _Line = "",
+    release_rooms: bool = False,
 ) -> CalendarEvent:
     """Change an event if it still has `etag`, and move it to the calendar `move_to`.
 
     The times are the new ones of `occurrence`. The `scope` is by default `this` with an occurrence, and
     otherwise `all`. With `following`, the result has a new name. Of a series, it is the first occurrence
-    unless the scope is `this`.
+    unless the scope is `this`. If a booked room is taken at the new time, the change needs `release_rooms`,
+    and the event loses that room.
     """
     view = await call.cloud.calendars.open(call.user, calendar)
     target = await call.cloud.calendars.open(call.user, move_to) if move_to else None
@@ -338,9 +340,19 @@ async def change_calendar_event(
     if body.time_zone and body.start is UNSET and not old.is_all_day:
         body = msgspec.structs.replace(body, start=old.start.isoformat())
     scope = scope or ("this" if occurrence else "all")
-    item = await _editor(call).update(
-        view, name, _fields(body, zone), key=occurrence, scope=scope, etag=etag, target=target
-    )
+    try:
+        item = await _editor(call).update(
+            view,
+            name,
+            _fields(body, zone),
+            key=occurrence,
+            scope=scope,
+            etag=etag,
+            target=target,
+            release_rooms=release_rooms,
+        )
+    except RoomTaken as error:
+        raise RoomTaken(f"{error} with ?release_rooms=true") from error
     return _found_event(item, occurrence if scope == "this" and old.key else "")
 
 

@@ -13,7 +13,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import EditConflict
 from penncloud.services.base.rights import Edit, NotAllowed
-from penncloud.services.calendars.editing import dropped_overrides, planned_times
+from penncloud.services.calendars.editing import RoomTaken, dropped_overrides, planned_times
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.fields import Alarm, BadEvent, EventFields
@@ -235,6 +235,10 @@ class EventForm(Pages):
             return await self._page(request, typed, present, event, message, status=409)
         except ObjectChanged as error:
             raise Conflict(0, None) from error
+        except RoomTaken as error:
+            return await self._page(
+                request, typed, opened, event, sentence(error), is_room_taken=True
+            )
         except _REFUSALS as error:
             return await self._page(request, typed, opened, event, sentence(error))
 
@@ -278,6 +282,7 @@ class EventForm(Pages):
             scope=scope,
             etag=event.item.etag,
             target=target,
+            release_rooms=bool(request.form().text("release_rooms", "")),
         )
         steps = await steps_back(view, event.item, item) if is_same_calendar else []
         message = await with_refusals(tr("Event saved"), target, item, time_zone(request))
@@ -362,6 +367,7 @@ class EventForm(Pages):
         problem: str = "",
         *,
         status: int = 400,
+        is_room_taken: bool = False,
     ) -> bytes:
         views = await self._cloud.calendars.of(request.login.name)
         is_invitation = bool(event and event.answer)
@@ -390,6 +396,7 @@ class EventForm(Pages):
             has_meetings=not request.login.is_guest and await self._cloud.meetings.is_offered(),
             embedded=[x for x in attachments_of(event.component) if not x.url] if event else [],
             is_invitation=is_invitation,
+            is_room_taken=is_room_taken,
             repeats=bool(event and event.key),
             repetition_text=repetition_text(event.item.content.series) if event else "",
             scope=scope or ("all" if is_invitation else "this"),

@@ -6,6 +6,7 @@ from penncloud.services.base.user_trash import UserTrash
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Property
+from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY
 from penncloud.services.calendars.subtasks import delete_with_subtasks
 from penncloud.services.calendars.tasks import Task
@@ -178,6 +179,42 @@ class OccurrenceTests(TrashCase):
         self.assertEqual((await self.titles(), await self.times("ada")), (["Tea"], [(8, 9)]))
         await self.restore("Tea")
         self.assertCountEqual(await self.times("ada"), [(8, 9), (16, 9), (29, 9)])
+        self.assertEqual(await self.titles(), [])
+
+    async def test_following_events_that_an_app_has_deleted_return_with_their_changes(self):
+        moved = vevent(f"RECURRENCE-ID:{self.SECOND}", day=16)
+        ends = ("RRULE:FREQ=WEEKLY;COUNT=1", "RRULE:FREQ=WEEKLY;UNTIL=20270315T085959Z", "X-A:b")
+        for end in ends:
+            await self.setUp()
+            await self.put("ada", vevent("SUMMARY:Tea", WEEKLY), moved)
+            await self.put("ada", vevent("SUMMARY:Tea", end))
+            self.assertEqual(await self.titles(), ["Tea"], end)
+            await self.restore("Tea")
+            self.assertCountEqual(await self.times("ada"), [(8, 9), (16, 9), (22, 9), (29, 9)])
+
+    async def test_one_change_can_exclude_an_event_and_end_the_series(self):
+        await self.add("meeting", WEEKLY)
+        await self.add("meeting", "RRULE:FREQ=WEEKLY;COUNT=3", f"EXDATE:{self.SECOND}")
+        for _ in range(2):
+            await self.restore("meeting")
+        self.assertCountEqual(await self.times("ada"), [(8, 9), (15, 9), (22, 9), (29, 9)])
+
+    async def test_more_than_100_excluded_events_return(self):
+        rule = "RRULE:FREQ=DAILY;COUNT=200"
+        days = [f"2027{month:02}{day:02}T090000Z" for month in range(4, 9) for day in range(1, 31)]
+        await self.add("meeting", rule)
+        await self.add("meeting", rule, f"EXDATE:{','.join(days)}")
+        for each in await self.bin.items("ada", 9, None):
+            await self.bin.restore("ada", each.key)
+        self.assertEqual(len(await self.times("ada")), 200)
+
+    async def test_a_longer_series_and_an_edit_of_the_following_events_leave_nothing(self):
+        await self.add("meeting", WEEKLY)
+        item = await self.add("meeting", "RRULE:FREQ=WEEKLY;COUNT=5")
+        view, fields = await self.calendars.open("ada"), EventFields(title="New")
+        await self.feature.editor.update(
+            view, item.name, fields, key=self.SECOND, scope="following"
+        )
         self.assertEqual(await self.titles(), [])
 
     async def test_following_events_that_are_back_are_not_doubled(self):

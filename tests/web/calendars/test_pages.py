@@ -300,15 +300,23 @@ class AttendeeTests(PagesCase):
         for start, end in (("12-04T11:00", "12-04T12:00"), ("12-04T09:30", "12-04T10:30")):
             [second] = [each for each in await self.events() if each["title"] == "B"]
             answers.append(await self.move(second, start, end))
+        refused = answers.pop()
         self.assertEqual(
             [json.loads(each.text)["message"] for each in answers],
             [
                 "Event created",
                 "Event created, but Lab is not available",
                 "Event moved",
-                "Event moved, but Lab is not available",
             ],
         )
+        self.assertEqual(refused.status, 400)
+        self.assertIn("Lab is not available at the new time", refused.text)
+        [second] = [each for each in await self.events() if each["title"] == "B"]
+        form = await self.form(second["url"].replace("/events/", "/edit/"))
+        times = {"start_time": "09:30", "end_time": "10:30"}
+        self.assertIn('name="release_rooms"', (await self.save(form, **times)).text)
+        saved = await self.save(form, **times, release_rooms="1")
+        self.assertEqual(json.loads(saved.text)["message"], "Event saved, but Lab is not available")
 
     async def test_free_times_show_people_and_rooms_but_no_titles(self):
         await self.cloud.scheduling.rooms.put("admin", "lab", title="Lab")

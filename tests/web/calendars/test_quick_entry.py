@@ -109,7 +109,10 @@ class RoomPageTests(PagesCase):
 
     async def test_moving_to_a_taken_time_and_undoing_changes_the_location(self):
         await self.create(title="Mine", rooms=self.lab)
-        answer = await self.move((await self.events())[0], "12-11T09:30", "12-11T10:30")
+        days = {"start_date": "2023-12-11", "end_date": "2023-12-11"}
+        times = {"start_time": "09:30", "end_time": "10:30"}
+        form = await self.form((await self.events())[0]["url"].replace("/events/", "/edit/"))
+        answer = await self.save(form, **days, **times, release_rooms="on")
         self.assertEqual((await self.events())[-1]["place"], "")
         await self.browser.post(
             "/calendar/undo", {"undo": json.loads(answer.text)["undo"]}, accept=JSON

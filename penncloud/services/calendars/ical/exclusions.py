@@ -1,22 +1,18 @@
-"""Finds the occurrences that an edit removes from a series with EXDATE, and restores them.
-
-A series that ends earlier does not count, because apps also shorten one to change "this and following".
-"""
+"""Finds the occurrences that an edit removes from a series, with EXDATE or by an earlier end."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import islice
-from typing import Final
+from math import inf
 
 from penncloud.services.calendars.ical.components import Property
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.ical.rules import TooManyRepetitions
+from penncloud.services.calendars.ical.rules import TooManyRepetitions, rule_parts
 from penncloud.services.calendars.ical.series import sequence_of
 from penncloud.services.calendars.ical.series_changes import map_dates, rebuilt
 from penncloud.services.calendars.ical.times import Time, instant, parse_time
-
-MAX_DELETED: Final = 100
 
 
 def exclusions_of(content: CalendarObject | None) -> dict[float, Time]:
@@ -31,19 +27,48 @@ def exclusions_of(content: CalendarObject | None) -> dict[float, Time]:
     return {instant(each): each for each in times}
 
 
-def deleted_keys(old: CalendarObject, new: CalendarObject) -> list[str]:
-    """Return the keys of up to `MAX_DELETED` occurrences that only the new version excludes."""
-    before, after = old.series.first, new.series.first
-    # The exclusions of a series move with it.
-    if before is None or after is None or before.position != after.position:
+def deleted_keys(old: CalendarObject, new: CalendarObject, limit: int) -> list[str]:
+    """Return the keys of up to `limit` occurrences that only the new version excludes."""
+    if not new.main.get("EXDATE") or not _starts_alike(old, new):
         return []
     excluded = exclusions_of(new)
     added = sorted(excluded.keys() - exclusions_of(old).keys())
     found = (old.series.find(excluded[each]) for each in added)
-    try:
-        return list(islice((each.key for each in found if each and each.key), MAX_DELETED))
-    except TooManyRepetitions:
-        return []
+    keys = []
+    with suppress(TooManyRepetitions):
+        for key in islice((each.key for each in found if each and each.key), limit):
+            keys.append(key)
+    return keys
+
+
+def first_cut_off(old: CalendarObject, new: CalendarObject) -> str:
+    """Return the key of the first occurrence beyond the end of a shortened series, or ""."""
+    if all(old.main.all(name) == new.main.all(name) for name in ("RRULE", "RDATE")):
+        return ""
+    if not _starts_alike(old, new) or new.bounds[1] == inf:
+        return ""
+    if not _frequencies(new) <= _frequencies(old):
+        return ""  # The rule is replaced, not shortened.
+    beyond = []
+    with suppress(TooManyRepetitions):
+        last = max((each.position for each in new.series.between(-inf, inf)), default=-inf)
+        for each in old.series.between(-inf, inf):
+            if each.position > last:
+                beyond.append(each)
+                # The overrides come first, and then the others in order.
+                if each.position not in old.series.overrides:
+                    break
+    return min(beyond, key=lambda each: each.position).key if beyond else ""
+
+
+def _frequencies(content: CalendarObject) -> set[str]:
+    return {rule_parts(each.value).get("FREQ", "") for each in content.main.all("RRULE")}
+
+
+def _starts_alike(old: CalendarObject, new: CalendarObject) -> bool:
+    """Return whether a series has kept its start. Otherwise its exclusions and its end move with it."""
+    before, after = old.series.first, new.series.first
+    return before is not None and after is not None and before.position == after.position
 
 
 def without_exclusions(content: CalendarObject, keys: Sequence[str]) -> CalendarObject:

@@ -129,7 +129,7 @@ class Scheduling:
         self.notes_rights = NotesRights(common, self.addresses)
         self.availability = Availability(calendars, self.addresses, common.people)
         self.reception = Reception(common, calendars, self.addresses)
-        editor = Editor(common, AlarmsOfOthers(common, calendars))
+        editor = Editor(common, AlarmsOfOthers(common, calendars), self.rooms)
         self.proposals = Proposals(common.environment, self.addresses, editor)
         self.dispatch = Dispatch(common, calendars, self.addresses, self.reception)
 
