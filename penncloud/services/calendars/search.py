@@ -235,7 +235,7 @@ def _ordered(
 def _matches(item: Item, kind: str, query: SearchQuery) -> bool:
     if item.is_masked or item.content.kind != kind:
         return False
-    return query.is_in("\n".join(texts_of(item.content))[:_MAX_TEXT_CHARACTERS])
+    return query.is_in("\n".join(each[:_MAX_TEXT_CHARACTERS] for each in texts_of(item.content)))
 
 
 def _task_result(

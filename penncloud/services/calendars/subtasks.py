@@ -24,10 +24,28 @@ MAX_SUBTASKS: Final = 100
 
 
 async def subtasks_of(task: Task) -> list[Task]:
-    """Return a bounded list of a task's subtasks at any depth, parents first. Cycles are tolerated."""
+    """Return the first `MAX_SUBTASKS` of a task's subtasks at any depth, parents first."""
+    return await _subtasks(task, MAX_SUBTASKS)
+
+
+async def _all_subtasks(task: Task) -> list[Task]:
+    """Return a task's subtasks. Raises BadTask if they are too many to change together."""
+    subtasks = await _subtasks(task, MAX_SUBTASKS + 1)
+    if len(subtasks) > MAX_SUBTASKS:
+        raise BadTask(
+            tr(
+                "this task has more than {limit} subtasks; delete or move some of them first",
+                limit=MAX_SUBTASKS,
+            )
+        )
+    return subtasks
+
+
+async def _subtasks(task: Task, limit: int) -> list[Task]:
+    """Return up to `limit` subtasks. Cycles are tolerated."""
     view, found, parents = task.view, {task.item.uid: task}, [task.item.uid]
     listed = await unindexed_subtasks(view, MAX_LISTED_TASKS)
-    while parents and (room := MAX_SUBTASKS + 1 - len(found)):
+    while parents and (room := limit + 1 - len(found)):
         names = await gather_limited(8, (child_names(view.stored(), x, room) for x in parents))
         items = [item for uid in parents for item in listed.get(uid, ())]
         items += await view.get_many([name for some in names for name in some][:room])
@@ -53,7 +71,7 @@ async def tick_with_subtasks(
     if task.is_done or key != task.key:
         return []
     steps, is_final = [], task.is_last
-    subtasks = [each for each in await subtasks_of(task) if not is_final or was_seen(each)]
+    subtasks = [each for each in await _all_subtasks(task) if not is_final or was_seen(each)]
     for each in [*subtasks, task]:
         item = await tasks.set_done(each, each.key, is_done=is_final or each is task, zone=zone)
         if item is not each.item:
@@ -63,7 +81,7 @@ async def tick_with_subtasks(
 
 async def delete_with_subtasks(alarms: AlarmsOfOthers, task: Task) -> list[Step]:
     view = task.view.require(Edit)
-    return await _delete(alarms, view, [each.item for each in (task, *await subtasks_of(task))])
+    return await _delete(alarms, view, [each.item for each in (task, *await _all_subtasks(task))])
 
 
 async def move_with_subtasks(
@@ -74,7 +92,7 @@ async def move_with_subtasks(
     `earlier` is the version of the task that the steps restore.
     """
     source, target = task.view.require(Edit), to.require(Edit)
-    items, steps = [each.item for each in (task, *await subtasks_of(task))], []
+    items, steps = [each.item for each in (task, *await _all_subtasks(task))], []
     # An attempt that has failed can have left copies.
     copies = {each.name: each for each in await target.get_many(x.name for x in items)}
     for item in items:

@@ -6,8 +6,8 @@ word, `nearest` asks the index by time which objects are near, and reads only th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from itertools import islice
+from collections.abc import Sequence
+from itertools import chain, islice, zip_longest
 from typing import Final
 
 from penncloud.services.base.concurrency import gather
@@ -37,21 +37,35 @@ _Span = tuple[float | None, float | None, str]
 _SPAN: Final = json_of(tuple[float | None, float | None, str])
 
 
-def texts_of(content: CalendarObject) -> Iterator[str]:
-    """Yield the searchable texts of an object, the most significant first."""
-    for name in ("SUMMARY", "LOCATION", "DESCRIPTION"):
-        yield from dict.fromkeys(each.text(name) for each in content.components)
+def texts_of(content: CalendarObject) -> tuple[str, str, str]:
+    """Return the searchable texts of an object: titles and locations, descriptions, and people."""
+
+    def lines(name: str) -> list[str]:
+        return list(dict.fromkeys(each.text(name) for each in content.components))
+
     people = content.main.all("ORGANIZER") + content.main.all("ATTENDEE")
-    yield from (f"{each.parameter('CN')} {written_address(each)}" for each in people)
+    return (
+        "\n".join(lines("SUMMARY") + lines("LOCATION")),
+        "\n".join(lines("DESCRIPTION")),
+        "\n".join(f"{each.parameter('CN')} {written_address(each)}" for each in people),
+    )
 
 
 def word_entries(content: CalendarObject, author: str = "") -> dict[str, bytes]:
     """Return an object's entries for the word index. `author` is the user who made it private, if any."""
-    text = fold("\n".join(islice(filter(None, texts_of(content)), 100))[:_MAX_TEXT_CHARACTERS])
-    words = [x for portion in indexed_words(text) for x in portion if x.isprintable()]
-    words.sort(key=lambda word: (text.find(word), word))
-    keys = dict.fromkeys(_PREFIX + word[:_MAX_WORD_CHARACTERS] for word in words)
+    titles, descriptions, people = map(_keys_in, texts_of(content))
+    # Descriptions and people take turns, so that neither displaces the other.
+    others = filter(None, chain.from_iterable(zip_longest(descriptions, people)))
+    keys = dict.fromkeys(chain(titles, others))
     return dict.fromkeys(islice(keys, MAX_INDEXED_WORDS), _SPAN.encode((*content.bounds, author)))
+
+
+def _keys_in(text: str) -> list[str]:
+    """Return the index keys of the words at the beginning of a text, in their order."""
+    folded = fold(text[:_MAX_TEXT_CHARACTERS])
+    words = [x for portion in indexed_words(folded) for x in portion if x.isprintable()]
+    words.sort(key=lambda word: (folded.find(word), word))
+    return list(dict.fromkeys(_PREFIX + word[:_MAX_WORD_CHARACTERS] for word in words))
 
 
 async def hits(

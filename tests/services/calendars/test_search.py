@@ -39,6 +39,14 @@ class CommonWordTests(CalendarCase):
             costs.append((self.table.cost["requests"], self.table.cost["cells"]))
         self.assertEqual(*costs)
 
+    def test_long_description_and_many_people_do_not_hide_each_other(self):
+        text = " ".join(f"word{number}" for number in range(3000))
+        people = [f"ATTENDEE;SCHEDULE-AGENT=NONE:mailto:p{x}@far.example" for x in range(200)]
+        kim = "ATTENDEE;SCHEDULE-AGENT=NONE;CN=Kim:mailto:k@far.example"
+        self.put("a", 1, "Review", "LOCATION:Hall", f"DESCRIPTION:Budget {text}", kim, *people)
+        for word in ("review", "hall", "budget", "kim"):
+            self.assertEqual(self.titles(word), ["Review"], word)
+
     def test_first_search_costs_the_same_with_more_events(self):
         self.check_costs()
 

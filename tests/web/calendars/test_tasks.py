@@ -5,6 +5,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from penncloud.services.calendars import subtasks
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.subtasks import subtasks_of
 from penncloud.services.calendars.tasks import Task
@@ -133,6 +134,23 @@ class ListTests(TaskCase):
             self.assertEqual(await self.subtasks(), ["child"])
             costs.append(reads["cells"])
         self.assertEqual(*costs)
+
+    async def test_a_task_with_too_many_subtasks_is_not_changed_in_part(self):
+        self.patch(subtasks, "MAX_SUBTASKS", 2)
+        other = await self.cloud.calendars.create("ada", "Other")
+        await self.task()
+        for name in "abc":
+            await self.task("RELATED-TO:one", name=name)
+        before = await self.listed()
+        tick = {"at": "", "is_done": "on", "subtasks": "1"}
+        for answer in (
+            await self.edit(delete="1"),
+            await self.edit(calendar=other.key),
+            await self.browser.post("/calendar/default/tick/one", tick),
+        ):
+            self.assertEqual(answer.status, 400)
+            self.assertIn("more than 2 subtasks", answer.text)
+        self.assertEqual((await self.listed(), len(await self.subtasks())), (before, 2))
 
     async def test_subtasks_of_version_0_5_are_found(self):
         await self.task()
