@@ -225,6 +225,9 @@ class Feature:
         """
         return {}
 
+    async def tokens_revoked(self, user: str, token_ids: Collection[str]) -> None:
+        """Delete this feature's means of access that these API tokens of a user have created."""
+
     async def end_administration(self, user: str) -> Mapping[str, int]:
         """Revoke the invitations made by an administrator who is demoted, disabled or revoked.
 

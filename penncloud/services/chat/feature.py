@@ -217,6 +217,9 @@ class ChatFeature(Feature):
     async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
         return {"webhooks": await self.webhooks.end_all(user, kept)}
 
+    async def tokens_revoked(self, user: str, token_ids: Collection[str]) -> None:
+        await self.webhooks.end_of_tokens(user, token_ids)
+
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if await find_group(self._table, owner) and (channel := await self.of_groups.find(owner)):
             yield ExportedFile("messages.json", as_json(self._authorship.messages_in(channel)))

@@ -41,6 +41,7 @@ from penncloud.services.common import Common
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import find_unrevoked
 from penncloud.services.identity.credentials import hash_token
+from penncloud.services.identity.logins.api_tokens import check_unrevoked
 from penncloud.services.identity.logins.requesters import Requester, account_for
 
 MAX_WEBHOOKS: Final = 50
@@ -94,10 +95,17 @@ class Webhooks:
         self._flood = FloodLimit(common.environment, "webhook_rates")
 
     async def create(
-        self, access: Access[Read], name: str, *, actor: str, requester: Requester
+        self,
+        access: Access[Read],
+        name: str,
+        *,
+        actor: str,
+        requester: Requester,
+        token_id: str = "",
     ) -> tuple[Webhook, str]:
         """Create a webhook, and return it with its token. In a public channel, the user also joins.
 
+        `token_id` is that of the requester's API token, with which the webhook will be revoked.
         Raises AccessChanged, BadWebhook, BadChannel, NotAllowed.
         """
         channel, name = access.channel, " ".join(clean_text(name).split())
@@ -116,12 +124,14 @@ class Webhooks:
             await self._lists.note_author(access.user, channel.id)
         webhook_id, secret = (self._environment.entropy(size).hex() for size in (4, 16))
         stored = StoredWebhook(
-            webhook_id, name, access.user, self._environment.now(), hash_token(secret)
+            webhook_id, name, access.user, self._environment.now(), hash_token(secret), token_id
         )
         row = editor.writable_row()
         await row.put(WEBHOOKS[webhook_id], stored)
         try:
             await account_for(self._table, access.user, requester)
+            if token_id:
+                await check_unrevoked(self._table, access.user, token_id)
         except PennCloudError:
             await row.delete(WEBHOOKS[webhook_id])
             raise
@@ -217,6 +227,13 @@ class Webhooks:
         return sum(
             [await end_webhooks(self._table, each, user, kept) async for each in channel_ids]
         )
+
+    async def end_of_tokens(self, user: str, token_ids: Collection[str]) -> None:
+        """Revoke the webhooks that these API tokens of a user have created."""
+        async for channel_id in self._lists.all_ever(user):
+            for each in await read_webhooks(self._table, channel_id):
+                if each.creator == user and each.token_id in token_ids:
+                    await channel_row(self._table, channel_id).delete(WEBHOOKS[each.id])
 
     async def _get(self, channel_id: str, webhook_id: str) -> StoredWebhook:
         stored = await channel_row(self._table, channel_id).get(WEBHOOKS[webhook_id])

@@ -177,10 +177,17 @@ async def list_webhooks(call: Call, name: str, paging: Paging) -> Page[Webhook]:
     status=201,
 )
 async def create_webhook(call: Call, name: str, body: NewWebhook) -> CreatedWebhook:
-    """Create a Slack-compatible incoming webhook URL. It is revoked when you leave the channel."""
+    """Create a Slack-compatible incoming webhook URL.
+
+    It is revoked when you leave the channel, or revoke the token of this request.
+    """
     access = await open_for(call, name)
     webhook, token = await call.cloud.chat.webhooks.create(
-        access, body.name, actor=call.user, requester=call.rights.account
+        access,
+        body.name,
+        actor=call.user,
+        requester=call.rights.account,
+        token_id=call.rights.token_id,
     )
     url = webhook_url(call.context.config.lb_url, token)
     return CreatedWebhook(**msgspec.structs.asdict(webhook), url=url)

@@ -5,8 +5,10 @@ import re
 import sys
 from urllib.parse import urlencode, urlsplit
 
+from twisted.internet.defer import succeed
 from twisted.internet.threads import deferToThread
 
+from penncloud.services.base.revocable import Revocable
 from penncloud.services.chat.slack.payloads import MAX_PAYLOAD_BYTES
 from penncloud.store.table import scan_all
 from tests.harness.chat import flood, latest, say
@@ -126,6 +128,42 @@ class WebhookTests(WebhookCase):
         self.assertEqual(await self.send(), (403, "action_prohibited"))
         await self.cloud.chat.delete("ada")
         self.assertEqual(await self.send(path=urlsplit(general["url"]).path), (404, "no_service"))
+
+    async def test_revoking_a_token_revokes_its_webhooks_and_those_of_its_descendants(self):
+        parent = await self.with_token("ada", "chat", "tokens")
+        [token] = await self.cloud.api_tokens.all("ada")
+        child = await parent.call("POST", "/tokens", {"label": "Child", "scopes": ["chat"]})
+        clients = (
+            parent,
+            self.client(f"Bearer {child['token']}"),
+            await self.with_token("ada", "chat"),
+        )
+        hooks = [await each.call("POST", HOOKS, {"name": "CI"}) for each in clients]
+        await self.cloud.api_tokens.revoke("ada", token.id, actor="ada")
+        statuses = [(await self.send(path=urlsplit(x["url"]).path))[0] for x in (*hooks, self.hook)]
+        self.assertEqual(statuses, [404, 404, 200, 200])
+
+    async def test_a_request_that_began_before_its_token_was_revoked_leaves_no_webhook(self):
+        client = await self.with_token("ada", "chat")
+        [token] = await self.cloud.api_tokens.all("ada")
+        join = self.channels.join
+
+        async def revoke_and_join(access):
+            await self.cloud.api_tokens.revoke("ada", token.id, actor="ada")
+            return await join(access)
+
+        self.patch(self.channels, "join", revoke_and_join)
+        await client.refusal("POST", HOOKS, {"name": "Late"})
+        self.assertEqual(len((await self.ada.call("GET", HOOKS))["webhooks"]), 1)
+
+    async def test_revoking_a_token_names_the_forwarding_that_it_may_have_set(self):
+        await self.with_token("ada", "forwarding")
+        [token] = await self.cloud.api_tokens.all("ada")
+        forwarding = Revocable("forwarding_addresses", "eve", "Forwarding to eve", "/mail/settings")
+        self.patch(self.cloud.mail, "revocable", lambda _: succeed([forwarding]))
+        await self.cloud.api_tokens.revoke("ada", token.id, actor="ada")
+        news = (await self.cloud.notifications.news("ada")).notifications
+        self.assertIn("Still in effect: Forwarding to eve", [each.title for each in news])
 
     async def test_only_creator_and_managers_revoke(self):
         grace = self.client(basic("grace"))

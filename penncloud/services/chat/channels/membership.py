@@ -37,6 +37,7 @@ class StoredWebhook(Stored, frozen=True):
     creator: str
     created: float  # Unix seconds
     secret_hash: str  # SHA-256
+    token_id: str = ""  # of the API token that has created it
 
 
 WEBHOOKS: Final = CHANNEL_ROWS.columns("webhook/ID", json_of(StoredWebhook), "an incoming webhook")

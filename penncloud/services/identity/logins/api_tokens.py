@@ -6,6 +6,7 @@ cell in the row of the account, and ends with it. The rights of the account are 
 A token is revoked with its descendants: those that it has created, at any depth. It is first marked, and then
 they are all deleted in one mutation. A token is stored only on condition that none of its ancestors is marked
 or deleted. So no descendant appears after the mark, and a leaked token cannot delay its own revocation.
+Before the deletion, features end what the tokens have created, so that a failed attempt can be repeated.
 
 A scope is a part of the API. Besides those below, each feature with pages has one with its own name, for
 the user's own data.
@@ -25,7 +26,7 @@ from attrs import field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Number, tr, translate, trc, trn
+from penncloud.platform.i18n import Listed, Number, tr, translate, trc, trn
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import Feature
@@ -40,7 +41,7 @@ from penncloud.services.identity.credentials import (
     StoredToken,
     hash_token,
 )
-from penncloud.services.identity.logins.requesters import Requester, account_for
+from penncloud.services.identity.logins.requesters import AccessChanged, Requester, account_for
 from penncloud.services.identity.logins.ways import (
     Added,
     Checker,
@@ -58,6 +59,7 @@ ACCOUNT_SCOPE: Final = "account"
 GROUPS_SCOPE: Final = "groups"
 # Forwarding and filters outlast the token or password that has set them, so "mail" cannot change them.
 FORWARDING_SCOPE: Final = "forwarding"
+_FORWARDING_KINDS: Final = ("forwarding_addresses", "other_mail_accounts")  # of `Revocable`
 TOKENS_SCOPE: Final = "tokens"
 ADMIN_SCOPE: Final = "admin"
 MAX_TOKENS: Final = 100
@@ -293,10 +295,34 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
                 [API_TOKENS[id_].put(msgspec.structs.replace(record, is_revoked=True))]
             )
         revoked = _with_descendants(record, await self._records(name))
+        marked = (msgspec.structs.replace(each, is_revoked=True) for each in revoked[1:])
+        if marks := [API_TOKENS[each.id].put(each) for each in marked]:
+            with contextlib.suppress(StorageFull):
+                await row.mutate(marks)
+        for feature in self._features:
+            await feature.tokens_revoked(name, {each.id for each in revoked})
+        if FORWARDING_SCOPE in record.scopes:
+            await self._announce_forwarding(name)
         await row.mutate([API_TOKENS[each.id].delete() for each in revoked])
         for token in revoked:
             if ADMIN_SCOPE in token.scopes or actor != name:
                 await self._audit.record(actor, "revoke API token", _audit_text(name, token))
+
+    async def _announce_forwarding(self, name: str) -> None:
+        """Tell a user of the settings that a revoked token with `FORWARDING_SCOPE` may have made."""
+        found = [each for feature in self._features for each in await feature.revocable(name)]
+        for kind in _FORWARDING_KINDS:
+            if settings := [each for each in found if each.kind == kind]:
+                labels = Listed.of([each.label for each in settings])
+                await self._ways_in.announce(
+                    name,
+                    tr("Still in effect: {settings}", settings=labels),
+                    settings[0].page,
+                    tr(
+                        "A token that could change this was revoked. Not yours? Open this to remove it."
+                    ),
+                    tells_outside=False,
+                )
 
     async def check(self, credentials: BearerToken, client: Client) -> Rights | None:
         """Return a token's current `Rights`, or None if the token is not valid."""
@@ -321,6 +347,13 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
                 await row.put_if_version(column, slot.version, used)
         scopes = [each for each in record.scopes if each != ADMIN_SCOPE or account.is_admin]
         return Rights(account, scopes, record.expires, record.id)
+
+
+async def check_unrevoked(table: Table, name: str, token_id: str) -> None:
+    """Raise AccessChanged if a token has been revoked. If not, `tokens_revoked` finds earlier writes."""
+    record = await USER_ROWS.open(table, name).get(API_TOKENS[token_id])
+    if record is None or record.is_revoked:
+        raise AccessChanged(tr("this token has been revoked"))
 
 
 def _with_descendants(record: StoredToken, records: Sequence[StoredToken]) -> list[StoredToken]:
