@@ -40,6 +40,28 @@ class RoomTests(ApiCase):
         ):
             self.assertEqual([each["attendees"][-1]["status"] for each in found], wanted)
 
+    async def test_a_move_gives_up_a_room_only_after_a_confirmation(self):
+        room, events = await self.admin.call("PUT", "/rooms/lab", {}), "/calendars/default/events"
+        body = {"start": "2099-03-09T11:00", "attendees": [{"address": room["address"]}]}
+        await self.admin.call("POST", events, body)
+        body |= {"start": "2099-03-02T09:00", "rule": "FREQ=WEEKLY;COUNT=3"}
+        series = await self.ada.call("POST", events, body)
+        path = f"{events}/{series['name']}"
+        second = f"{path}?occurrence=20990309T090000Z"
+        for url, day in ((path, "02"), (second, "09"), (f"{second}&scope=following", "09")):
+            refusal = await self.ada.refusal("PATCH", url, {"start": f"2099-03-{day}T11:00"})
+            self.assertEqual(refusal, (409, "room_taken"))
+        self.assertEqual(await self.ada.call("GET", path), series)
+        body = {"start": "2099-03-16T09:30"}
+        moved = await self.ada.call(
+            "PATCH", f"{path}?occurrence=20990316T090000Z&scope=following", body
+        )
+        self.assertEqual(moved["attendees"][-1]["status"], "ACCEPTED")
+        body = {"start": "2099-03-09T11:00"}
+        moved = await self.ada.call("PATCH", f"{second}&release_rooms=true", body)
+        self.assertEqual(moved["attendees"][-1]["status"], "DECLINED")
+        await self.ada.call("PATCH", second, {"start": "2099-03-09T11:15"})
+
     async def test_an_attendee_answers(self):
         ada = f"ada@{self.cloud.cluster.domain}"
         body = {"start": "2099-03-02T09:00", "attendees": [{"address": ada}]}
