@@ -39,6 +39,12 @@ from penncloud.cli.backups._restore_owner import (
     check_owner_options,
     restore_owner,
 )
+from penncloud.cli.backups._restore_questions import (
+    ask_what_to_reopen,
+    confirm_loss,
+    describe_loss,
+    may_ask,
+)
 from penncloud.cli.backups._restore_steps import (
     accept_gaps,
     adopt_plan,
@@ -46,7 +52,6 @@ from penncloud.cli.backups._restore_steps import (
     naming_damage,
     use_up_final,
 )
-from penncloud.cli.backups._revocations import ask_what_to_reopen, may_ask
 from penncloud.cli.backups._source import open_confirmations, shares_disk
 from penncloud.cli.backups._writers import Pause, running_writers, wait_until_serving
 from penncloud.cli.running import _configuration
@@ -81,7 +86,6 @@ from penncloud.services.base.access_rules import Choices
 from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.cluster.configuration import read_report
-from penncloud.services.formats.times import utc_time
 from penncloud.store.client.connect import StoreTable, connect_loader, started, take_snapshot
 
 _SETTINGS_WAIT_S: Final = 600.0
@@ -103,6 +107,11 @@ def add_to(commands: Any) -> None:
     add_target_options(restore, "file with the recovery key of encrypted backups (-: stdin)")
     restore.add_argument("--name", metavar="NAME", help="name of the backup (default: the latest)")
     restore.add_argument("--replace", action="store_true", help="delete all data of the cluster")
+    restore.add_argument(
+        "--yes",
+        action="store_true",
+        help="in a terminal: do not ask before --replace deletes the data",
+    )
     restore.add_argument(
         "--stop-frontends",
         action="store_true",
@@ -328,7 +337,7 @@ def _restore(
                 # Do not interrupt the users for a restore that would fail.
                 await check_empty(target)
             if not is_new:  # Before the frontends stop, so that no user waits for the answer.
-                await _ask_if_closing(
+                await _ask(
                     arguments, repository, manifest, progress, environment, plan_with=plan_with
                 )
             nodes = (await directory.view()).nodes
@@ -363,7 +372,7 @@ def _restore(
     return with_table(arguments, run)
 
 
-async def _ask_if_closing(
+async def _ask(
     arguments: argparse.Namespace,
     repository: Repository,
     manifest: Manifest,
@@ -372,7 +381,8 @@ async def _ask_if_closing(
     *,
     plan_with: Callable[[Choices], Awaitable[AccessPlan]],
 ) -> None:
-    """Set `arguments.reopen` from the administrator's answer, if the restore would close all access."""
+    """Get the loss confirmed. If the restore would close all access, also ask for `arguments.reopen`."""
+    await environment.run_in_thread(confirm_loss, arguments, manifest, progress)
     if may_ask(arguments, repository, manifest) and (await plan_with(Choices())).closed:
         arguments.reopen = await environment.run_in_thread(ask_what_to_reopen, manifest, progress)
 
@@ -385,16 +395,12 @@ def _print_plan(manifest: Manifest, plan: AccessPlan, *, is_new: bool) -> None:
 
 
 def _preview(manifest: Manifest, of_access: Sequence[Consequence]) -> Preview:
-    lost = (
-        f"Everything since {utc_time(manifest.at):%Y-%m-%d %H:%M} UTC is lost: mail, files, chat, events,"
-        " and new accounts and rights."
-    )
     returns = (
         "Items that are in the trash now return with the shares and links that they still have."
     )
     return Preview.of(
         [
-            Consequence("loss", "data", manifest.name, lost),
+            Consequence("loss", "data", manifest.name, describe_loss(manifest)),
             CREDENTIALS_LOST,
             *of_access,
             *_how_to_reopen(of_access),

@@ -5,11 +5,13 @@ from types import SimpleNamespace
 
 from msgspec.structs import replace
 
-from penncloud.cli.backups import _revocations
+from penncloud.cli._main import parser
+from penncloud.cli.backups import _restore_questions
 from penncloud.cli.backups._privacy import was_private
 from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
+from penncloud.platform.errors import ConfigurationError
 from tests.cli.backups.offline import OfflineCase
 from tests.cli.backups.test_restored_cloud import backup_of
 
@@ -68,14 +70,14 @@ class QuestionTests(ClosingCase):
     def setUp(self):
         super().setUp()
         self.questions = []
-        self.patch(_revocations, "sys", SimpleNamespace(stdin=Terminal(), stdout=Terminal()))
+        self.patch(_restore_questions, "sys", SimpleNamespace(stdin=Terminal(), stdout=Terminal()))
 
     def is_closed(self, answer, *options):
         def answer_with(question):
             self.questions.append(question)
             return answer
 
-        self.patch(_revocations, "optional_input", answer_with)
+        self.patch(_restore_questions, "optional_input", answer_with)
         self.output = self.restored(*options)
         return b'"disabled":true' in self.values_of("storage-1")[b"user/alice", b"account"]
 
@@ -87,6 +89,20 @@ class QuestionTests(ClosingCase):
     def test_scripts_private_clouds_and_options_get_no_question(self):
         self.assertFalse(self.is_closed(""))
         self.assertTrue(self.is_closed("nothing", "--close-access"))
-        _revocations.sys.stdin = io.StringIO()
+        _restore_questions.sys.stdin = io.StringIO()
         self.assertTrue(self.is_closed("nothing", "--host=0.0.0.0"))
         self.assertEqual(self.questions, [])
+
+    def test_replacing_a_running_cloud_needs_a_yes_in_a_terminal(self):
+        def confirm(answer, *options):
+            self.patch(_restore_questions, "optional_input", lambda _: answer)
+            arguments = parser("restore").parse_args(["restore", "x", "--replace", *options])
+            _restore_questions.confirm_loss(arguments, manifest, progress)
+
+        manifest, progress = self.save(), SimpleNamespace(print=self.questions.append)
+        self.assertRaisesRegex(ConfigurationError, "nothing was changed", confirm, "")
+        self.assertIn("Everything since 2023-11-14", self.questions[0])
+        confirm("yes")
+        confirm("", "--yes")
+        _restore_questions.sys.stdin = io.StringIO()
+        confirm("")

@@ -1,4 +1,4 @@
-"""Asks the administrator what a restore cannot know: whether access was revoked after the backup."""
+"""The questions of a restore in a terminal: whether to delete the data, and whether access was revoked."""
 
 from __future__ import annotations
 
@@ -8,10 +8,33 @@ from typing import Final
 
 from penncloud.cli._progress import Progress
 from penncloud.cli.running._questions import optional_input
+from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.formats.times import utc_time
 
 _NOTHING: Final = ("nothing", "nothing was revoked")
+
+
+def describe_loss(manifest: Manifest) -> str:
+    return (
+        f"Everything since {utc_time(manifest.at):%Y-%m-%d %H:%M} UTC is lost: mail, files, chat, events,"
+        " and new accounts and rights."
+    )
+
+
+def confirm_loss(arguments: argparse.Namespace, manifest: Manifest, progress: Progress) -> None:
+    """Ask before `--replace` deletes a cloud's data. Raises ConfigurationError unless the user agrees.
+
+    In a script, the option itself is the confirmation.
+    """
+    if arguments.yes or not (arguments.replace and sys.stdin.isatty()):
+        return
+    progress.print(
+        f"This replaces all data of the running cloud. {describe_loss(manifest)}\n"
+        "For a way back, answer no, and first run `penncloud backup` with another, empty directory."
+    )
+    if optional_input("Replace the data? (yes or no) [no]: ").strip().lower() not in ("y", "yes"):
+        raise ConfigurationError("nothing was changed. To restore without the question, add --yes")
 
 
 def may_ask(arguments: argparse.Namespace, repository: Repository, manifest: Manifest) -> bool:
