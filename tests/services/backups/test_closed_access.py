@@ -15,13 +15,15 @@ from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.files.writing.editing import Editor
+from penncloud.services.formats.addresses import Address
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.credentials import REVOCATION_ID
-from penncloud.services.identity.rows import USER_ROWS
+from penncloud.services.identity.rows import ALIAS_ROW, ALIASES, GROUP_ROW, GROUPS, USER_ROWS, Group
 from tests.harness.jobs import run_due_jobs
 from tests.rights.attempts import Attempt, _roles, try_attempts, world
 from tests.rights.rows import FEATURES
 from tests.rights.servers import Servers, Snapshot
+from tests.rights.world import PASSWORD
 from tests.services.backups.restoring import back_up, restore
 from tests.services.backups.rule_case import RuleCase
 
@@ -136,6 +138,34 @@ class ReopeningTests(RuleCase):
         self.repository.close()
         with closing(back_up(self.cloud, self.wait, Path(self.repository.label))):
             self.assertFalse(self.repository.is_final(name))
+
+
+class OutsideTargetTests(RuleCase):
+    def destination(self, name):
+        address = Address(name, self.cloud.cluster.domain)
+        found = self.wait(self.cloud.mail.addresses.resolve(address))
+        return [x.user for x in found.recipients if x.is_kept or not x.is_disabled], [
+            *found.outside
+        ]
+
+    def test_outside_addresses_get_no_mail_and_none_bounces(self):
+        away = "eve@away.example"
+        self.wait(self.cloud.accounts.create("admin", PASSWORD, reserved_names=True))
+        aliases, groups = ALIAS_ROW.open(self.table), GROUP_ROW.open(self.table)
+        self.wait(aliases.put(ALIASES["both", ""], ("ada", away)))
+        self.wait(aliases.put(ALIASES["away", ""], (away,)))
+        self.wait(groups.put(GROUPS["lab"], Group(members=("bob",), outside=(away,))))
+        self.wait(groups.put(GROUPS["alumni"], Group(outside=(away,))))
+        names = "both", "away", "lab", "alumni"
+        before = list(map(self.destination, names))
+        self.back_up()
+        self.table.rows().clear()
+        self.restore()
+        kept = [([owner], []) for owner in ("ada", "admin", "bob", "alumni")]
+        self.assertEqual(list(map(self.destination, names)), kept)
+        choices = "account", "alias", "forwarding"
+        self.assertEqual(reopen(self.cloud, self.wait, self.repository, *choices), [])
+        self.assertEqual(list(map(self.destination, names)), before)
 
 
 class SharingTests(RuleCase):

@@ -36,6 +36,7 @@ from penncloud.services.backups.storage.closed_access import (
     reworded,
     summary,
 )
+from penncloud.services.backups.storage.kept_mail import keep_mail
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.one_owner import SavedTable
 from penncloud.services.backups.storage.repository import Manifest, Repository
@@ -228,7 +229,10 @@ class SavedAccess:
     async def close(self, choices: Choices, now: float) -> Closure:
         """Like `compare`, with a cloud in which everything was revoked. See `closed_access`."""
         closure = await self.compare(self._assumed(now), Choices(choices.reopened), now)
-        return Closure(closure.substitutes, list(map(reworded, closure.consequences)))
+        kept, notes = keep_mail(closure.substitutes, self.codec, _mail_keeper(self.cells))
+        return Closure(
+            {**closure.substitutes, **kept}, [*map(reworded, closure.consequences), *notes]
+        )
 
     async def plan_without_cloud(self, choices: Choices, now: float) -> AccessPlan:
         """Plan a restore for which no cloud tells what was revoked. Raises as `compare`."""
@@ -477,6 +481,13 @@ def _accounts(cells: Substitutes) -> Iterator[tuple[str, Account]]:
                 yield names[0], decode_json(value, Account)
             except msgspec.MsgspecError:
                 continue  # `_compare` reports it.
+
+
+def _mail_keeper(saved: _Cells) -> str:
+    """Return an administrator whose account receives mail after a restore has closed it, or ""."""
+    enabled = {name: account for name, account in _accounts(saved) if not account.disabled}
+    names = [name for name, account in enabled.items() if account.administrator or name == ADMIN]
+    return min(names, default="")
 
 
 def _have_common_account(saved: _Cells, present: _Cells) -> bool:

@@ -1,8 +1,8 @@
 """What a restore assumes to be revoked when no cloud can tell what was. No I/O.
 
 The assumed cells stand for the running cloud in the features' access rules. So the same rules close the
-access, and `--reopen` has the same names. Memberships and aliases stay, because mail to them would bounce.
-They give nothing to a disabled account.
+access, and `--reopen` has the same names. Memberships and the local targets of aliases stay, because mail to
+them would bounce. They give nothing to a disabled account.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from penncloud.services.base.consequences import Consequence
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.grants import Grant
 from penncloud.services.identity.logins.two_factor import SecondFactors
-from penncloud.services.identity.rows import Guest
+from penncloud.services.identity.rows import Group, Guest
 
 _NO_SECRET: Final = "!"
 # Returns the assumed value of a cell, or None for no cell. It gets the saved value and the time.
@@ -74,6 +74,14 @@ def _grant(saved: Grant, _: float) -> Grant | None:
     return saved if saved.audience else None
 
 
+def _group(saved: Group, _: float) -> Group:
+    return replace(saved, outside=())
+
+
+def _alias(saved: tuple[str, ...], _: float) -> tuple[str, ...]:
+    return tuple(target for target in saved if "@" not in target)
+
+
 def _application(saved: Any, _: float) -> Any:
     return replace(saved, secret_hash=_NO_SECRET) if saved.secret_hash else saved
 
@@ -98,6 +106,7 @@ ASSUMPTIONS: Final[dict[str, dict[str, _Assumption]]] = {
         "known-clients": _gone,
         "DAY/ID": _gone,  # logins of apps that are in progress
         "HASH": _gone,  # invitations
+        "NAME": _group,
         "to/FEATURE/ITEM/GRANTEE": _grant,
         "settings": _sign_up,
     },
@@ -111,6 +120,7 @@ ASSUMPTIONS: Final[dict[str, dict[str, _Assumption]]] = {
     "mail": {
         "USER": _gone,  # the forwarding of a disabled user
         "settings": _gone,
+        "LOCAL\0DOMAIN": _alias,
         "item/ID": _gone,
         "due/MS/ID": _gone,
     },
