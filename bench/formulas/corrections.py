@@ -44,6 +44,11 @@ CORRECTIONS: Final = [Correction(*each) for each in (
     ("Programs disagree about a group that does not exist", _MARKED | _SERVER, r'REGEXREPLACE\(.*\[\],"\$2'),
     ("Other programs have an error, and Excel's result is unknown", _MARKED,
      r"INDEX\(A1:B4,\d\)|Z\.?TEST\(D4,|BETA\.DIST\([01],|TEXT(AFTER|BEFORE)\(.*,1,-1,0,"),
+    ("Programs disagree about an empty number", _MARKED, r"(GCD|LCM)\((12,\)|\[\],)"),
+    ("The region decides what a separator in a text means", _MARKED, r'.*"[-<>=]*\d*[.,]\d*"'),
+    ("The region decides how dates and amounts are read", _MARKED, r'(DATE|TIME)?VALUE\(\[?"'),
+    ("The region decides how a number becomes a text", _MARKED,
+     r"(FIXED|DOLLAR|TEXT)\(|.*[(,]12\.5[,)]|(CONCAT|TEXTJOIN|\w+TOTEXT)\(.*A1:B[23]"),
 
     # Mathematics decides.
     ("A standard deviation is not negative", _SERVER, r"Z\.?TEST\(.*,-1\)"),
