@@ -115,6 +115,22 @@ class TotalsTests(SheetCase):
         self.assertEqual(self.append(["Tea", 4], sheet=""), "Sheet1!A3:B3")
         self.assertEqual(self.read("A3:C4"), [["Tea", 4, 0.5], ["Sum", 8, None]])
 
+    def test_rows_go_above_an_empty_row_before_the_totals(self):
+        self.put(workbooks.apply(b"", workbooks.typed(A1=1, A2=3, A4="=SUM(A1:A2)")), "b.xlsx")
+        self.assertEqual(self.append([4], sheet=""), "Sheet1!A3")
+        self.assertEqual(self.read("A3:A5"), [[4], [None], [8]])
+
+    def test_rows_go_above_several_rows_of_totals(self):
+        cells = workbooks.typed(A1=1, A2=3, A3="=SUM(A1:A2)", A4="=MAX(A1:A2)", A5="=A3*2")
+        self.put(workbooks.apply(b"", cells), "b.xlsx")
+        self.assertEqual(self.append([4], sheet=""), "Sheet1!A3")
+        self.assertEqual(self.read("A3:A6"), [[4], [8], [4], [16]])
+
+    def test_a_list_with_numbers_below_plain_totals_gets_the_rows(self):
+        cells = workbooks.typed(A1=1, A2=3, A3="=SUM(A1:A2)", A5=7, B5="=A5*2")
+        self.put(workbooks.apply(b"", cells), "b.xlsx")
+        self.assertEqual(self.append([4], sheet=""), "Sheet1!A6")
+
     def test_rows_that_stand_directly_below_the_totals_do_not_hide_the_table(self):
         self.put(workbooks.apply(workbooks.LEDGER, workbooks.typed(2, A11="Cy", B11=1)), "b.xlsx")
         self.assertEqual(self.append(["Di", 2]), "Sums!A10:B10")
