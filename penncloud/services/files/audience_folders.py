@@ -17,6 +17,7 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 from twisted.logger import Logger
 
+from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import Manage
@@ -86,7 +87,7 @@ class AudienceFolders:
         """Schedule the job if an owner has left an audience whose name starts with `prefix`."""
         for grant in await self._abandoned(owner, prefix):
             async with aclosing(self._successors(grant)) as successors:
-                if await anext(successors, ""):
+                if await next_or_none(successors):
                     await self._trees.storage.common.jobs.schedule(PASSING_ON)
                     return
 

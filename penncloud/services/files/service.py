@@ -31,6 +31,7 @@ from penncloud.services.files.tree.aside import delete_old_marks
 from penncloud.services.files.tree.entries import Entry, share_of
 from penncloud.services.files.tree.rows import CLEANUP, FILES, INDEXING
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.waiting_edits import WaitingEdits
 from penncloud.services.files.word.rows import delete_old_sessions
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.accounts import Account
@@ -76,7 +77,13 @@ class Files:
 
     def home(self, user: str) -> Home:
         """Return the interface through which a user reads and changes their own and shared files."""
-        return Home(self.trees, user, PastedPictures(Documents(self.trees.direct)).bring_along)
+        pictures = PastedPictures(Documents(self.trees.direct))
+        return Home(self.trees, user, pictures.bring_along, self.save_waiting_edits)
+
+    async def save_waiting_edits(self, owner: str, entry: Entry) -> None:
+        """Write the editors' edits to a file, or to those in a folder. See `WaitingEdits`."""
+        edits = self.trees.storage.common.offered(WaitingEdits)
+        await edits.save(self.trees.direct.tree(owner), entry)
 
     def partial_uploads(self, user: str) -> PartialUploads:
         return PartialUploads(self.trees, user)

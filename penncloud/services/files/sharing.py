@@ -48,7 +48,6 @@ from penncloud.services.files.tree.entries import (
     stored_id,
 )
 from penncloud.services.files.tree.lookups import Locator
-from penncloud.services.files.waiting_edits import WaitingEdits
 from penncloud.services.formats.times import day_message
 from penncloud.services.identity.audiences import AUDIENCE
 from penncloud.services.identity.grants import NO_TERMS, Terms, link_maker
@@ -343,7 +342,7 @@ class Sharing:
         changed = [await change(each or NO_TERMS) for each in before]
         may_be_new = any(each is None or each.has_expired(now) for each in before)
         if may_be_new or any(each.is_paused for each in shares):
-            await self._save_waiting_edits(origin, stored)
+            await self._files.save_waiting_edits(origin.owner, stored)
         names = await invite_addresses(guests, SYSTEM if is_command else user, members, CannotShare)
         terms = dict(zip(names, changed, strict=True))
         told = {user}
@@ -393,7 +392,7 @@ class Sharing:
         origin, stored = await self.origin(user, entry)
         chosen = options.change_link(Link(stored.id, 0.0))
         if not can_upload:
-            await self._save_waiting_edits(origin, stored)
+            await self._files.save_waiting_edits(origin.owner, stored)
         link = await origin.shares.create_link(
             stored,
             expires=await self._end_of(user, last_day, zone, allows_past=allows_past),
@@ -454,10 +453,6 @@ class Sharing:
     async def delete_link(self, user: str, token: str) -> None:
         """Delete a link. Raises NoSuchLink."""
         await (await self.find_link(user, token)).origin.shares.delete_link(token)
-
-    async def _save_waiting_edits(self, origin: Origin, entry: Entry) -> None:
-        tree = self._files.trees.direct.tree(origin.owner)
-        await self._common.offered(WaitingEdits).save(tree, entry)
 
     def _own(self, user: str) -> Origin:
         return Origin(user, self._files.shares(user))

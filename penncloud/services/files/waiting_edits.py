@@ -1,4 +1,4 @@
-"""Writes the waiting edits of documents and spreadsheets to their files before these are shared.
+"""Writes the waiting edits of documents and spreadsheets to their files before others can read these.
 
 The editors show an edit before the file has it. Until then, a recipient could download what was removed.
 """
@@ -17,7 +17,7 @@ from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.rows import HEAD, LAST
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.shares.shares import CannotShare
-from penncloud.services.files.sheets.rows import SHEET, TIP
+from penncloud.services.files.sheets.rows import SHEET, TIP, SheetHead
 from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
@@ -57,7 +57,7 @@ class EditorLogs(WaitingEdits):
     async def _save(self, file: Entry, document_id: str) -> None:
         # After these errors, the file has been replaced or deleted.
         with suppress(NotEditable, NoSuchEntry):
-            if not await self._try_to_save(document_id):
+            if not await self._try_to_save(file, document_id):
                 raise CannotShare(
                     tr(
                         "the latest edits of “{name}” cannot be written to the file yet; free some"
@@ -66,7 +66,7 @@ class EditorLogs(WaitingEdits):
                     )
                 )
 
-    async def _try_to_save(self, document_id: str) -> bool:
+    async def _try_to_save(self, file: Entry, document_id: str) -> bool:
         """Return whether the file has all edits up to now. People may go on typing meanwhile."""
         row = self._documents.row(document_id)
         head, last, sheet, tip = await row.read_many((HEAD, LAST, SHEET, TIP))
@@ -74,6 +74,14 @@ class EditorLogs(WaitingEdits):
             replica = await self._documents.save(document_id)
             if replica.head.position < last.value_or(0):
                 return False
+        if sheet.value and _may_have_leftovers(file, sheet.value):
+            await self._sheets.request_cleaning(document_id)
+            tip = await row.read(TIP)
         if sheet.value and tip.value and sheet.value.position < tip.value.position:
             return (await self._sheets.save(document_id)).head.position >= tip.value.position
         return True
+
+
+def _may_have_leftovers(file: Entry, head: SheetHead) -> bool:
+    """Return whether the editor of release 0.8 may have written a workbook, with copies of deleted values."""
+    return head.kind == "xlsx" and file.is_typed and file.etag != head.cleaned_etag

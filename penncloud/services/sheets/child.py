@@ -72,7 +72,8 @@ def perform(
         file.apply(operations)
     sheets = file.outline()
     if request.action == "apply":
-        return Result(file.save() if operations else content, sheets)
+        # Without operations, saving a workbook still removes the copies of deleted values.
+        return Result(file.save() if operations or request.kind == "xlsx" else content, sheets)
     if request.action == "read":
         return Result(msgspec.json.encode(file.workbook()), sheets)
     return _values(file, sheets, request)

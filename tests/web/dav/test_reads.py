@@ -89,7 +89,8 @@ class RequestCountTests(CountingCase):
     async def test_other_changes(self):
         await self.check_count((2, 1), 201, "MKCOL", "/b")
         await self.check_count((2, 1), 201, "PUT", "/f", b"1")
-        await self.check_count((3, 1), 201, "MOVE", "/f", destination="{}/b/f")
+        # One read looks for edits that have to be written before other people can see the file.
+        await self.check_count((4, 1), 201, "MOVE", "/f", destination="{}/b/f")
         await self.check_count((3, 1), 201, "MOVE", "/b", destination="{}/c")
         await self.check_count((2, 1), 204, "DELETE", "/c/f")
         await self.check_count((2, 1), 204, "DELETE", "/c")

@@ -23,7 +23,7 @@ from penncloud.services.files.home.addresses import Address, addresses_of, find_
 from penncloud.services.files.home.places import Place, Places, Shared
 from penncloud.services.files.home.restored_folders import restore_and_reunite
 from penncloud.services.files.home.teams import Teams
-from penncloud.services.files.home.transfers import CompleteCopy, Transfers
+from penncloud.services.files.home.transfers import CompleteCopy, SaveEdits, Transfers
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.home.upload_rights import start_upload, upload_content
 from penncloud.services.files.tree.entries import (
@@ -61,11 +61,17 @@ class Home:
     and `activity` have more views.
     """
 
-    def __init__(self, trees: Trees, user: str, complete_copy: CompleteCopy | None = None) -> None:
+    def __init__(
+        self,
+        trees: Trees,
+        user: str,
+        complete_copy: CompleteCopy | None = None,
+        save_edits: SaveEdits | None = None,
+    ) -> None:
         self.own = trees.as_owner(user)
         self.blobs = trees.blobs
         self.places = Places(self.own, trees)
-        self.transfers = Transfers(self.places, complete_copy)
+        self.transfers = Transfers(self.places, complete_copy, save_edits)
 
     @property
     def trash(self) -> Trash[Manage]:

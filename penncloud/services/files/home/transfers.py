@@ -13,7 +13,7 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.services.base.rights import Edit, Manage
+from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.home.places import Place, Places
 from penncloud.services.files.shares.shares import Shares
@@ -37,6 +37,7 @@ from penncloud.services.files.tree.temporary_names import (
     is_temporary,
     is_temporary_folder,
 )
+from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.copying import Copier
 from penncloud.services.files.writing.document_moves import DocumentMoves
 from penncloud.services.files.writing.editing import BatchResult, Editor
@@ -59,12 +60,20 @@ _BY_PROGRAM_S: Final = 15.0
 
 # Adds what `documents`, a package above this one, keeps for the files that have been copied.
 CompleteCopy = Callable[[Copier], Awaitable[None]]
+# Writes the waiting edits of an owner's file or folder, see `WaitingEdits`.
+SaveEdits = Callable[[str, Entry], Awaitable[None]]
 
 
 class Transfers:
     """Moves and copies entries between the folders that one user sees."""
 
-    def __init__(self, places: Places, complete_copy: CompleteCopy | None = None) -> None:
+    def __init__(
+        self,
+        places: Places,
+        complete_copy: CompleteCopy | None = None,
+        save_edits: SaveEdits | None = None,
+    ) -> None:
+        self._save_edits = save_edits
         self._complete_copy = complete_copy
         self._places = places
         self._own = places.own
@@ -85,7 +94,8 @@ class Transfers:
 
         async def move(source: Place[Edit], same_folder: Sequence[Item]) -> BatchResult:
             is_plain = source.tree.user == target.tree.user and not (source.denied or target.denied)
-            if is_plain and len(same_folder) > 1 and not overwrite:
+            is_batch = is_plain and len(same_folder) > 1 and not overwrite
+            if is_batch and not await _may_reveal(source, target):
                 return target.seen_result(
                     await Editor(source.tree).move(same_folder, target.folder_id)
                 )
@@ -121,6 +131,8 @@ class Transfers:
             source, original = await self._places.locate(Item(item.folder, item.name))
         place, destination = await self._destination(entry, target, name, overwrite)
         overwrite = await _check_arrival(entry, place, destination, overwrite, "add")
+        if await _needs_edits(source, entry, target, overwrite):
+            original = await self._with_edits(source.tree, original, entry)
         copier = Copier(source.tree, place.tree)
         with place.errors_as_seen():
             copy = await copier.copy(
@@ -128,6 +140,15 @@ class Transfers:
             )
         await self._complete([copier])
         return place.seen_at(copy, target_id, name)
+
+    async def _with_edits(self, tree: Tree[Read], item: Item, entry: Entry) -> Item:
+        """Write the waiting edits of an item, and return it with its new version. Raises CannotShare."""
+        if self._save_edits is None:
+            return item
+        await self._save_edits(tree.user, entry)
+        tree.forget()
+        _, saved = await tree.find_id(entry.id)
+        return item if item.version is None else evolve(item, version=saved.version)
 
     async def _complete(self, copiers: Sequence[Copier]) -> None:
         if self._complete_copy:
@@ -238,6 +259,8 @@ class Transfers:
             and is_temporary(folder.names, entry.name, name)
         ):
             source.check("delete")  # One of two files is gone afterwards.
+        if await _needs_edits(source, entry, target, overwrite):
+            item = await self._with_edits(source.tree, item, entry)
         if place.tree.user == source.tree.user:
             result = await Editor(place.tree).move(
                 [item], destination.folder, destination.name, overwrite=overwrite
@@ -332,6 +355,31 @@ class Transfers:
         if existing.is_folder or not entry.is_own_file:
             raise SharedEntry(existing, is_replaced=True)
         return editable, original
+
+
+async def _needs_edits(
+    source: Place[Read], entry: Entry, target: Place[Read], overwrite: bool
+) -> bool:
+    """Return whether an entry may have waiting edits, and may get new readers by a move or copy."""
+    is_rename = (source.tree.user, source.folder_id) == (target.tree.user, target.folder_id)
+    if is_rename and not overwrite:
+        return False
+    if not entry.is_folder and await source.tree.row.get(MARKS[entry.id]) is None:
+        return False
+    return overwrite or await _may_reveal(source, target)
+
+
+async def _may_reveal(source: Place[Read], target: Place[Read]) -> bool:
+    """Return whether somebody may read the target folder who cannot read the source folder."""
+    tree, is_same_owner = target.tree, source.tree.user == target.tree.user
+    if target.shared and not is_same_owner:
+        return True
+    if target.folder_id == ROOT:
+        return False
+    shared = await Shares(tree).shared_ids()
+    entered = shared.intersection((await tree.folder(target.folder_id)).ids)
+    before = (await tree.folder(source.folder_id)).ids if entered and is_same_owner else ()
+    return not entered.issubset(before)
 
 
 async def _check_arrival(

@@ -250,7 +250,7 @@ class Saver:
             self._workbooks.remember(written, result.sheets)
             began = head.stretch_began if goes_on else now
             head = replace(head, etag=written.etag, file_bytes=written.size, stretch_began=began)
-        extents = extents_of(result.sheets)
+        head, extents = replace(head, cleaned_etag=head.etag), extents_of(result.sheets)
         await self._advance(
             replace(head, position=mark.position, digest=mark.digest, extents=extents)
         )

@@ -194,6 +194,14 @@ class Sheets:
                 await log.catch_up()
             return log
 
+    @retry_on_conflict
+    async def request_cleaning(self, document_id: str) -> None:
+        """Log an empty edit, so that the next save removes the copies of deleted values from the file."""
+        log = await Log.load(self._environment, self._documents.row(document_id))
+        if log.is_saved:
+            await log.append([LogEntry()])
+            await self.trees.storage.common.jobs.report_change(SHEET_SAVING, document_id)
+
     async def look_after(self, document_id: str) -> float | None:
         """Run the `SHEET_SAVING` job: save pending edits, and delete the log of an idle spreadsheet."""
         row, now = self._documents.row(document_id), self._environment.now()

@@ -7,6 +7,7 @@ from twisted.internet.defer import Deferred
 from penncloud.services.files.documents.renewal import KEPT_S
 from penncloud.services.files.documents.rows import SAVING
 from penncloud.services.files.feature import FilesFeature
+from penncloud.services.files.shares.shares import CannotShare
 from penncloud.services.files.tree.entries import ROOT, Item
 from tests.rights.ways import Http, Login
 from tests.web.files.documents.case import PASSWORD
@@ -40,6 +41,8 @@ class MoveTests(LifecycleCase):
     def test_folder_takes_unsaved_edits_and_pictures_along(self):
         path = self.paste().json["path"]
         self.leave_unsaved()
+        self.assertRaises(CannotShare, self.move, Item(ROOT, "Lab"))
+        self.give_space()
         self.move(Item(ROOT, "Lab"))
         self.run_cleanup()
         self.check_document("bob", "New/Lab/a.md", TEXT + "unsaved")
@@ -109,6 +112,7 @@ class MoveTests(LifecycleCase):
 
     def test_former_owner_is_deleted_at_once(self):
         self.leave_unsaved()
+        self.give_space()
         self.move()
         self.do(self.cloud.feature(FilesFeature).delete("ann"))
         self.run_cleanup()

@@ -8,6 +8,8 @@ from penncloud.services.files.documents.history.rows import INDEX
 from penncloud.services.files.documents.history.states import PAUSE_S
 from penncloud.services.files.shares.shares import CannotShare
 from penncloud.services.files.tree.entries import ROOT, Item
+from penncloud.services.files.writing.uploads import Uploads
+from tests.services.sheets import workbooks
 from tests.web.files.documents.feature_cases import CommentCase, HistoryCase
 from tests.web.files.documents.sheet_case import SheetCase, setting
 
@@ -108,6 +110,35 @@ class WaitingEditTests(PastCase):
         self.do(self.share(self.folder))
         self.assertEqual(self.content(), b"clean")
 
+    def private_file_with_waiting_edit(self):
+        """Return Ann's home, her file with its version, and the id of another folder."""
+        self.put(SECRET.encode())
+        self.editor("ann").type("clean" * 100, replacing=SECRET)
+        self.wait()
+        home, file = self.cloud.files.home("ann"), self.entry()
+        other = self.do(home.create_folder(ROOT, "other"))
+        return home, Item(file.folder, file.name, file.version), other
+
+    def test_edit_reaches_the_file_before_a_move_into_a_shared_folder(self):
+        home, item, other = self.private_file_with_waiting_edit()
+        self.do(self.share(other))
+        moved = self.do(home.rename(item, item.name, other.id))
+        self.assertEqual(self.content(moved), b"clean" * 100)
+
+    def test_edit_reaches_the_file_before_a_copy_into_a_shared_folder(self):
+        home, item, other = self.private_file_with_waiting_edit()
+        self.do(self.share(other))
+        self.assertEqual(self.content(self.do(home.copy(item, other.id))), b"clean" * 100)
+
+    def test_edit_that_cannot_be_written_stops_only_a_move_to_new_readers(self):
+        home, item, other = self.private_file_with_waiting_edit()
+        inner = self.do(home.create_folder(other.id, "inner"))
+        self.do(self.share(other))
+        self.do(self.cloud.accounts.set_quota("ann", 20))
+        for each in (item, Item(ROOT, self.folder.name)):
+            self.assertRaises(CannotShare, self.do, home.rename(each, each.name, inner.id))
+        self.do(home.rename(item, item.name, ROOT))
+
     def test_nothing_new_is_shared_while_an_edit_cannot_be_written(self):
         self.put(SECRET.encode())
         self.editor("ann").type("clean" * 100, replacing=SECRET)
@@ -128,6 +159,21 @@ class SheetTests(SheetCase):
         self.wait()
         self.do(self.cloud.sharing.share("ann", self.entry(), ["eve"], can_edit=False))
         self.assertIn(b"clean", self.content())
+
+    def test_copies_of_values_that_an_earlier_release_has_left_go_before_a_share(self):
+        chart = (
+            "<chartSpace><strRef><f>Data!$A$1</f><strCache><ptCount val='1'/>"
+            f"<pt idx='0'><v>{SECRET}</v></pt></strCache></strRef></chartSpace>"
+        )
+        parts = [("data", "drawing", "<wsDr/>"), ("drawing", "chart", chart)]
+        uploads, content = (
+            Uploads(self.cloud.files.as_owner("ann")),
+            workbooks.workbook(parts=parts),
+        )
+        self.do(uploads.write_file(self.folder.id, "b.xlsx", content, is_typed=True))
+        self.cells("GET", name="b.xlsx")
+        self.do(self.cloud.sharing.share("ann", self.folder, ["eve"], can_edit=False))
+        self.assertNotIn(SECRET, workbooks.unpack(self.content(self.entry("b.xlsx")))["chart.xml"])
 
     def test_log_is_not_sent_to_an_editor_who_has_not_seen_its_start(self):
         ann = self.sheet()
