@@ -80,10 +80,10 @@ class Files:
         pictures = PastedPictures(Documents(self.trees.direct))
         return Home(self.trees, user, pictures.bring_along, self.save_waiting_edits)
 
-    async def save_waiting_edits(self, owner: str, entry: Entry) -> None:
+    async def save_waiting_edits(self, owner: str, entry: Entry, *, is_copy: bool = False) -> None:
         """Write the editors' edits to a file, or to those in a folder. See `WaitingEdits`."""
         edits = self.trees.storage.common.offered(WaitingEdits)
-        await edits.save(self.trees.direct.tree(owner), entry)
+        await edits.save(self.trees.direct.tree(owner), entry, is_copy=is_copy)
 
     def partial_uploads(self, user: str) -> PartialUploads:
         return PartialUploads(self.trees, user)

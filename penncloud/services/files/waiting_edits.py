@@ -14,6 +14,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable
+from penncloud.services.files.documents.pasted_pictures import PastedPictures
 from penncloud.services.files.documents.rows import HEAD, LAST
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.shares.shares import CannotShare
@@ -30,8 +31,11 @@ _AT_ONCE: Final = 8
 class WaitingEdits(Protocol):
     """Saves the edits that are confirmed, but not yet in their files."""
 
-    async def save(self, tree: Tree[Read], entry: Entry) -> None:
-        """Save those of a file, or of all files in a folder. Raises CannotShare if some have to wait."""
+    async def save(self, tree: Tree[Read], entry: Entry, *, is_copy: bool = False) -> None:
+        """Save those of a file, or of all files in a folder. Raises CannotShare if some have to wait.
+
+        Pictures that were removed from its documents leave a folder, unless it is only going to be copied.
+        """
 
 
 @frozen
@@ -41,18 +45,21 @@ class EditorLogs(WaitingEdits):
     _documents: Documents
     _sheets: Sheets
 
-    async def save(self, tree: Tree[Read], entry: Entry) -> None:
+    async def save(self, tree: Tree[Read], entry: Entry, *, is_copy: bool = False) -> None:
         if not entry.is_folder:
             if mark := await tree.row.get(MARKS[entry.id]):
                 await self._save(entry, mark.document_id)
             return
-        locator = Locator(tree)
+        locator, documents = Locator(tree), dict[str, Entry]()
         async for page in tree.row.pages(MARKS):
             marks = {each.key: each.value for each in page}
             found = await locator.entries(marks)
             files = [file for folder, file in found if folder.is_within(entry.id)]
             saves = (self._save(each, marks[each.id].document_id) for each in files)
             await gather_limited(_AT_ONCE, saves)
+            documents |= {marks[each.id].document_id: each for each in files}
+        if not is_copy:
+            await PastedPictures(self._documents).set_aside_removed(tree.user, entry.id, documents)
 
     async def _save(self, file: Entry, document_id: str) -> None:
         # After these errors, the file has been replaced or deleted.

@@ -88,6 +88,13 @@ def _change_and_calculate(
     if request.calculates and operations and book.trusted_values != "none":
         # This finds the formulas for which the file contradicts us.
         calculate(book, deadline_s=halfway_to(deadline_s))
+    before = book.pivot_values() if operations else {}
+    _apply(book, request, operations, deadline_s)
+    if before and (clearing := book.clearing_pivots(before)):
+        _apply(book, request, clearing, deadline_s)
+
+
+def _apply(book: Book, request: Request, operations: list[Operation], deadline_s: float) -> None:
     book.apply(operations)
     if request.action == "read":
         book.mark_outdated()  # Only the engine finds `Formula.may_spill`, which the page gets.

@@ -89,6 +89,18 @@ class LeftoverTests(SynchronousTestCase):
         for each in ('"Ada"', '"Born"', "2026-01-09", 'refreshOnLoad="1"'):
             self.assertIn(each, parts["pivotCacheDefinition.xml"])
 
+    def test_the_cells_of_a_pivot_table_go_when_its_source_loses_a_value(self):
+        table = f'<pivotTableDefinition {MAIN}><location ref="A1:B2"/></pivotTableDefinition>'
+        parts = [("other", "pivotTable", table), ("pivotTable", "pivotCacheDefinition", _CACHE)]
+        shown = typed(2, A1="Secret", B1=98765, D1="=B1", D2="Note")
+        content = apply(workbook(parts=parts), typed(A1="Who", A2="Secret", B2=98765), shown)
+        for operation in (typed(A2=None, B2=0), Delete(1, "rows", 1, 1)):
+            saved = self.check_gone(content, [operation], "Secret", "98765")
+            self.assertIn('refreshOnLoad="1"', saved["pivotCacheDefinition.xml"])
+            self.assertIn("Note", "".join(saved.values()))
+        for operation in (typed(A3="Ada", B3=5), RemoveSheet(1)):
+            self.assertIn("98765", unpack(apply(content, operation))["other.xml"])
+
     def test_a_filter_keeps_only_what_its_columns_show(self):
         cells = typed(A2="Secret", A3="Ada", B2=98765, B3=1234.567, C2=31933, C3=46031)
         shown = [["Secret", "Ada"], ["98.765,00 €", "1.234,57 €"], ["6/5/1987", "1/9/2026"]]

@@ -10,20 +10,21 @@ from __future__ import annotations
 import hashlib
 import re
 import unicodedata
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
 from typing import Final
 
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Number, tr
+from penncloud.platform.i18n import Number, speaking, tr, translate
 from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import COUNTER, Column, ReadOnlyRow, Row, json_of
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.access import Document, Guest
 from penncloud.services.files.documents.following import follow
 from penncloud.services.files.documents.relative_paths import find_for_owner, parse_path
@@ -34,13 +35,17 @@ from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import (
+    ROOT,
     VISITOR,
     AlreadyStored,
     Entry,
     FilesError,
+    Item,
     NameTaken,
     NoSuchEntry,
+    team_folder_id,
 )
+from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.copying import Copier
 from penncloud.services.files.writing.editing import Editor
@@ -169,6 +174,44 @@ class PastedPictures:
                         await self._bring(document_id, source, copier.target, copy)
                     break
 
+    async def set_aside_removed(
+        self, owner: str, folder_id: str, files: Mapping[str, Entry]
+    ) -> None:
+        """Move the pictures that no text names out of a folder, before it gets new readers.
+
+        `files` are the folder's files that have documents, by the ids of these. Revisions and copies of a
+        document still find the pictures.
+        """
+        tree = self._documents.trees.as_owner(owner)
+        removed = await self._removed_ids(tree, files)
+        found = await Locator(tree).entries(removed) if removed else []
+        items = [Item(x.folder, x.name) for folder, x in found if folder.is_within(folder_id)]
+        if not items:
+            return
+        team_folder = team_folder_id(owner)
+        if folder_id == team_folder:  # Only the trash is outside of it.
+            result = await Editor(tree).delete(items)
+        else:
+            parent_id = team_folder if found[0][0].is_within(team_folder) else ROOT
+            result = await Editor(tree).move(items, (await _aside_folder(tree, parent_id)).id)
+        if result.failed:
+            raise result.failed[0][1]
+
+    async def _removed_ids(self, tree: Tree[Read], files: Mapping[str, Entry]) -> set[str]:
+        """Return the ids of the files that were pasted into documents, and that none of them names now."""
+        pasted, named = set[str](), set[str]()
+        for document_id, file in files.items():
+            row = self._documents.row(document_id)
+            if not await row.get(_COUNT):
+                continue
+            with suppress(NotEditable, NoSuchEntry):
+                text = (await read_text(tree, (await tree.find_id(file.id))[1])).text
+                paths = await self._listed_paths(document_id, text)
+                digests = set(map(_digest, paths))
+                async for each in row.scan(_PASTED):
+                    (named if each.key in digests else pasted).add(each.value.file_id)
+        return pasted - named
+
     async def _follow_move(self, document_id: str, copier: Copier) -> None:
         """Note the new ids of the pictures that have moved together with their document."""
         row = self._documents.row(document_id)
@@ -290,6 +333,15 @@ async def _ensure_folder(tree: Tree[Edit], file_id: str, name: str) -> Entry:
                 tr("the folder “{name}” cannot be created: its name is taken", name=name)
             ) from error
         return error.entry
+
+
+async def _aside_folder(tree: Tree[Edit], parent_id: str) -> Entry:
+    """Create a folder for removed pictures. It is a new one, because an existing one may be shared."""
+    with speaking(await tree.storage.common.locales.of(tree.user)):
+        name = translate(tr("Images removed from documents"))
+    return await Editor(tree).create_folder(
+        parent_id, await tree.distinct_name(parent_id, name, "folder")
+    )
 
 
 @retry_on_conflict

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, Protocol
 
 from attrs import evolve
 
@@ -60,8 +60,11 @@ _BY_PROGRAM_S: Final = 15.0
 
 # Adds what `documents`, a package above this one, keeps for the files that have been copied.
 CompleteCopy = Callable[[Copier], Awaitable[None]]
-# Writes the waiting edits of an owner's file or folder, see `WaitingEdits`.
-SaveEdits = Callable[[str, Entry], Awaitable[None]]
+
+
+class SaveEdits(Protocol):
+    async def __call__(self, owner: str, entry: Entry, *, is_copy: bool) -> None:
+        """Write the waiting edits of an owner's file or folder, see `WaitingEdits`."""
 
 
 class Transfers:
@@ -131,8 +134,8 @@ class Transfers:
             source, original = await self._places.locate(Item(item.folder, item.name))
         place, destination = await self._destination(entry, target, name, overwrite)
         overwrite = await _check_arrival(entry, place, destination, overwrite, "add")
-        if await _needs_edits(source, entry, target, overwrite):
-            original = await self._with_edits(source.tree, original, entry)
+        if await _needs_edits(source, entry, place, destination):
+            original = await self._with_edits(source.tree, original, entry, is_copy=True)
         copier = Copier(source.tree, place.tree)
         with place.errors_as_seen():
             copy = await copier.copy(
@@ -141,11 +144,13 @@ class Transfers:
         await self._complete([copier])
         return place.seen_at(copy, target_id, name)
 
-    async def _with_edits(self, tree: Tree[Read], item: Item, entry: Entry) -> Item:
+    async def _with_edits(
+        self, tree: Tree[Read], item: Item, entry: Entry, *, is_copy: bool = False
+    ) -> Item:
         """Write the waiting edits of an item, and return it with its new version. Raises CannotShare."""
         if self._save_edits is None:
             return item
-        await self._save_edits(tree.user, entry)
+        await self._save_edits(tree.user, entry, is_copy=is_copy)
         tree.forget()
         _, saved = await tree.find_id(entry.id)
         return item if item.version is None else evolve(item, version=saved.version)
@@ -259,7 +264,7 @@ class Transfers:
             and is_temporary(folder.names, entry.name, name)
         ):
             source.check("delete")  # One of two files is gone afterwards.
-        if await _needs_edits(source, entry, target, overwrite):
+        if await _needs_edits(source, entry, place, destination):
             item = await self._with_edits(source.tree, item, entry)
         if place.tree.user == source.tree.user:
             result = await Editor(place.tree).move(
@@ -358,15 +363,18 @@ class Transfers:
 
 
 async def _needs_edits(
-    source: Place[Read], entry: Entry, target: Place[Read], overwrite: bool
+    source: Place[Read], entry: Entry, target: Place[Read], destination: Item
 ) -> bool:
     """Return whether an entry may have waiting edits, and may get new readers by a move or copy."""
-    is_rename = (source.tree.user, source.folder_id) == (target.tree.user, target.folder_id)
-    if is_rename and not overwrite:
+    tree = target.tree
+    # A file that replaces another one gets its readers.
+    replaces = not entry.is_folder and await tree.find(destination.folder, destination.name)
+    is_rename = (source.tree.user, entry.folder) == (tree.user, destination.folder)
+    if is_rename and not replaces:
         return False
     if not entry.is_folder and await source.tree.row.get(MARKS[entry.id]) is None:
         return False
-    return overwrite or await _may_reveal(source, target)
+    return bool(replaces) or await _may_reveal(source, target)
 
 
 async def _may_reveal(source: Place[Read], target: Place[Read]) -> bool:

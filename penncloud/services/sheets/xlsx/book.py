@@ -28,6 +28,11 @@ from penncloud.services.sheets.xlsx.charts import count_charts, read_charts, rea
 from penncloud.services.sheets.xlsx.contents import contents_of, values_of
 from penncloud.services.sheets.xlsx.leftovers import remove_leftovers
 from penncloud.services.sheets.xlsx.leftovers.links import remove_from_replaced_cells
+from penncloud.services.sheets.xlsx.leftovers.pivot_cells import (
+    SourceValues,
+    clearing_outdated,
+    source_values,
+)
 from penncloud.services.sheets.xlsx.leftovers.sources import Sources
 from penncloud.services.sheets.xlsx.linked_results import mark_up_to_date
 from penncloud.services.sheets.xlsx.markup import child, integer
@@ -590,10 +595,19 @@ class Book:
         if places > model.MAX_PLACES or len(self._entries) > model.MAX_SHEETS:
             raise Refused("too_large")
 
+    def _sources(self) -> Sources:
+        return Sources(self.sheets, self.definition, self.table)
+
+    def pivot_values(self) -> SourceValues:
+        return source_values(self._package, self._sources())
+
+    def clearing_pivots(self, before: SourceValues) -> list[model.Operation]:
+        """Return the operations that empty the pivot tables that are outdated since `pivot_values`."""
+        return [*clearing_outdated(self._package, self._sources(), before)]
+
     def save(self) -> bytes:
         self._check_size()
-        sources = Sources(self.sheets, self.definition, self.table)
-        remove_leftovers(self._package, self._part, sources, self._tables)
+        remove_leftovers(self._package, self._part, self._sources(), self._tables)
         changed = [
             each
             for each in self.sheets

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Sequence
+from itertools import count
 from typing import Final
 
 from penncloud.services.sheets.model import Range, TableEnd
@@ -12,7 +14,7 @@ from penncloud.services.sheets.xlsx.tables import Table, next_formula
 from penncloud.services.sheets.xlsx.worksheet import EVERYTHING, StoredCell, Worksheet
 
 _TOTAL: Final = re.compile(r"\b(SUM|SUBTOTAL|AVERAGE|COUNTA?)\(", re.IGNORECASE)
-_MAX_FOOTER_ROWS: Final = 10
+_MAX_FOOTER_ROWS: Final = 20
 
 
 def ends_with_totals(sheet: Worksheet, tables: Sequence[Table], height: int) -> list[TableEnd]:
@@ -30,23 +32,33 @@ def ends_with_totals(sheet: Worksheet, tables: Sequence[Table], height: int) -> 
 
 
 def _is_last(sheet: Worksheet, area: Range) -> bool:
-    """Return whether all filled rows below a range follow it without a gap, like rows that have missed it."""
+    """Return whether no other list follows a table. Notes may, and so may rows that have missed the table."""
     _, left, bottom, right = area
-    below = sheet.within((bottom + 1, left, EVERYTHING[2], right))
-    rows = {row for row, _, cell in below if cell.value is not None or cell.formula}
-    return max(rows, default=bottom) == bottom + len(rows)
+    typed: dict[int, list[StoredCell]] = defaultdict(list)
+    for row, _, cell in sheet.within((bottom + 1, left, EVERYTHING[2], right)):
+        if cell.value is not None and not cell.formula:
+            typed[row].append(cell)
+    gap = next(row for row in count(bottom + 1) if row not in typed)
+    records = {row for row, cells in typed.items() if row > gap and _is_record(cells)}
+    return not any(row + 1 in records for row in records)
 
 
 def _totaled_list(sheet: Worksheet, height: int) -> Range | None:
-    """Return the list that the totals at the end of a sheet add up, with the row that follows it."""
+    """Return the list that the totals at the end of a sheet add up, with the row that follows it.
+
+    Notes and further results, such as a tax on the total, can follow the totals.
+    """
     for row in reversed(range(max(height - _MAX_FOOTER_ROWS, 0), height)):
         if area := _totaled_by(sheet, row):
             return area
-        cells = _filled(sheet, row)
-        has_input = any(not x.formula and isinstance(x.value, int | float) for x in cells)
-        if has_input or (cells and not any(each.formula for each in cells)):
-            break  # It is no row of results, such as a tax on the total.
+        if _is_record([each for each in _filled(sheet, row) if not each.formula]):
+            break
     return None
+
+
+def _is_record(typed: Sequence[StoredCell]) -> bool:
+    """Return whether the cells without formulas in a row look like part of a list, and not like a note."""
+    return len(typed) > 1 or any(not isinstance(each.value, str) for each in typed)
 
 
 def _filled(sheet: Worksheet, row: int) -> list[StoredCell]:

@@ -136,8 +136,17 @@ class TotalsTests(SheetCase):
         self.assertEqual(self.append(["Di", 2]), "Sums!A10:B10")
 
     def test_a_separate_list_further_below_gets_the_rows(self):
-        self.put(workbooks.apply(workbooks.LEDGER, workbooks.typed(2, A12="Log")), "b.xlsx")
-        self.assertEqual(self.append(["Di", 2]), "Sums!A13:B13")
+        cells = workbooks.typed(2, A12="Who", B12="Paid", A13="Cy", B13=1)
+        self.put(workbooks.apply(workbooks.LEDGER, cells), "b.xlsx")
+        self.assertEqual(self.append(["Di", 2]), "Sums!A14:B14")
+
+    def test_notes_below_the_totals_hide_neither_a_table_nor_a_plain_list(self):
+        notes = workbooks.typed(2, A12="Prices in EUR", A13="Rate", B13=1.08)
+        self.put(workbooks.apply(workbooks.LEDGER, notes), "b.xlsx")
+        self.assertEqual(self.append(["Di", 2]), "Sums!A10:B10")
+        cells = workbooks.typed(A1=1, A2=3, A3="=SUM(A1:A2)", A5="Prices in EUR")
+        self.put(workbooks.apply(b"", cells), "c.xlsx")
+        self.assertEqual(self.cells("POST", "", [[4]], name="c.xlsx").json["range"], "Sheet1!A3")
 
     def test_a_running_sum_is_no_total(self):
         cells = workbooks.typed(A1=1, B1="=SUM(A$1:A1)", A2=2, B2="=SUM(A$1:A2)")

@@ -32,6 +32,17 @@ class PictureTests(PictureCase):
         for user in ("ann", "bob", "eve"):
             self.check_shown(user, f"./{path}")
 
+    def test_removed_picture_leaves_a_folder_before_it_is_shared(self):
+        kept, removed = (self.paste(query=f"name=x.png&upload={x}").json["path"] for x in "12")
+        self.editor("ann").type(f"![]({kept})")
+        self.wait()
+        for _ in range(2):
+            self.do(self.cloud.sharing.share("ann", self.folder, ["eve"], can_edit=False))
+        folder, name = kept.split("/")
+        self.assertEqual(self.names(folder), [name])
+        self.do(self.home.lookup(["Images removed from documents", removed.split("/")[1]]))
+        self.check_shown("ann", removed)
+
     def test_any_name_gives_a_new_picture(self):
         names = "", "", "../a.md", "Größe (1)%23.html", "%00", "界" * 300
         paths = {self.paste("eve", query=f"name={each}").json["path"] for each in names}

@@ -29,13 +29,13 @@ def clean_caches(package: Package, sources: Sources) -> None:
         package.unlink(part, "pivotCacheRecords")
         _replace_items(root, sources)
         if places[0].tag == "worksheetSource":
-            _replace_names(root, sources.find(_formula_of(places[0])), sources)
+            _replace_names(root, sources.find(formula_of(places[0])), sources)
         if has_records or package.is_changed(part):
             sheet_names = {None, *(each.entry.get("name") for each in sources.sheets)}
             _mark_as_empty(root, can_refresh=all(x.get("sheet") in sheet_names for x in places))
 
 
-def _formula_of(place: Element) -> str:
+def formula_of(place: Element) -> str:
     sheet = quote_sheet(markup.decode_text(place.get("sheet", "")))
     return place.get("name") or f"{sheet}!{place.get('ref')}"
 
