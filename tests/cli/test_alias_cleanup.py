@@ -11,7 +11,7 @@ class AliasCleanupTests(CommandCase):
             "group create lab",
             "group add lab ada",
             "alias set info lab",
-            "group delete lab",
+            "group delete lab --yes",
         ):
             self.run_command(*line.split(), "--coordinators=127.0.0.1:1")
         self.assertNotIn("info", self.run_command("alias", "list"))

@@ -28,6 +28,7 @@ penncloud user profile ada --full-name "Ada Lovelace" --time-zone Europe/London
 penncloud user quota ada --set 1
 penncloud user reset ada
 penncloud user reset-two-factor ada
+penncloud user unlock ada
 penncloud group create sales
 penncloud group add sales grace
 penncloud alias set info@example.org ada sales

@@ -72,6 +72,7 @@ class RenamedUserTests(RenamingCase):
             "user admin rob --undo",
             "user revoke rob",
             "user reset-two-factor rob",
+            "user unlock rob",
             "user disable rob --forward-to charles",
             "user disable rob --undo",
             "group set lab --managers rob",

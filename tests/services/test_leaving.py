@@ -227,6 +227,8 @@ class DeletionTests(LeavingCase):
         self.assertEqual(do(world.read("heir", "leavy", "Größe", "large.bin")), LARGE)
         self.assertEqual(do(world.names("other")), ["Größe", "theirs.txt"])
         self.assertEqual(do(world.read("other", "Größe", "large.bin")), LARGE)
+        [paused] = do(cloud.given_access.paused("heir"))
+        do(paused.resume("heir"))
         self.assertEqual(do(cloud.files.open_link(self.world.link.token)).owner, "heir")
         mail = self.mail_of("heir", world)
         counts = [mail.count(b"Subject: " + each) for each in (b"For both of us", b"Only mine")]
@@ -332,7 +334,7 @@ class DeletionTests(LeavingCase):
 
     def test_deleting_a_group_reads_no_unrelated_account(self):
         self.refuse_reads_of(b"files/heir")
-        self.do(self.deletions.delete_group("team", actor="admin"))
+        self.do(self.deletions.delete_group("team", actor="admin", is_confirmed=True))
         self.fails(NoSuchGroup, self.cloud.groups.get("team"))
 
     def test_grants_of_version_0_3_are_found_without_a_search_after_the_migrations(self):
@@ -529,7 +531,7 @@ class NameTests(LeavingCase):
         self.assertFalse(self.do(self.cloud.accounts.get("leavy")).disabled)
 
     def test_name_of_a_group_without_data_is_free_at_once(self):
-        self.do(self.deletions.delete_group("team", actor="admin"))
+        self.do(self.deletions.delete_group("team", actor="admin", is_confirmed=True))
         self.fails(NoSuchGroup, self.deletions.delete_group("team", actor="admin"))
         self.assertIn(("admin", "delete group", "team", "done"), self.do(self.world.audited()))
         self.do(self.cloud.groups.create("team"))

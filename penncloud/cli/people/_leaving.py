@@ -45,6 +45,7 @@ from penncloud.services.leaving.deletions import (
     KEPT_DAYS,
     DeletionRefused,
     DeletionStatus,
+    GroupInUse,
     NotConfirmed,
 )
 from penncloud.services.leaving.exports import MISSING
@@ -248,15 +249,19 @@ def _delete(arguments: argparse.Namespace, typed: str, *, is_group: bool) -> int
         action = Action("delete", name, is_group=is_group, heir=heir)
         if not await show_preview(cloud, action, arguments):
             return
+        erase_now = arguments.erase_now
         if is_group and not heir and not arguments.yes:
             try:
                 await deletions.delete_group(name, actor=actor())
+            except GroupInUse:
+                erase_now = True
+                inheritance = Inheritance(deleted=("the member list", "the shares with the group"))
             except NotConfirmed as error:
                 print(error, file=sys.stderr)
             else:
                 return
         if not arguments.yes:
-            _confirm(typed, typed_heir, inheritance, erase_now=arguments.erase_now)
+            _confirm(typed, typed_heir, inheritance, erase_now=erase_now)
         start = deletions.start_group if is_group else deletions.start
         await start(name, heir, actor=actor(), erase_now=arguments.erase_now)
         command = "group" if is_group else "user"

@@ -65,7 +65,8 @@ def add_to(commands: Any) -> None:
         "delete",
         "delete a group; its members keep their accounts",
         delete_group,
-        details="A group that has data is deleted like a user, see `penncloud user delete`.",
+        details="The command asks first if the group has members or shares. A group that has data is"
+        " deleted like a user, see `penncloud user delete`.",
     )
     add_delete_options(delete)
     add = add_command(actions, "add", "add users to a group", _add)

@@ -116,6 +116,13 @@ def add_to(commands: Any) -> None:
         "turn off two-factor authentication for a user who lost their phone",
         _reset_two_factor,
     )
+    unlock = add_command(
+        actions,
+        "unlock",
+        "end a lockout after too many wrong passwords or verification codes",
+        _unlock,
+        details="The password stays the same, and nothing is revoked.",
+    )
     invite = add_command(
         actions,
         "invite",
@@ -139,6 +146,7 @@ def add_to(commands: Any) -> None:
         app_password,
         reset,
         reset_two_factor,
+        unlock,
     )
     for parser in with_name:
         parser.add_argument("name", metavar="NAME", help="username or email address of the account")
@@ -306,6 +314,13 @@ def _reset_two_factor(arguments: argparse.Namespace) -> int:
         lambda cloud, by: cloud.user_admin.turn_off_two_factor(
             by, cloud.renamed.key(arguments.name)
         ),
+    )
+
+
+def _unlock(arguments: argparse.Namespace) -> int:
+    return change_cloud(
+        arguments,
+        lambda cloud, by: cloud.user_admin.end_lockout(by, cloud.renamed.key(arguments.name)),
     )
 
 

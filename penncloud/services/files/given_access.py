@@ -13,7 +13,7 @@ from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.records import name_of
 from penncloud.services.common import Common
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.shares.links import LINKS, Link, with_limits
+from penncloud.services.files.shares.links import LINKS, Link, pause_link, with_limits
 from penncloud.services.files.tree.entries import NoSuchEntry
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
@@ -78,7 +78,7 @@ class GivenFiles(GivenSource):
             makers=set(map(name_of, (link.creator, *dict(link.opened_by)))),
             opened_s=max(link.created, link.widened, *dict(link.opened_by).values()),
             is_paused=link.is_paused,
-            pause=partial(self._pause_link, owner, link.token),
+            pause=partial(pause_link, self._common.table, owner, link.token),
             resume=partial(self._resume_link, owner, link.token),
         )
 
@@ -93,13 +93,6 @@ class GivenFiles(GivenSource):
             shares = self._trees.shares(grant.owner)
             mount = shares.mount_for_group if grant.is_group else shares.mount_for_member
             await mount(grant.item, grant.grantee)
-
-    @retry_on_conflict
-    async def _pause_link(self, owner: str, token: str) -> None:
-        row = FILE_ROWS.open(self._common.table, owner)
-        slot = await row.read(LINKS[token])
-        if slot.value:
-            await row.mutate(slot.replace(replace(slot.value, is_paused=True)))
 
     @retry_on_conflict
     async def _resume_link(self, owner: str, token: str, user: str) -> None:

@@ -193,7 +193,9 @@ class FormsFeature(Feature):
         async def apply(change: Change) -> None:
             # A poll stays with its message. An heir outside its audience cannot read it.
             creator = Identity(owner) if change.form.audience else UNKNOWN
-            change.form = replace(change.form, owner=heir, creator=creator)
+            # The former owner knows the URL of a public link.
+            is_paused = change.form.is_paused or bool(change.form.link_secret)
+            change.form = replace(change.form, owner=heir, creator=creator, is_paused=is_paused)
 
         async for access in self.forms.all_of(owner):
             inherited = replace(access.form, owner=heir)

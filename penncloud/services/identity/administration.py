@@ -330,6 +330,16 @@ class UserAdministration:
         await self._authenticator.two_factor.turn_off(name, SYSTEM)
         await self._audit.record(actor, "turn off two-factor authentication", name)
 
+    async def end_lockout(self, actor: str, name: str) -> None:
+        """Let another user log in again after too many failed attempts. Raises OwnAccount, NoSuchAccount."""
+        if (
+            name == actor
+        ):  # Whoever has an administrator's session could go on guessing the password.
+            raise OwnAccount
+        await get_account(self._table, name)
+        await self._authenticator.end_lockout(name)
+        await self._audit.record(actor, "unlock account", name)
+
     async def create_app_password(self, actor: str, name: str, label: str) -> str:
         """Create and return an app password for a user. Raises NoSuchAccount, TooManyPasswords."""
         password = await self._ways_in.add(

@@ -216,7 +216,7 @@ async def link_consequences(
                 continue  # It does not work now, and is not transferred if its creator has left.
             if action.heir and are_transferred:
                 text = tr(
-                    "The public link to “{title}” then belongs to {heir}.",
+                    "The public link to “{title}” is paused until {heir} resumes it.",
                     title=link.path,
                     heir=action.heir,
                 )

@@ -86,7 +86,9 @@ PASSWORD_SET: Final = USER_ROWS.column(
     "password-set", _TIME, "the latest change of the password, which ends a lockout"
 )
 PASSWORD_SET_BY_ADMINISTRATOR: Final = USER_ROWS.column(
-    "password-set-by-administrator", _TIME, "the same, which also ends a lockout by wrong codes"
+    "password-set-by-administrator",
+    _TIME,
+    "the same or an unlock, which also ends a lockout by wrong codes",
 )
 APP_PASSWORDS: Final = USER_ROWS.columns(
     "app/HASH", json_of(StoredAppPassword), "an app password, by its SHA-256"

@@ -35,7 +35,7 @@ class LinkInfo(msgspec.Struct, frozen=True):
     Its URL ends with `address`. `path` is that of a file, or else a name.
     `creator` is the member who made it for a group. A link is suspended while its owner or creator is
     disabled, its team folder or calendar is switched off, or its creator can no longer share there.
-    It is paused after a new password or a revocation, until a user resumes it.
+    It is paused after a new password, a revocation or a transfer, until a user resumes it.
     """
 
     id: str

@@ -31,6 +31,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, Size, message_of, tr
 from penncloud.services.base.audit.entries import AuditEntry
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.consequences import Action
 from penncloud.services.base.declarations import Inheritance
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, NoSuchJob
 from penncloud.services.base.records import MARK
@@ -83,7 +84,11 @@ class DeletionRefused(PennCloudError):
 
 
 class NotConfirmed(DeletionRefused):
-    """The group has data, which is deleted only after a confirmation."""
+    """The group has data, members or shares, so it is deleted only after a confirmation."""
+
+
+class GroupInUse(NotConfirmed):
+    """The group has no data, but members or shares."""
 
 
 class DeletionStatus(msgspec.Struct, frozen=True):
@@ -172,9 +177,12 @@ class Deletions:
             await self._common.audit.record(actor, "erase deleted data", name)
         await self.retry(name)
 
-    async def delete_group(self, name: str, *, actor: str) -> None:
-        """Delete a group that has no data, and wait until it is gone. Raises NoSuchGroup, NotConfirmed."""
-        await self._common.groups.get(name)
+    async def delete_group(self, name: str, *, actor: str, is_confirmed: bool = False) -> None:
+        """Delete a group that has no data, and wait until it is gone. Raises NoSuchGroup, NotConfirmed.
+
+        This cannot be undone, so a group that is in use needs `is_confirmed`.
+        """
+        group = await self._common.groups.get(name)
         if await self.has_data(name):
             size = (await self._common.quotas.usage(name)).total
             raise NotConfirmed(
@@ -182,8 +190,25 @@ class Deletions:
                 if size
                 else tr("The group {name} has empty files or folders, or a chat.", name=name)
             )
+        if not is_confirmed and await self._is_in_use(group):
+            raise GroupInUse(
+                tr(
+                    "The group {name} has members or shares. Deleting it cannot be undone, so you have to"
+                    " confirm it.",
+                    name=name,
+                )
+            )
         await self.start_group(name, actor=actor)
         await self.complete(name)
+
+    async def _is_in_use(self, group: Group) -> bool:
+        if group.members or group.outside:
+            return True
+        action = Action("delete", group.name, is_group=True)
+        for feature in self._common.features:
+            if any(each.kind == "received_share" for each in await feature.consequences(action)):
+                return True
+        return False
 
     async def retry(self, name: str, *, actor: str = "") -> None:
         """Make the deletion's job run now, even during its backoff after a failure."""

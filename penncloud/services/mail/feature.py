@@ -338,12 +338,16 @@ class MailFeature(Feature):
                 trc("data of a deleted account", "mail"),
                 trc("data of a deleted account", "email addresses"),
             ),
-            deleted=(trc("data of a deleted account", "mail settings and filters"),),
+            deleted=(
+                trc("data of a deleted account", "mail in Trash and Junk"),
+                trc("data of a deleted account", "mail settings and filters"),
+            ),
         )
 
     async def check_transfer(self, owner: str, heir: str) -> int:
-        await self._transfer(owner, heir).check()
-        return await self.usage(owner)
+        transfer = self._transfer(owner, heir)
+        await transfer.check()
+        return await self.usage(owner) - await transfer.left_out_bytes()
 
     async def hand_over(self, owner: str, heir: str) -> None:
         # Once the owner is gone, an administrator may have changed the alias.

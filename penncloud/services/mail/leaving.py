@@ -6,6 +6,8 @@ can be interrupted and repeated. It cannot be given up: the leaver's mailbox is 
 The heir's references are added after the entries, while those of the closed mailbox keep the bodies. In the
 other order, an heir who deletes their own copy of the same message would release the new reference.
 
+Junk and what the leaver has deleted are not copied.
+
 A deletion can be interrupted and repeated, too.
 """
 
@@ -27,6 +29,7 @@ from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail.mailbox.apart import KEYWORDS, MUTED
 from penncloud.services.mail.mailbox.cells import (
+    DELETED,
     FOLDERS,
     FORMAT,
     MAILBOX_ROWS,
@@ -39,9 +42,11 @@ from penncloud.services.mail.mailbox.cells import (
 )
 from penncloud.services.mail.mailbox.editor import ENTRIES_PER_MUTATION
 from penncloud.services.mail.mailbox.folders import (
+    JUNK,
     MAX_FOLDERS,
     MAX_NAME_CHARS,
     SEPARATOR,
+    TRASH,
     BadFolder,
     Folder,
     FolderExists,
@@ -131,15 +136,34 @@ class MailTransfer:
                 pass
 
     async def _folders(self) -> list[Folder]:
-        """Return the leaver's folders, parents first, without the default ones that are empty."""
+        """Return the folders to copy, parents first, without the default ones that are empty."""
         if not await self._leaver.row.open_existing():
             return []
         folders = [
             each.folder
             for each in await self._leaver.folders()
-            if each.folder.is_selectable and (each.messages or not each.folder.role)
+            if each.folder.is_selectable
+            and (each.messages or not each.folder.role)
+            and not await self._is_left_out(each.folder)
         ]
         return sorted(folders, key=lambda each: each.name)
+
+    async def _is_left_out(self, folder: Folder) -> bool:
+        if folder.role not in (JUNK, TRASH) and not folder.is_in_trash:
+            return False
+        # A copy that an earlier release has begun can still lack its references.
+        return await self._heir.row.get(TRANSFERS[self._leaver.name, folder.id]) is None
+
+    async def left_out_bytes(self) -> int:
+        """Return the size of the messages in the folders that are not copied."""
+        if not await self._leaver.row.open_existing():
+            return 0
+        size_bytes = 0
+        for each in await self._leaver.folders():
+            if each.messages and await self._is_left_out(each.folder):
+                async for _, entry in self._leaver.entries(each.folder.id):
+                    size_bytes += entry.size
+        return size_bytes
 
     def _new_root(self, present: Sequence[Folder]) -> str:
         return unused_name(self._leaver.name, {each.name.casefold() for each in present})
@@ -175,7 +199,8 @@ class MailTransfer:
             page = await self._leaver.row.page(later, ENTRIES_PER_MUTATION)
             if not page and progress.held == progress.added:
                 return False
-            operations = [*conditions, *await self._additions(progress.target, page.values())]
+            kept = [(flags, entry) for flags, entry in page.values() if DELETED not in flags]
+            operations = [*conditions, *await self._additions(progress.target, kept)]
             added = page[-1].key if page else progress.added
             progress = msgspec.structs.replace(progress, added=added, held=progress.added)
         await heir.row.change([*stored.replace(progress), *operations])

@@ -139,7 +139,7 @@ class AddressPages(AdminPages):
             case "save group":
                 await cloud.user_admin.set_members(actor, name, members)
             case "delete group":
-                await cloud.deletions.delete_group(name, actor=actor)
+                await cloud.deletions.delete_group(name, actor=actor, is_confirmed=True)
             case "create alias" | "save alias":
                 is_new = action == "create alias"
                 await cloud.mail.admin.put_alias(

@@ -40,6 +40,7 @@ _DONE: Final = {
     "quota": tr("Quota saved."),
     "groups": tr("Groups saved."),
     "reset-two-factor": tr("Two-factor authentication is off for this user."),
+    "unlock": tr("The user can try to log in again."),
     "revoked": tr("Invitation deleted."),
 }
 _FIELDS: Final = {"quota": Shown(tr("Quota in GB"), quota_message)}
@@ -55,7 +56,16 @@ class UserPages(AdminPages):
         Section(
             "access",
             tr("Access"),
-            ("reset", "revoke", "reset-two-factor", "disable", "enable", "promote", "demote"),
+            (
+                "reset",
+                "unlock",
+                "revoke",
+                "reset-two-factor",
+                "disable",
+                "enable",
+                "promote",
+                "demote",
+            ),
         ),
     )
 
@@ -234,6 +244,8 @@ class UserPages(AdminPages):
                     await admin.set_groups(actor, name, form.all("group"), read_base(form))
                 case "reset-two-factor":
                     await admin.turn_off_two_factor(actor, name)
+                case "unlock":
+                    await admin.end_lockout(actor, name)
                 case "revoke":
                     revoked = await admin.revoke(actor, name)
                     report = self._cloud.revocations.sentences(revoked, name)

@@ -20,7 +20,12 @@ from penncloud.services.identity.groups import (
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, GROUPS_SCOPE
 from penncloud.services.identity.rows import Group
 from penncloud.services.identity.user_names import bare_address
-from penncloud.services.leaving.deletions import DeletionRefused, DeletionStatus, NotConfirmed
+from penncloud.services.leaving.deletions import (
+    DeletionRefused,
+    DeletionStatus,
+    GroupInUse,
+    NotConfirmed,
+)
 from penncloud.services.mail.addresses.aliases import BadAlias
 from penncloud.services.mail.administration import MailAlias
 from penncloud.web.api._users import (
@@ -174,12 +179,21 @@ async def change_group(call: Call, name: Name, body: GroupChange) -> UserGroup:
     "DELETE",
     "/groups/{name}",
     _NO_SUCH_GROUP,
+    Refusal(409, "group_in_use", GroupInUse),
     Refusal(409, "group_has_data", NotConfirmed),
     DELETION_REFUSED,
 )
-async def delete_group(call: Call, name: Name) -> None:
-    """Delete a group that has no data. Its members keep their accounts."""
-    await call.cloud.deletions.delete_group(call.name(name), actor=call.user)
+async def delete_group(call: Call, name: Name, confirm: bool = False) -> None:
+    """Delete a group that has no data. Its members keep their accounts.
+
+    This cannot be undone, so a group with members or shares needs `confirm=true`.
+    """
+    try:
+        await call.cloud.deletions.delete_group(
+            call.name(name), actor=call.user, is_confirmed=confirm
+        )
+    except GroupInUse as error:
+        raise GroupInUse(f"{error} Add confirm=true.") from error
 
 
 @api.route("POST", "/groups/{name}/deletion", _NO_SUCH_GROUP, DELETION_REFUSED, status=202)

@@ -179,6 +179,12 @@ async def revoke_user(call: Call, name: Name) -> Revoked:
     return await call.cloud.user_admin.revoke(call.user, call.name(name))
 
 
+@api.route("POST", "/users/{name}/unlock", NO_SUCH_USER, _OWN_ACCOUNT)
+async def unlock_user(call: Call, name: Name) -> None:
+    """End a lockout after too many wrong passwords or verification codes. Nothing is revoked."""
+    await call.cloud.user_admin.end_lockout(call.user, call.name(name))
+
+
 @api.route("POST", "/users/{name}/reset-link", NO_SUCH_USER, _LEAVING, _MANAGED)
 async def create_reset_link(call: Call, name: Name) -> ResetLink:
     """Create a link with which a user can choose a new password within a day.

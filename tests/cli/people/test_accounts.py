@@ -129,7 +129,7 @@ class AuditLogTests(CommandCase):
             "alias set info board --coordinators a:1",
             "alias remove info",
             "group remove board ada",
-            "group delete board",
+            "group delete board --yes",
         ):
             self.patch(sys, "stdin", io.StringIO("correct horse\n"))
             self.run_command(*command.split())

@@ -232,7 +232,10 @@ class LeavingCommandTests(SynchronousTestCase):
     def test_last_administrator(self):
         self.assertIn("last administrator", self.command(1, "user", "delete", "admin", "--yes"))
 
-    def test_only_a_group_with_data_needs_yes(self):
+    def test_only_a_group_with_members_or_data_needs_yes(self):
+        self.assertIn("cannot be undone", self.command(2, "group", "delete", "team"))
+        self.command(0, "group", "delete", "team", "--yes")
+        self.command(0, "group", "create", "team")
         self.assertNotIn("--yes", self.command(0, "group", "delete", "team"))
         self.command(0, "group", "create", "team")
         self.world.run(self.world.upload("team", "plan.txt", b"a plan"))

@@ -64,6 +64,7 @@ PEOPLE = [
     only("POST /admin/add-user name=new&password=$password"),
     only("POST /admin/users/(invite|revoke id=$invitation)"),
     only("POST /admin/users/newcomer/(reset|revoke|disable|enable|promote|demote|quota quota=1GB)"),
+    only(f"POST (/admin|{V1})/users/newcomer/unlock"),
     only("POST /admin/users/newcomer/(groups group=lab|profile full_name=New)"),
     only("POST /admin/import multipart list=new@example.org"),
     only("POST /admin/groups/lab/(add members=stranger|remove member=colleague)"),

@@ -64,7 +64,7 @@ class CalendarAccessTests(TrashCase):
     async def test_disabled_user_and_deleted_group_get_nothing(self):
         await self.delete_work()
         await self.cloud.accounts.set_enabled("bob", enabled=False)
-        await self.cloud.deletions.delete_group("lab", actor="ada")
+        await self.cloud.deletions.delete_group("lab", actor="ada", is_confirmed=True)
         restored = await self.restore_all()
         self.assertEqual(await self.state(), ({}, self.link))
         self.assertRegex(" ".join(restored.remarks), "bob.*disabled.*lab.*deleted")

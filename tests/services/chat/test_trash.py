@@ -180,7 +180,7 @@ class TrashTests(ChatCase):
 
     def test_it_ends_with_its_group(self):
         self.delete_channel_of_group()
-        self.do(self.cloud.deletions.delete_group("team", actor="carl"))
+        self.do(self.cloud.deletions.delete_group("team", actor="carl", is_confirmed=True))
         self.assertRaises(NotInTrash, self.restore)
 
 

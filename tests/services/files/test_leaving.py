@@ -4,6 +4,7 @@ import itertools
 import json
 import re
 
+import msgspec
 from argon2 import PasswordHasher
 from twisted.internet.defer import Deferred
 
@@ -189,8 +190,11 @@ class HandOverTests(LeavingCase):
         self.assertEqual(trip.owner, "bob")
         self.run_now(cy.create_file(trip.id, "new", b"by cy"))
         self.assertEqual(self.run_now(self.snapshot("bob"))["ann"]["Trip"]["new"], b"by cy")
+        [paused] = self.run_now(self.cloud.given_access.paused("bob"))
+        self.run_now(paused.resume("bob"))
         opened = self.run_now(self.files.open_link(self.link.token))
-        self.assertEqual((opened.owner, opened.link), ("bob", self.link))
+        resumed = msgspec.structs.replace(self.link, widened=opened.link.widened)
+        self.assertEqual((opened.owner, opened.link), ("bob", resumed))
         self.assertEqual(self.rows(b"link/"), [b"link/" + self.link.token.encode()])
 
     def test_only_the_contents_of_the_heir_remain(self):

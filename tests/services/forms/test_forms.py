@@ -464,12 +464,14 @@ class DataTests(FormsCase):
             )
 
     def test_an_heir_gets_the_form_with_its_link_and_size(self):
+        self.do(self.cloud.given_access.pause("ada", ()))  # The pause takes some bytes.
         used = self.do(self.feature.usage("ada"))
         self.do(self.feature.hand_over("ada", "cyd"))
         self.do(self.feature.delete("ada"))
-        self.assertEqual(
-            (self.open(None).form.owner, self.do(self.feature.usage("cyd"))), ("cyd", used)
-        )
+        self.assertEqual(self.do(self.feature.usage("cyd")), used)
+        [paused] = self.do(self.cloud.given_access.paused("cyd"))
+        self.do(paused.resume("cyd"))
+        self.assertEqual(self.open(None).form.owner, "cyd")
         self.do(self.feature.delete("cyd"))
         self.assertEqual((self.cells(), self.table.chunk_rows()), ((), []))
 

@@ -171,7 +171,8 @@ class AddressTests(ApiCase):
         self.assertEqual(refusal, (404, "no_such_user"))
         await self.admin.call("PUT", "/groups/sales/members", {"members": ["ada"]})
         self.assertEqual((await self.ada.call("GET", "/account"))["groups"], ["sales"])
-        await self.admin.call("DELETE", "/groups/sales")
+        self.assertEqual(await self.admin.refusal("DELETE", "/groups/sales"), (409, "group_in_use"))
+        await self.admin.call("DELETE", "/groups/sales?confirm=true")
         self.assertEqual(await self.admin.refusal("GET", "/groups/sales"), (404, "no_such_group"))
 
     async def test_aliases(self):

@@ -24,7 +24,7 @@ OFFLINE = "openid offline_access"
 
 class AdmissionTests(ProviderCase):
     async def test_a_later_group_with_the_same_name_is_not_admitted(self):
-        await self.cloud.deletions.delete_group("lab", actor="admin")
+        await self.cloud.deletions.delete_group("lab", actor="admin", is_confirmed=True)
         await self.cloud.groups.create("lab", members=["ada"])
         self.assertEqual((await self.authorize()).status, 403)
         self.assertEqual(query_of(await self.authorize(prompt="none"))["error"], "access_denied")

@@ -434,7 +434,7 @@ class EventTests(DocumentsCase):
         await self.cloud.groups.create("choir", members=["bob", "rita"])
         document = await self.meeting("choir")
         self.assertEqual(await self.editors(document), "ann bob rita")
-        await self.cloud.deletions.delete_group("choir", actor="admin")
+        await self.cloud.deletions.delete_group("choir", actor="admin", is_confirmed=True)
         await self.cloud.groups.create("choir", members=["sam", "rita"])
         self.assertEqual(await self.editors(document), "ann")
         await self.change(**self.inviting("bob"))

@@ -419,6 +419,8 @@ class LifetimeTests(TeamCase):
         self.assertEqual(await self.names("rita", "lab"), ["ann", "data"])
         self.assertEqual(await self.property("rita", "lab", "oc:size"), "6")
         self.assertEqual((await self.dav("sam", 200, "GET", "thesis")).body, b"new")
+        [paused] = await self.cloud.given_access.paused("bob")
+        await paused.resume("bob")
         self.assertEqual(await self.link_status(token), 200)
         await self.cloud.deletions.release("ann", actor="admin")
         self.assertEqual((await self.dav("bob", 200, "GET", "lab/ann/thesis")).body, b"new")
@@ -456,6 +458,8 @@ class LifetimeTests(TeamCase):
         for name in ("ann", "sam"):
             self.assertEqual((await self.dav(name, 200, "GET", "lab/data/run.csv")).body, b"1,2")
         self.assertEqual(await self.names("rita"), [])
+        [paused] = await self.cloud.given_access.paused("ann")
+        await paused.resume("ann")
         self.assertEqual(
             (await self.link_status(token), await self.link_status(orphaned)), (200, 404)
         )

@@ -3,26 +3,33 @@
 They transferred files into a team folder even if it had a link. Such a link is made to expire, so that the
 members can move the files away and then extend it. The job runs whenever a frontend starts, which includes
 the last frontend of an upgrade.
+
+They also left the former owner's own links working. These are paused, as a transfer does now.
 """
 
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import MARK
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.inheritance import received_folders
-from penncloud.services.files.tree.entries import team_folder_id
+from penncloud.services.files.shares.links import Link, pause_link
+from penncloud.services.files.tree.entries import Entry, team_folder_id
+from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.rows import FILE_ROWS
+from penncloud.services.identity.given_access import PAUSED_PAGE
 from penncloud.services.identity.rows import read_all_groups
 
 EARLIER_TRANSFERS: Final = JobKind(
     "earlier-transfers",
-    "Ends the links of team folders into which an earlier version has transferred somebody's files.",
+    "Ends or pauses the links that show files which an earlier version has transferred.",
     delay_s=0.0,
     is_standing=True,
 )
@@ -33,11 +40,46 @@ _CHECKED: Final = FILE_ROWS.columns(
 
 async def end_exposing_links(trees: Trees, _key: str) -> None:
     for group in await read_all_groups(trees.table):
-        tree = trees.as_owner(group.name)
-        for folder in await received_folders(tree):
-            if not await tree.row.get(_CHECKED[folder.id]):
-                await _end_links_before(trees, group.name, folder.created or math.inf)
-                await tree.writable_row().mark(_CHECKED[folder.id])
+        await _check_owner(trees, group.name, group.managers or group.members)
+    async for user in trees.storage.common.accounts.names():
+        await _check_owner(trees, user, [user])
+
+
+async def _check_owner(trees: Trees, owner: str, notified: Sequence[str]) -> None:
+    tree = trees.as_owner(owner)
+    for folder in await received_folders(tree):
+        if await tree.row.get(_CHECKED[folder.id]):
+            continue
+        await _end_links_before(trees, owner, folder.created or math.inf)
+        if links := await _transferred_links(trees, owner, folder):
+            await _announce_pause(trees, folder, notified)
+            for link in links:
+                await pause_link(trees.table, owner, link.token)
+        await tree.writable_row().mark(_CHECKED[folder.id])
+
+
+async def _transferred_links(trees: Trees, owner: str, folder: Entry) -> list[Link]:
+    """Return the working links that have come with a folder of transferred files."""
+    transferred, now = folder.created or math.inf, trees.environment.now()
+    links = [
+        link
+        for link in await trees.shares(owner).links()
+        if max(link.created, link.widened) < transferred
+        and not link.is_paused
+        and not link.has_expired(now)
+    ]
+    found = await Locator(trees.tree(owner)).entries({link.entry_id for link in links})
+    inside = {entry.id for parent, entry in found if folder.id in (*parent.ids, entry.id)}
+    return [link for link in links if link.entry_id in inside]
+
+
+async def _announce_pause(trees: Trees, folder: Entry, users: Sequence[str]) -> None:
+    title = tr("Public links in “{name}” were paused.", name=folder.name)
+    text = tr("The former owner of these files knows their URLs. Open this to resume them.")
+    for user in users:
+        await trees.storage.common.ways_in.announce(
+            user, title, PAUSED_PAGE, text, tells_outside=False
+        )
 
 
 async def _end_links_before(trees: Trees, group: str, transferred: float) -> None:

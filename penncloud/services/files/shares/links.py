@@ -18,7 +18,7 @@ from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
-from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import (
     MARK,
@@ -216,6 +216,14 @@ async def find_pointer(table: Table, token: str) -> LinkPointer:
         if owner.value is not None:
             return LinkPointer(owner.value, bool(is_hidden), opened_by.value or ())
     raise NoSuchLink
+
+
+@retry_on_conflict
+async def pause_link(table: Table, owner: str, token: str) -> None:
+    row = FILE_ROWS.open(table, owner)
+    slot = await row.read(LINKS[token])
+    if slot.value:
+        await row.mutate(slot.replace(msgspec.structs.replace(slot.value, is_paused=True)))
 
 
 async def with_limits(table: Table, link: Link) -> Link:

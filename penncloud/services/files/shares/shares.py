@@ -212,14 +212,19 @@ class Shares(Generic[Checked]):
 
     async def remove_expired(self: Shares[Manage]) -> float | None:
         """Remove the shares that have expired. Return the Unix time at which the next one expires."""
-        now, later = self._environment.now(), []
+        later = []
         for grant in await self._grants.given(FILES, self._owner):
-            if grant.terms.has_expired(now):
+            if (expires := grant.terms.expires) is None:
+                continue
+            # A share that has expired by a wrong clock works again when that is corrected.
+            timeline = await self._tree.storage.common.jobs.retention.timeline()
+            due = max(expires, timeline.end(grant.created, expires - grant.created))
+            if due <= timeline.now:
                 # The grant goes last, because a repetition finds the mounts only through it.
                 await _for_each(await self._users(grant.grantee), self.unmount_if_ended, grant.item)
                 await self._grants.delete_if_expired(FILES, grant)
-            elif grant.terms.expires is not None:
-                later.append(grant.terms.expires)
+            else:
+                later.append(due)
         return min(later, default=None)
 
     async def remove_ended_locks(self: Shares[Manage], user: str = "") -> bool:
@@ -299,7 +304,8 @@ class Shares(Generic[Checked]):
     async def hand_over(self: Shares[Manage], heir: str, new_ids: Mapping[str, str]) -> None:
         """Transfer shares and links to the new owner's copies of the files. This can be repeated.
 
-        The copies have the same ids, except those in `new_ids`.
+        The copies have the same ids, except those in `new_ids`. The links are paused, because the former
+        owner knows their URLs.
         """
         copies = self._tree_of(heir)
         grants, links = await both(self.grants(), self.links())
@@ -332,7 +338,11 @@ class Shares(Generic[Checked]):
                 self._table, group, link, self._environment.now()
             ):
                 moved = msgspec.structs.replace(
-                    link, entry_id=copied[link.entry_id], creator=UNKNOWN, opened_by=()
+                    link,
+                    entry_id=copied[link.entry_id],
+                    creator=UNKNOWN,
+                    opened_by=(),
+                    is_paused=True,
                 )
                 await self._index().mark(INDEXED_LINKS[heir, link.token])
                 await copies.writable_row().put(LINKS[link.token], moved)

@@ -19,7 +19,7 @@ can try codes.
 
 A new password ends a lockout: for one window, a *fresh* counter of the failures since then overrules the full
 ones. These are not deleted, because others share them. Only an administrator gives codes a fresh counter;
-otherwise whoever can read the recovery mails could go on guessing.
+otherwise whoever can read the recovery mails could go on guessing. `end_lockout` needs no new password.
 """
 
 from __future__ import annotations
@@ -322,6 +322,10 @@ class Authenticator:
         counters = [(_RECOVERIES, name), (_BY_ADDRESS, client_key(address))]
         await self._limit_failures(counters, attempt)
 
+    async def end_lockout(self, name: str) -> None:
+        """Give an account's passwords and codes fresh counters, as an administrator's new password does."""
+        await USER_ROWS.open(self._table, name).put(PASSWORD_SET_BY_ADMINISTRATOR, self._now())
+
     async def forget_failures(self, name: str) -> None:
         """Delete a deleted account's failed-login counters. Its devices' counters just expire."""
         for limit in (_BY_ACCOUNT, _CODES, _RECOVERIES):
@@ -433,11 +437,14 @@ class Authenticator:
             return 0
 
     async def _fresh_counter(self, name: str | None, limit: Limit, key: str) -> _Counter | None:
-        """Return the counter of the failures since a recent change of the password, if there was one."""
+        """Return the counter of the failures since a recent new password or unlock, if there was one."""
         if name is None or not is_valid_name(name):
             return None
-        column = PASSWORD_SET_BY_ADMINISTRATOR if limit == _CODES else PASSWORD_SET
-        changed = await USER_ROWS.open(self._table, name).read(column)
+        columns = [PASSWORD_SET_BY_ADMINISTRATOR]
+        if limit != _CODES:
+            columns.append(PASSWORD_SET)
+        times = await USER_ROWS.open(self._table, name).read_many(columns)
+        changed = max(times, key=lambda each: each.version)
         if changed.value is None or abs(self._now() - changed.value) >= limit.window_s:
             return None
         return evolve(limit, name=f"fresh-{limit.name}"), f"{key} {name} {changed.version}"
