@@ -116,6 +116,7 @@ EXECUTED_BY = {
     r"penncloud up --detach --host \S+ --admin-password-stdin": (
         "tests.processes.test_join.JoinTests.test_systemd"
     ),
+    r"penncloud setup \S+ --no-backup": "tests.cli.backups.test_setup_step.SetupStepTests",
     r"penncloud setup \S+ --advertise \S+": (
         "tests.cli.running.test_setup.SetupTests.test_machine_that_others_reach"
     ),
