@@ -163,6 +163,8 @@ EXECUTED_BY = {
     r"penncloud room (set|list|remove).*": "tests.cli.data.test_rooms.RoomCommandTests",
     r"penncloud mail log.*": "tests.smtp.test_mail_log.SearchTests.test_command",
     r"penncloud mail reports": "tests.smtp.test_reports.ReportTests.test_command",
+    r"penncloud mail delete --all": "tests.cli.data.test_mail.QueueTests.test_delete",
+    r"penncloud settings --sign-up open": "tests.cli.people.test_app.AppTests",
     r"penncloud mail delete ID\.\.\.": "tests.cli.data.test_mail.QueueTests.test_delete",
     r"penncloud node (add|(drain|remove) storage-2)": (
         "tests.processes.test_growth.GrowthTests.test_add_and_remove_storage_server"

@@ -49,7 +49,7 @@ def add_to(commands: Any) -> None:
     passwd = add_command(
         actions,
         "passwd",
-        "change a password, and do what `user revoke` does",
+        "change a password, and revoke the user's other access",
         _passwd,
         details=from_stdin,
     )
@@ -107,7 +107,7 @@ def add_to(commands: Any) -> None:
         "reset",
         "create a password reset link for a user",
         _reset,
-        details="It is valid for a day. This also does what `user revoke` does, now and when the link is"
+        details="It is valid for a day. This also revokes other access, now and when the link is"
         " used.",
     )
     reset_two_factor = add_command(

@@ -39,6 +39,7 @@ from penncloud.services.mail.mailbox.import_marks import IMPORTED
 from penncloud.services.moving.marks import MOVED_ROWS, OBJECTS
 
 _PAGE: Final = "docs/running/upgrade-old.md"
+_STEPS: Final = "CHANGELOG.md#upgrade-steps"
 # The oldest release with each version of the data.
 _RELEASES: Final = {9: "0.4", 10: "0.6", 11: "0.7", 12: "0.8"}
 
@@ -105,12 +106,6 @@ class _Note:
 
 _NOTES: Final = (
     _Note("0.3", _always, f"Follow the steps in {_PAGE}#from-version-03.", is_before=True),
-    _Note(
-        "0.8",
-        _always,
-        "Mail from private addresses and from this machine is now checked for forged senders. List your"
-        " own devices in `smtp.trusted_networks`, and this machine as 127.0.0.1.",
-    ),
     _Note(
         "0.4",
         _has_backup_plan,
@@ -181,6 +176,26 @@ _NOTES: Final = (
         "0.7",
         _cells(FILE_ROWS, NODES, lambda node: node.name.lower().endswith(".xlsx")),
         f"Tell the users of spreadsheets that some results are corrected: {_PAGE}#from-version-07.",
+    ),
+    _Note(
+        "0.8",
+        _always,
+        f"Unsafe defaults are changed. Follow the steps in {_STEPS}: some scripts need new options,"
+        " above all one that makes unencrypted backups to a bucket.",
+        is_before=True,
+    ),
+    _Note(
+        "0.8",
+        _always,
+        "List your own devices in `smtp.trusted_networks`, and this machine as 127.0.0.1. Other mail from"
+        " private addresses is now checked for forged senders.",
+        is_before=True,
+    ),
+    _Note(
+        "0.8",
+        _has_backup_plan,
+        "Delete the earlier backups, or run `penncloud backup-plan set TARGET --adopt`. The plan prunes"
+        " only those that it has made.",
     ),
 )
 

@@ -13,6 +13,27 @@ from penncloud.services.common import Common
 
 WITHOUT_LOCK: Final = "release 0.4 or older"
 _FIRST_WITH_ROLLBACK: Final = (0, 8)
+_ROLLBACK_HEADING: Final = "These protections end with the rollback to 0.8:"
+_ENDED_PROTECTIONS: Final = (
+    "Sign-up is open by default, published passwords work through a proxy, and HTTP is not refused.",
+    "Mail from private addresses is trusted, and mail is delivered unchecked while DNS is down.",
+    "Paused shares and links work again, and so do the shares and forwarding of lapsed accounts.",
+    "A new password, also in LDAP, leaves app passwords and forwarding. Unused tokens do not expire.",
+    "Recipients of a share see everything that was removed before it, and an author's last version"
+    " can be deleted.",
+    "Every member manages a channel without managers, and its documents stay with their creator.",
+    "Invitation emails name the members of groups, and anonymous responses appear at once.",
+    "Pages and the API ignore locks, a lossy Word save replaces the file, and regional formula results"
+    " are not marked.",
+    "A deletion is final at once. `purge` erases the accounts that are still kept, and empties the trash.",
+    "The backup plan deletes manual backups, and a restore revives access and sends delivered mail again.",
+    "A used Idempotency-Key drops a different request, and a wrong clock can empty the trash.",
+)
+_ROLLBACK_ADVICE: Final = (
+    "Before you roll back, choose who can sign up with `penncloud settings --sign-up`, and delete the"
+    " paused links and shares that must stay closed. Restore the deleted groups that you need, and"
+    " reopen what a restore has closed, because 0.8 can do neither."
+)
 
 
 def series(version: str) -> tuple[int, ...]:
@@ -44,13 +65,11 @@ def unrecorded_previous(versions: Mapping[Path, str], running: str) -> Path | No
 
 
 def rollback_warning(data_version: int) -> str:
-    """Return what is lost after a rollback to a release with this data version, or ""."""
-    if data_version != 11:
+    """Return the protections that end after a rollback to a release with this data version, or ""."""
+    if data_version != 12:
         return ""
-    return (
-        "When 0.7 rewrites a record, it drops the fields that are new, such as a user's pronouns."
-        " Its `upgrade` command has no --rollback or --dry-run."
-    )
+    items = (f"  - {each}" for each in _ENDED_PROTECTIONS)
+    return "\n".join((_ROLLBACK_HEADING, *items, _ROLLBACK_ADVICE))
 
 
 async def has_backup_key(common: Common) -> bool:

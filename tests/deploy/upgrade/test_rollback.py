@@ -136,6 +136,12 @@ class RollbackTests(RollbackCase):
         self.assertEqual((self.layout.etc / "cloud.json").read_text(), "new")
         self.assertRegex(self.audit()[0], r"roll back upgrade machine-1 from 0.8\S+ to 0.7 done")
 
+    def test_it_lists_the_protections_that_end(self):
+        self.roll_back()
+        self.assertRegex(
+            "\n".join(self.lines), "(?s)These protections end.*Paused shares and links"
+        )
+
     def test_it_postpones_the_finalization(self):
         self.roll_back()
         self.assertIsNotNone(self.successResultOf(self.common.migrations.deadline()))
