@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from penncloud.services.base.access_rules import AccessRule, Difference
 from penncloud.services.base.consequences import Consequence
 from penncloud.services.identity.access_rules import was_deleted, was_group_deleted
@@ -14,6 +16,9 @@ async def _deletion(cell: Difference[Deletion]) -> Deletion | None:
     saved, name, comparison = cell.saved, cell.key, cell.comparison
     if saved.finished is not None:
         return saved
+    if cell.present is not None and cell.present.is_paused and not saved.is_paused:
+        text = f"The deletion of {name} is paused, because it may have been canceled."
+        return cell.choose(replace(saved, is_paused=True), "deletion", name, text)
     is_gone = await was_deleted(comparison, name) or await was_group_deleted(comparison, name)
     if cell.present is None and saved.can_cancel and not is_gone:
         return cell.choose(None, "deletion", name, f"The deletion of {name} stays canceled.")

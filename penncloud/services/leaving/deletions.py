@@ -74,6 +74,7 @@ DELAYED_DELETION: Final = JobKind(
 KEPT_DAYS: Final = 14
 KEPT_S: Final = KEPT_DAYS * 24 * 3600.0
 LATE_ROUND_S: Final = 3600.0
+_PAUSED_CHECK_S: Final = 3600.0
 _STARTS: Final = DELETION_ROW.column(
     "starts", MARK, "each deletion that starts changes its version"
 )
@@ -171,9 +172,10 @@ class Deletions:
         deletion = await find_deletion(self._table, name)
         if deletion is None:
             raise DeletionRefused(tr("{name} is not being deleted.", name=name))
-        if deletion.erase_at and deletion.finished is None:
+        if (deletion.erase_at or deletion.is_paused) and deletion.finished is None:
             await self._jobs.schedule(_job_of(deletion), name, MARGIN_S)
-            await self._store(replace(deletion, erase_at=0.0))
+            erase_at = None if deletion.erase_at is None else 0.0  # It decides the kind of the job.
+            await self._store(replace(deletion, erase_at=erase_at, is_paused=False))
             await self._common.audit.record(actor, "erase deleted data", name)
         await self.retry(name)
 
@@ -510,6 +512,8 @@ class Deletions:
             with contextlib.suppress(Conflict):
                 if await is_name_in_use(self._common, deletion):
                     await self._remove(deletion)
+                elif deletion.is_paused:
+                    return self._common.environment.now() + _PAUSED_CHECK_S
                 elif deletion.is_kept:
                     if erase_at := await self._check_period(deletion):
                         await self._keep(deletion)
@@ -618,6 +622,11 @@ class Deletions:
     async def _with_problem(self, deletion: Deletion) -> Deletion:
         if deletion.stage == "deleted":
             return deletion
+        if deletion.is_paused:
+            problem = tr(
+                "A restore from a backup has paused this deletion. Cancel it, or erase the data."
+            )
+            return replace(deletion, problem=problem)
         job = await self._jobs.find(_job_of(deletion), deletion.name)
         return deletion if job is None else replace(deletion, problem=job.error)
 

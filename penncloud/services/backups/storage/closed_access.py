@@ -18,7 +18,7 @@ from penncloud.services.base.consequences import Consequence
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.grants import Grant
 from penncloud.services.identity.logins.two_factor import SecondFactors
-from penncloud.services.identity.rows import Group, Guest
+from penncloud.services.identity.rows import Deletion, Group, Guest
 
 _NO_SECRET: Final = "!"
 # Returns the assumed value of a cell, or None for no cell. It gets the saved value and the time.
@@ -82,6 +82,10 @@ def _alias(saved: tuple[str, ...], _: float) -> tuple[str, ...]:
     return tuple(target for target in saved if "@" not in target)
 
 
+def _deletion(saved: Deletion, _: float) -> Deletion:
+    return replace(saved, is_paused=True) if saved.can_cancel else saved
+
+
 def _application(saved: Any, _: float) -> Any:
     return replace(saved, secret_hash=_NO_SECRET) if saved.secret_hash else saved
 
@@ -116,6 +120,7 @@ ASSUMPTIONS: Final[dict[str, dict[str, _Assumption]]] = {
     "chat": {"webhook/ID": _gone},
     "files": {"grant/ITEM/GRANTEE": _grant, "link/TOKEN": _gone},
     "forms": {"form": _gone, "trashed": _gone},
+    "leaving": {"owner/NAME": _deletion},
     "lists": {"subscriber/ADDRESS": _gone},
     "mail": {
         "USER": _gone,  # the forwarding of a disabled user

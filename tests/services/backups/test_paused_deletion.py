@@ -1,0 +1,42 @@
+"""A restore without the old cloud erases no account whose deletion may have been canceled."""
+
+from penncloud.services.identity.accounts import find_account
+from penncloud.services.leaving.deletions import KEPT_S
+from tests.harness.jobs import run_due_jobs
+from tests.services.backups.rule_case import RuleCase
+from tests.services.backups.test_closed_access import reopen
+
+
+class PausedDeletionTests(RuleCase):
+    def setUp(self):
+        super().setUp()
+        self.wait(self.cloud.deletions.start("ada", actor="root"))
+        self.run_jobs(60)
+        self.back_up()
+        self.table.rows().clear()
+        self.restore()
+        for _ in range(30):
+            self.run_jobs(KEPT_S / 14)
+        self.assertIsNotNone(self.account())
+
+    def run_jobs(self, after_s):
+        self.servers.clock.advance(after_s)
+        self.wait(run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment))
+
+    def account(self):
+        return self.wait(find_account(self.table, "ada"))
+
+    def test_it_continues_when_it_is_reopened(self):
+        self.assertEqual(reopen(self.cloud, self.wait, self.repository, "deletion:ada"), [])
+        self.run_jobs(KEPT_S / 14)
+        self.assertIsNone(self.account())
+
+    def test_it_can_be_erased(self):
+        self.assertIn("paused", self.wait(self.cloud.deletions.get("ada")).problem)
+        self.wait(self.cloud.deletions.erase("ada", actor="root"))
+        self.run_jobs(60)
+        self.assertIsNone(self.account())
+
+    def test_it_can_be_canceled(self):
+        self.wait(self.cloud.deletions.cancel("ada", actor="root"))
+        self.assertFalse(self.account().is_leaving)
