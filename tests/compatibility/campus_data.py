@@ -379,7 +379,11 @@ class Campus:
         query = urlencode(
             {"tab": "t" * 16, "session": "s" * 16, "sequence": sequence, "base": base}
         )
-        answer = user.request("POST", f"{self._own['word']}/content?{query}", [content])
+        url = f"{self._own['word']}/content?{query}"
+        answer = user.request("POST", url, [content])
+        if answer.status == 409:  # The content lacks the parts of a new file.
+            loss_id = json.loads(answer.body)["loss_id"]
+            answer = user.request("POST", f"{url}&accepted_loss={loss_id}", [content])
         assert answer.status == 200, answer
         return json.loads(answer.body)
 

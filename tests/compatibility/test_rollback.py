@@ -1,6 +1,8 @@
 """The previous release works on every kind of data that this one writes before the finalization."""
 
 import json
+import re
+from copy import deepcopy
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -17,6 +19,22 @@ from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 PHASE = "servers"
+
+
+def _as_shown_now(previous):
+    """Return the previous release's survey without what only this release hides."""
+    shown = deepcopy(previous)
+    api, dav = shown["api"]["bob"], shown["bob"]["dav"]
+    # The previous release does not erase a kept account. It lists it as one whose deletion has begun.
+    (deletion,) = api["/deletions"]["deletions"]
+    assert (deletion["name"], deletion["stage"]) == ("erin", "locking"), deletion
+    deletion["stage"] = "deleted"
+    api["/users"]["users"] = [each for each in api["/users"]["users"] if each["name"] != "erin"]
+    shown["user list"] = re.sub(r"(?m)^erin\t.*\n", "", shown["user list"])
+    # These versions are older than alice's share with bob.
+    for href in [each for each in dav if each.startswith("/remote.php/dav/versions/bob/")]:
+        del dav[href]
+    return shown
 
 
 class RollbackTests(ChecksSince08, SynchronousTestCase):
@@ -37,7 +55,7 @@ class RollbackTests(ChecksSince08, SynchronousTestCase):
 
     def differences(self, expected, found):
         """The later release has recorded `expected`, so that is what may have more keys."""
-        return differences(found, expected)
+        return differences(_as_shown_now(found), expected)
 
     def test_the_previous_release_reads_changes_and_restores_all_data(self):
         self.expected = json.loads(json.dumps(record(self.cloud, self.release)))
@@ -51,7 +69,7 @@ class RollbackTests(ChecksSince08, SynchronousTestCase):
 
         self.restart(ROOT)
         found = survey(self.cloud, self.release, self.expected)
-        self.assertEqual(differences(changed, found), [])
+        self.assertEqual(differences(_as_shown_now(changed), found), [])
 
     @second_tier
     def test_a_rollback_by_hand_restarts_the_week_and_is_refused_after_it(self):

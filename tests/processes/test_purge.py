@@ -56,7 +56,8 @@ class PurgeTests(SynchronousTestCase):
 
         cluster.penncloud("channel", "delete", "plans", "--yes", _TIMEOUT)
         cluster.penncloud("user", "delete", "ann", "--yes", "--erase-now")
-        self.assertIn(b"is gone", cluster.penncloud("purge", _TIMEOUT).stdout)
+        purged = cluster.penncloud("purge", "--empty-trash", "--yes", _TIMEOUT)
+        self.assertIn(b"is gone", purged.stdout)
         self.assertEqual(self.found(cluster), set())
         self.assertTrue(bob.download("kept") == noise)
 

@@ -364,10 +364,10 @@ def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
         deletions = await cloud.deletions.all()
         rows = [
-            (x.name, format_time(x.started), x.heir or "-", x.state, _kept_until(x), x.problem)
+            (x.name, format_time(x.started), x.heir or "-", x.state, x.problem, _kept_until(x))
             for x in deletions
         ]
-        header = ("NAME", "STARTED", "HEIR", "STATE", "KEPT UNTIL", "PROBLEM")
+        header = ("NAME", "STARTED", "HEIR", "STATE", "PROBLEM", "KEPT UNTIL")
         print_list(arguments, header, rows, deletions=[DeletionStatus.of(x) for x in deletions])
 
     return with_cloud(arguments, run)
