@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone
 from math import inf
-from typing import Literal, TypeAlias
+from typing import Literal, Protocol, TypeAlias
 
 from attrs import frozen
 from msgspec import UNSET, structs
@@ -47,8 +47,6 @@ from penncloud.services.calendars.ical.times import (
     zone_of,
 )
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
-from penncloud.services.calendars.scheduling.participants import answer_of, attendees, is_resource
-from penncloud.services.calendars.scheduling.rooms import Rooms
 from penncloud.services.calendars.view import (
     FIRST_UID,
     ORGANIZER,
@@ -62,7 +60,6 @@ from penncloud.services.calendars.view import (
 from penncloud.services.collections.collections import etag_of, new_uid
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
-from penncloud.services.formats.addresses import comparable
 from penncloud.store.table import Unavailable
 
 Scope: TypeAlias = Literal["this", "following", "all"]
@@ -70,6 +67,18 @@ Scope: TypeAlias = Literal["this", "following", "all"]
 
 class RoomTaken(BadEvent):
     """An edit needs a confirmation, because the event would lose a room that it has booked."""
+
+
+class RoomGuard(Protocol):
+    """Keeps an edit from giving up a booked room unnoticed."""
+
+    def booked(self, events: Sequence[Component], fields: EventFields) -> list[str]:
+        """Return the addresses of the rooms that have accepted an event, and that an edit does not remove."""
+
+    async def check(
+        self, user: str, addresses: Sequence[str], planned: CalendarObject, *, is_moved: bool
+    ) -> None:
+        """Raise RoomTaken if one of these rooms would decline the planned times."""
 
 
 @frozen
@@ -83,7 +92,7 @@ class Editor:
 
     _common: Common
     _alarms: AlarmsOfOthers
-    _rooms: Rooms
+    _rooms: RoomGuard
 
     async def create(
         self, view: CalendarView[BusyTimes], fields: EventFields, uid: str = ""
@@ -184,7 +193,7 @@ class Editor:
     ) -> None:
         """Raise RoomTaken if a room would decline the new times, which also ends its booking."""
         events = [occurrence.component] if scope == "this" else content.components
-        booked = _booked_rooms(events, fields)
+        booked = self._rooms.booked(events, fields)
         if not booked:
             return
         is_moved = _written(*_new_times(fields, occurrence)) != _written(
@@ -193,24 +202,7 @@ class Editor:
         if not is_moved and (fields.rule is UNSET or _is_same_rule(fields.rule, content)):
             return
         planned = planned_times(fields, content, occurrence, scope)
-        zone = (await self._common.people.get(user)).zone
-        for address in booked:
-            if (room := await self._rooms.at(address)) is None:
-                continue
-            verdict = await self._rooms.check(room.name, planned, zone)
-            reason = verdict.refusal
-            # Days that a new rule adds have no booking to lose.
-            if is_moved and verdict.taken:
-                reason = verdict.taken[0].reason
-            if reason:
-                raise RoomTaken(
-                    tr(
-                        "{room} is not available at the new time. {reason} Choose another time, or "
-                        "edit the event to give up the room",
-                        room=room.title,
-                        reason=reason,
-                    )
-                )
+        await self._rooms.check(user, booked, planned, is_moved=is_moved)
 
     async def _changed(
         self,
@@ -335,19 +327,6 @@ def planned_times(
     if scope == "following":
         content = rebuilt(content, series_changes.following(content, occurrence))
     return rebuilt(content, series_changes.moved(content, occurrence, start, end, rule))
-
-
-def _booked_rooms(events: Sequence[Component], fields: EventFields) -> list[str]:
-    """Return the addresses of the rooms that have accepted an event, and that an edit does not remove."""
-    booked = {
-        address
-        for event in events
-        for address, line in attendees(event).items()
-        if is_resource(line) and answer_of(line) == "ACCEPTED"
-    }
-    if fields.attendees is not UNSET:
-        booked &= {comparable(each.address) for each in fields.attendees}
-    return sorted(booked)
 
 
 def _set_first_times(event: Component, fields: EventFields) -> None:

@@ -62,6 +62,7 @@ from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.reminders import Reminders
 from penncloud.services.calendars.restoring import CalendarRestore, restore_subscriptions
 from penncloud.services.calendars.revival import RestorePreparer
+from penncloud.services.calendars.scheduling.booked_rooms import BookedRooms
 from penncloud.services.calendars.scheduling.dispatch import SENDING
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
 from penncloud.services.calendars.search import EVENT, TASK, EventSearch
@@ -112,7 +113,7 @@ class CalendarsFeature(Feature):
         self._search = EventSearch(common, self.calendars)
         self._purging = CalendarPurging(common, self.calendars, self.scheduling.reception)
         self.alarms = AlarmsOfOthers(common, self.calendars)
-        self.editor = Editor(common, self.alarms, self.scheduling.rooms)
+        self.editor = Editor(common, self.alarms, BookedRooms(common, self.scheduling.rooms))
         rights = self.scheduling.notes_rights
         self.notes = EventNotes(common.offered(SharedDocuments), self.editor, rights)
         self._audiences = EventAudiences(common, self.calendars, rights)

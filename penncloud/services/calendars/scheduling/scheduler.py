@@ -39,6 +39,7 @@ from penncloud.services.calendars.scheduling import outgoing, texts
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
 from penncloud.services.calendars.scheduling.assignments import note_assignment, tell_assignees
 from penncloud.services.calendars.scheduling.availability import Availability
+from penncloud.services.calendars.scheduling.booked_rooms import BookedRooms
 from penncloud.services.calendars.scheduling.dispatch import (
     MAX_PENDING_BYTES,
     SENDING,
@@ -129,7 +130,7 @@ class Scheduling:
         self.notes_rights = NotesRights(common, self.addresses)
         self.availability = Availability(calendars, self.addresses, common.people)
         self.reception = Reception(common, calendars, self.addresses)
-        editor = Editor(common, AlarmsOfOthers(common, calendars), self.rooms)
+        editor = Editor(common, AlarmsOfOthers(common, calendars), BookedRooms(common, self.rooms))
         self.proposals = Proposals(common.environment, self.addresses, editor)
         self.dispatch = Dispatch(common, calendars, self.addresses, self.reception)
 
