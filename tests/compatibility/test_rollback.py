@@ -69,7 +69,7 @@ class RollbackTests(ChecksSince08, SynchronousTestCase):
 
         self.restart(ROOT)
         found = survey(self.cloud, self.release, self.expected)
-        self.assertEqual(differences(_as_shown_now(changed), found), [])
+        self.assertEqual(list(differences(_as_shown_now(changed), found)), [])
 
     @second_tier
     def test_a_rollback_by_hand_restarts_the_week_and_is_refused_after_it(self):
