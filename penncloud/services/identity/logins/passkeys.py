@@ -113,7 +113,9 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
     is_guessable = False
     revocation_notice = (
         tr("Check your passkeys"),
-        tr("Each passkey now needs your password once. Delete those that you do not recognize."),
+        tr(
+            "The next time you use each passkey, you also need your password. Delete those that you do not recognize."
+        ),
     )
     notices_revocation = True
 
