@@ -319,7 +319,8 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
                     tr("Still in effect: {settings}", settings=labels),
                     settings[0].page,
                     tr(
-                        "A token that could change this was revoked. If you did not set this up, open it and remove it."
+                        "A token that could change this was revoked."
+                        " If you did not set this up, open it and remove it."
                     ),
                     tells_outside=False,
                 )

@@ -114,7 +114,8 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
     revocation_notice = (
         tr("Check your passkeys"),
         tr(
-            "The next time you use each passkey, you also need your password. Delete those that you do not recognize."
+            "The next time you use each passkey, you also need your password."
+            " Delete those that you do not recognize."
         ),
     )
     notices_revocation = True
