@@ -56,7 +56,7 @@ def check_password(name: str, password: str, *, may_be_common: bool = False) -> 
         )
     if password.casefold() in (name.casefold(), DEFAULT_PASSWORD):
         raise BadPassword(tr("This password is too easy to guess."))
-    if not may_be_common and is_common(password):
+    if not may_be_common and is_common(password.strip()):
         raise BadPassword(
             tr(
                 "This password is too easy to guess: it is one of the most common. Try a few "

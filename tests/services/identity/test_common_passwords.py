@@ -13,6 +13,10 @@ class CommonPasswordTests(TestCase):
             error = self.assertRaises(BadPassword, check_password, "ada", each)
             self.assertIn("most common", str(error))
 
+    def test_spaces_around_a_common_one_do_not_help(self):
+        for each in ("12345678 ", " password", "iloveyou\t"):
+            self.assertRaises(BadPassword, check_password, "ada", each)
+
     def test_others_are_accepted(self):
         for each in ("correct horse", "sample-cloud", "iloveyou and the 3 cats", "assword12"):
             self.assertIsNone(check_password("ada", each))
