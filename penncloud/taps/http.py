@@ -81,6 +81,7 @@ def create_server(options: RoleOptions) -> RoleServer:
             proxy_token=proxy_token,
             mail=mail,
             dns=dns,
+            may_be_private=options.is_private(),
         )
         registry.register(JobMetrics(node.cloud.job_runner, environment.now))
         guard = DataGuard(environment.reactor, node.cloud.migrations, server.fail)

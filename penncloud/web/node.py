@@ -73,6 +73,7 @@ class HttpNode:
     """The web frontend as a cluster server: starts and stops HTTP serving and the store connections.
 
     It is a `taps._service.Node`. `mail` returns the state of the mail server in its process.
+    `may_be_private` is False if the load balancer's configuration shows that others can reach the cloud.
     """
 
     def __init__(
@@ -87,10 +88,12 @@ class HttpNode:
         mail: Callable[[], MailStatus] = lambda: "",
         hasher: PasswordHasher | None = None,
         dns: DnsClient | None = None,
+        may_be_private: bool = True,
     ) -> None:
         self._environment = environment
         self._cluster = cluster
         self._role = role
+        self._may_be_private = may_be_private
         self._backend = backend
         self._server = server
         self._proxy_token = proxy_token
@@ -175,7 +178,7 @@ class HttpNode:
             await _when_available(self._environment, self.cloud.finalization.notice_rollback)
         await _when_available(self._environment, self.cloud.set_up_if_new)
         await ensure_admin(self.cloud, self._cluster, self._role)
-        if not self.cloud.is_private:
+        if not (self.cloud.is_private and self._may_be_private):
             await _when_available(self._environment, lambda: mark_demo_users(self.cloud.accounts))
         # Jobs have to know which features are off.
         self.cloud.settings.follow()

@@ -32,5 +32,10 @@ class ServerFileTests(SynchronousTestCase):
             self.assertEqual(self.private_servers(), [], key)
             self.assertEqual(self.private_servers(f"{key}="), ["http", "smtp", "imap"], key)
 
+    def test_a_trusted_proxy_counts_for_as_long_as_it_is_set(self):
+        self.assertEqual(self.private_servers("lb.trusted_proxies=127.0.0.1"), [])
+        self.assertEqual(self.private_servers(), [])
+        self.assertEqual(self.private_servers("lb.trusted_proxies="), ["http", "smtp", "imap"])
+
     def test_a_public_address(self):
         self.assertEqual(self.private_servers(host="0.0.0.0", advertise="192.0.2.1"), [])

@@ -154,7 +154,12 @@ class _Connection:
 
 class HttpNodeTests(TestCase):
     def node(
-        self, table: MemoryTable, local_servers: LocalServers | None = None, **options: object
+        self,
+        table: MemoryTable,
+        local_servers: LocalServers | None = None,
+        *,
+        may_be_private: bool = True,
+        **options: object,
     ) -> HttpNode:
         hasher: PasswordHasher = QUICK
         role = {"id": "http-1", "port": 0, **options}
@@ -172,7 +177,25 @@ class HttpNodeTests(TestCase):
         server = SiteServer(
             environment, cluster, config, backend, CollectorRegistry(), hasher=hasher
         )
-        return HttpNode(environment, cluster, config, backend, server, hasher=hasher)
+        return HttpNode(
+            environment,
+            cluster,
+            config,
+            backend,
+            server,
+            hasher=hasher,
+            may_be_private=may_be_private,
+        )
+
+    async def test_demo_users_are_marked_behind_a_trusted_proxy(self) -> None:
+        for may_be_private in (True, False):
+            node = self.node(MemoryTable(), may_be_private=may_be_private)
+            await node.cloud.accounts.create("ada", "sample-cloud")
+            await node.start()
+            await node.stop()
+            ada = await node.cloud.accounts.get("ada")
+            assert ada is not None
+            self.assertEqual(ada.default_password, not may_be_private)
 
     async def test_starts_serves_and_stops(self) -> None:
         table = MemoryTable()

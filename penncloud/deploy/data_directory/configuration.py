@@ -252,12 +252,13 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
     # Mail servers come first, because frontends on standby have a copy of their settings.
     for server in sorted(topology.servers, key=lambda server: server.role != "smtp"):
         derived[server.id] = (server.role, _server_keys(layout, topology, settings, server))
-    # From these, mail servers on a loopback address can tell that the cloud is not private.
+    # From these, servers on a loopback address can tell that the cloud is not private.
     http_keys = {
         "lb_url": chosen_url(layout, settings),
         "host_names": current_value(layout, settings, "http", "host_names"),
     }
     public_keys = {key: value for key, value in http_keys.items() if value}
+    trusted_proxies = current_value(layout, settings, "lb", "trusted_proxies")
     settings = [each for each in settings if (each.section, each.key) != _LB_URL]
     cluster_keys = _cluster_keys(layout, topology)
     smtp_standby = current_value(layout, settings, "http", "smtp_standby") and topology.of("smtp")
@@ -275,6 +276,8 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
             others["smtp"] = {"resolver": resolver}  # for the check of recipients' domains
         if role in ("smtp", "imap") and public_keys:
             others["http"] = others.get("http", {}) | public_keys
+        if role in ("http", "smtp", "imap") and trusted_proxies:
+            others["lb"] = {"trusted_proxies": trusted_proxies}
         sections = {"cluster": cluster_keys, "store": {}, role: keys | proxy}
         _write(
             layout.configuration(node_id),
