@@ -139,6 +139,7 @@ class Lab(ExitStack):
             *("setup", DOMAIN, f"--advertise={first.address}", "--invite=2", "--dns=rfc2136"),
             *(f"--dns-server={self._bind.provider.server}", f"--dns-key-file={key}"),
             f"--set=cluster.acme_url={self._pebble.url}",
+            "--no-backup",
             "--set=smtp.max_recipients_per_day=100000",
             *(f"--set={each}" for each in settings),
         )
