@@ -829,6 +829,26 @@ class Accounts:
             await self._prepare_enabling(account, unlocked)
             await self._row(name).mutate([account.if_unchanged, unlocked.put])
 
+    @retry_on_conflict
+    async def close_locked(self, name: str) -> bool:
+        """Make a locked account stay disabled after `unlock`, without its password and admin access.
+
+        Return whether there is such an account.
+        """
+        account = await self.get(name)
+        if account is None or account.leaving is None:
+            return False
+        closed = msgspec.structs.replace(
+            account,
+            leaving=msgspec.structs.replace(account.leaving, was_disabled=True),
+            is_disabled_by_ldap=False,
+            mail=account.mail if account.leaving.was_disabled else "keep",
+            administrator=False,
+            password_hash=_NO_PASSWORD if account.has_local_password else account.password_hash,
+        )
+        await self._row(name).mutate([account.if_unchanged, closed.put])
+        return True
+
     async def delete(self, name: str) -> None:
         """Delete the row of an account. `leaving.deletions` does this after deleting its data."""
         await self._row(name).delete_all()

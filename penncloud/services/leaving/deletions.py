@@ -245,18 +245,26 @@ class Deletions:
 
     @retry_on_conflict
     async def cancel(self, name: str, *, actor: str) -> None:
-        """Restore a user or group whose data has been neither moved nor erased. Raises DeletionRefused."""
+        """Restore a user or group whose data has been neither moved nor erased. Raises DeletionRefused.
+
+        If a restore has paused the deletion, nothing tells what was revoked after the backup. So the account
+        returns closed, like all others in that backup.
+        """
         deletion = await find_deletion(self._table, name)
+        is_closed = False
         if deletion is None:
             owner = await find_owner(self._table, name)
             if owner is None or not owner.is_leaving:
                 raise DeletionRefused(tr("{name} is not being deleted.", name=name))
         elif deletion.can_cancel:
+            is_closed = deletion.is_paused and await self._accounts.close_locked(name)
             await self._remove(deletion)
             await self._common.audit.finish(deletion.entry, "cancelled")
         else:
             raise DeletionRefused(tr("It is too late to cancel the deletion of {name}.", name=name))
         await self._resume(name)
+        if is_closed:
+            await self._common.revocations.revoke(actor, name, pauses_all=True)
         await self._common.audit.record(actor, "cancel deletion", name)
         # This stops a check in progress. Its run may have locked the account again, which the next undoes.
         kind = DELAYED_DELETION if deletion is None else _job_of(deletion)

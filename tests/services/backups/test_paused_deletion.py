@@ -1,6 +1,6 @@
 """A restore without the old cloud erases no account whose deletion may have been canceled."""
 
-from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.accounts import find_account, revocation_id
 from penncloud.services.leaving.deletions import KEPT_S
 from tests.harness.jobs import run_due_jobs
 from tests.services.backups.rule_case import RuleCase
@@ -10,6 +10,9 @@ from tests.services.backups.test_closed_access import reopen
 class PausedDeletionTests(RuleCase):
     def setUp(self):
         super().setUp()
+        self.wait(self.cloud.accounts.create("chair", "her own password"))
+        for name in ("chair", "ada"):
+            self.wait(self.cloud.accounts.set_administrator(name, True))
         self.wait(self.cloud.deletions.start("ada", actor="root"))
         self.run_jobs(60)
         self.back_up()
@@ -40,3 +43,12 @@ class PausedDeletionTests(RuleCase):
     def test_it_can_be_canceled(self):
         self.wait(self.cloud.deletions.cancel("ada", actor="root"))
         self.assertFalse(self.account().is_leaving)
+
+    def test_canceling_it_revives_no_access(self):
+        before = self.wait(revocation_id(self.table, "ada"))
+        self.wait(self.cloud.deletions.cancel("ada", actor="root"))
+        self.run_jobs(600)
+        ada = self.account()
+        self.assertEqual((ada.disabled, ada.has_password, ada.is_admin), (True, False, False))
+        self.assertEqual(ada.mail, "keep")
+        self.assertNotEqual(self.wait(revocation_id(self.table, "ada")), before)
