@@ -8,7 +8,7 @@ from penncloud.services.base.consequences import Action
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.calendars.birthdays import Birthdays
 from penncloud.services.chat.model import NoSuchChannel
-from penncloud.services.files.lifecycle.earlier_transfers import EARLIER_TRANSFERS
+from penncloud.services.files.legacy import EARLIER_TRANSFERS
 from penncloud.services.files.lifecycle.inheritance import CannotTransfer
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import team_folder_id
@@ -64,6 +64,15 @@ class TeamFolderTests(KeptCase):
         self.do(self.shares.change_link(earlier))
         self.do(self.cloud.job_runner.run_now(EARLIER_TRANSFERS))
         self.do(self.cloud.files.open_link(earlier.token))
+
+    def test_link_that_was_opened_after_the_transfer_stays(self):
+        link = self.do(self.shares.create_link(self.folder, can_upload=True))
+        self.world.clock.advance(1)
+        self.delete("leavy", "team")
+        self.world.clock.advance(1)
+        self.do(self.cloud.sharing.change_link("other", link.token, can_upload=False))
+        self.do(self.cloud.job_runner.run_now(EARLIER_TRANSFERS))
+        self.do(self.cloud.files.open_link(link.token))
 
 
 class CalendarTests(KeptCase):

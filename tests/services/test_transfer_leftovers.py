@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.records import UNKNOWN
-from penncloud.services.files.lifecycle.earlier_transfers import EARLIER_TRANSFERS
+from penncloud.services.files.legacy import EARLIER_TRANSFERS
 from penncloud.services.files.shares.links import LINKS, NoSuchLink
 from penncloud.services.identity.grants import Terms
 from penncloud.services.leaving.deletions import NotConfirmed

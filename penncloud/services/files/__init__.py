@@ -16,5 +16,6 @@ The modules beside them work on the whole: `sharing` with its `notifications`, `
 `administration` and `link_administration`, the searches `finding` and `word_search`, `public_forms` for
 scripts, `watches` for sync clients, and the declaration in `feature`.
 `waiting_edits` saves documents before they are shared, `access_requests` asks for a share,
-and `audience_documents` creates the documents of channels and events.
+`audience_documents` creates the documents of channels and events, and `audience_folders` keeps them with the
+members. `given_access` pauses shares at a revocation, and `legacy` repairs the transfers of earlier releases.
 """

@@ -34,12 +34,12 @@ from penncloud.services.files.given_access import GivenFiles
 from penncloud.services.files.home import team_folders
 from penncloud.services.files.home.addresses import HEIR_ROW, add_heir, address_of, remove_heir
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.lifecycle import inheritance, legacy
-from penncloud.services.files.lifecycle.documents import OwnedDocuments
-from penncloud.services.files.lifecycle.earlier_transfers import (
+from penncloud.services.files.legacy import (
     EARLIER_TRANSFERS,
     end_exposing_links,
 )
+from penncloud.services.files.lifecycle import inheritance, legacy
+from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
 from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore
 from penncloud.services.files.link_administration import FileLinks

@@ -86,7 +86,8 @@ async def _end_links_before(trees: Trees, group: str, transferred: float) -> Non
     shares, now = trees.shares(group), trees.environment.now()
     for link in await shares.links():
         shows_all = link.entry_id == team_folder_id(group) and not link.can_upload
-        if shows_all and link.created < transferred and not link.has_expired(now):
+        is_older = max(link.created, link.widened) < transferred
+        if shows_all and is_older and not link.has_expired(now):
             await shares.change_link(replace(link, expires=now))
             target = f"team folder of {group}, which has transferred files"
             await trees.storage.common.audit.record("(upgrade)", "end link", target)
