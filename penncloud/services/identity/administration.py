@@ -332,9 +332,8 @@ class UserAdministration:
 
     async def end_lockout(self, actor: str, name: str) -> None:
         """Let another user log in again after too many failed attempts. Raises OwnAccount, NoSuchAccount."""
-        if (
-            name == actor
-        ):  # Whoever has an administrator's session could go on guessing the password.
+        # Otherwise a stolen session of an administrator would allow unlimited guesses of the password.
+        if name == actor:
             raise OwnAccount
         await get_account(self._table, name)
         await self._authenticator.end_lockout(name)

@@ -158,9 +158,8 @@ class Grant(Stored, frozen=True, omit_defaults=True):
     # In `INLINE_GRANTS`: the version of the owner's row since which it has existed without a gap.
     since: int = 0
     is_paused: bool = False
-    widened: float = (
-        0.0  # the Unix time at which a limit was last lifted, or it was resumed or put back
-    )
+    # The Unix time at which a limit was last lifted, or the grant was resumed or put back.
+    widened: float = 0.0
 
     @property
     def opened(self) -> float:

@@ -152,9 +152,8 @@ class Manifest(msgspec.Struct, frozen=True):
     configuration: str = ""
     plan: StoredPlan | None = None
     domains: tuple[str, ...] = ()  # mail domains, the main one first; empty if unknown
-    is_private: bool | None = (
-        None  # whether the cloud was known to be private; None in older backups
-    )
+    # Whether the cloud was known to be private; None in older backups.
+    is_private: bool | None = None
     # For each pack: how many cells have their values there, and the least size that it must have.
     pack_uses: dict[str, tuple[int, int]] | None = None
 

@@ -57,9 +57,8 @@ class Passkey(Stored, frozen=True, omit_defaults=True):
     created: float  # Unix seconds
     sign_count: int = 0
     used: float = 0.0  # time of the latest login; 0: never
-    needs_password: bool = (
-        False  # since a revocation; until its next use, it is only a second factor
-    )
+    # A revocation sets this. Until its next use, the passkey is only a second factor.
+    needs_password: bool = False
 
 
 class SecondFactors(Stored, frozen=True, omit_defaults=True):

@@ -55,7 +55,7 @@ class DelayedMail:
         account = await find_unrevoked(self._common.table, item.user)
         if account is None:
             return REVOKED
-        if account.disabled or account.has_lapsed(self._common.environment.now()):
+        if account.is_suspended(self._common.environment.now()):
             return DISABLED
         addresses = self._outbox.addresses
         is_main = item.sender == addresses.renamed.address(item.user)
