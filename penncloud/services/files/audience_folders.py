@@ -15,7 +15,6 @@ from typing import Final
 
 from attrs import evolve, frozen
 from msgspec.structs import replace
-from twisted.logger import Logger
 
 from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import paced
@@ -37,7 +36,14 @@ from penncloud.services.files.tree.audience_index import (
     record_moves,
 )
 from penncloud.services.files.tree.cells import TREE
-from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Item, if_exists
+from penncloud.services.files.tree.entries import (
+    ROOT,
+    Entry,
+    FilesError,
+    Item,
+    NameTaken,
+    if_exists,
+)
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Storage, Tree
 from penncloud.services.files.writing.copying import Copier
@@ -53,9 +59,9 @@ PASSING_ON: Final = JobKind(
     "files-shared-documents",
     "Moves the documents of channels and events to a member when their owner has left.",
     delay_s=10.0,
+    is_per_owner=True,
     is_standing=True,
 )
-_PERIOD_S: Final = 3600.0
 # This many members are tried, because some may have no space.
 _MAX_SUCCESSORS: Final = 20
 
@@ -73,36 +79,40 @@ class AudienceFolders:
 
     _trees: Trees
 
-    _log = Logger()
+    async def run(self, owner: str) -> None:
+        """Run `PASSING_ON` for an owner. Without one, request it for those who need it.
 
-    async def run(self, _key: str) -> float:
-        """Move all folders whose owners have left. Return the Unix time of the next run."""
-        index = await AUDIENCE_INDEX.open(self._trees.table).values(FOLDERS)
-        owners = sorted({owner for folders in index for owner, _ in folders})
-        async for owner in paced(self._trees.environment, owners):
+        A frontend does the latter at its start, because earlier releases have moved no folders.
+        """
+        if owner:
             await self.pass_on(owner)
-        return self._trees.environment.now() + _PERIOD_S
+            return
+        index = await AUDIENCE_INDEX.open(self._trees.table).values(FOLDERS)
+        owners = sorted({name for folders in index for name, _ in folders})
+        async for each in paced(self._trees.environment, owners):
+            await self.request_run(each)
 
     async def request_run(self, owner: str, prefix: str = "") -> None:
         """Schedule the job if an owner has left an audience whose name starts with `prefix`."""
         for grant in await self._abandoned(owner, prefix):
             async with aclosing(self._successors(grant)) as successors:
                 if await next_or_none(successors):
-                    await self._trees.storage.common.jobs.schedule(PASSING_ON)
+                    await self._trees.storage.common.jobs.schedule(PASSING_ON, owner)
                     return
 
     async def pass_on(self, owner: str) -> None:
-        """Move the folders of the audiences that an owner has left. One without members stays."""
+        """Move the folders of the audiences that an owner has left. One without members stays.
+
+        Raises CannotGrant or FilesError, after it has tried all folders.
+        """
+        failures = []
         for grant in await self._abandoned(owner):
             try:
                 await self._pass_on(grant)
-            except (CannotGrant, FilesError) as error:  # The next run tries again.
-                self._log.warn(
-                    "the documents of {audience} stay with {owner}: {error}",
-                    audience=grant.audience,
-                    owner=owner,
-                    error=type(error).__name__,
-                )
+            except (CannotGrant, FilesError) as error:
+                failures.append(error)
+        if failures:
+            raise failures[0]
 
     async def _abandoned(self, owner: str, prefix: str = "") -> list[Grant]:
         """Return an owner's grants to the audiences that the owner has left, or is leaving by deletion."""
@@ -166,6 +176,8 @@ class AudienceFolders:
             await self._trees.grants.give_to_audience(
                 FILES, target.user, copy.id, grant.audience, grant.terms.label
             )
+        except NameTaken:
+            raise  # Somebody else has created that folder meanwhile, so it must stay.
         except (CannotGrant, FilesError):
             if await target.find(ROOT, name):
                 await Home(self._trees, target.user).delete_forever(Item(ROOT, name))

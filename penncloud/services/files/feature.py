@@ -176,6 +176,10 @@ class FilesFeature(Feature):
         if not is_member:
             await self._audience_folders.request_run(user)
 
+    async def account_disabled(self, user: str) -> None:
+        # The members of a channel must not wait for their documents until a deleted user is erased.
+        await self._audience_folders.request_run(user)
+
     async def reached(self, guest: str) -> Sequence[GuestItem]:
         return [
             GuestItem(

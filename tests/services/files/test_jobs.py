@@ -1,7 +1,6 @@
 """The cleanup of files runs as a job that the changes schedule, and ends when nothing is left."""
 
 from penncloud.services.base.blobs import CHUNK_BYTES, EXPIRE_S, GRACE_S
-from penncloud.services.files.audience_folders import PASSING_ON
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.history.trash import KEPT_S
 from penncloud.services.files.home import partial_uploads
@@ -112,9 +111,6 @@ class CleanupJobTests(FilesCase):
 
     def test_nothing_is_written_for_an_owner_without_files(self):
         feature = self.world.cloud.feature(FilesFeature)
-        jobs = feature.jobs()
-        self.run_now(jobs[PASSING_ON](""))  # It is for all owners, and always runs again.
-        of_owners = [work for kind, work in jobs.items() if kind != PASSING_ON]
-        for work in (*of_owners, *feature.migrations().values()):
+        for work in (*feature.jobs().values(), *feature.migrations().values()):
             self.assertIsNone(self.run_now(work("ann")))
         self.assertEqual(self.world.table.rows(), {})

@@ -10,7 +10,9 @@ from penncloud.services.files.documents.access import read_file_state
 from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.home.upload_rights import find_destination
-from penncloud.services.files.tree.entries import if_exists
+from penncloud.services.files.tree.entries import ROOT, NameTaken, if_exists
+from penncloud.services.files.tree.tree import Tree
+from penncloud.services.identity import grants
 from tests.harness.jobs import run_due_jobs
 from tests.web.api.case import PASSWORD
 from tests.web.team_case import TeamCase
@@ -185,6 +187,47 @@ class ChannelTests(DocumentsCase):
         document = await self.create("bob")
         await self.replace("bob")
         self.assertEqual(await self.editors(document), "ann")
+
+    async def test_documents_that_cannot_move_are_not_erased_with_their_owner(self):
+        document = await self.create("bob")
+        limit = self.patch(grants, "MAX_GRANTS", 0)
+        with self.assertRaises(grants.CannotGrant):
+            await self.delete("bob")
+        limit.restore()
+        self.now += 3600
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document), "ann")
+
+    async def test_a_folder_that_the_successor_creates_meanwhile_stays(self):
+        document, name = await self.create("bob"), "Documents of #plans"
+        choose_name = Tree.distinct_name
+
+        async def choose_and_lose_name(tree, *arguments):
+            chosen = await choose_name(tree, *arguments)
+            race.restore()
+            await self.cloud.files.home("ann").create_folder(ROOT, name)
+            return chosen
+
+        race = self.patch(Tree, "distinct_name", choose_and_lose_name)
+        await self.channels.remove(self.plans, "bob")
+        with self.assertRaises(NameTaken):
+            await self.run_jobs()
+        self.now += 3600
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document), "ann")
+        self.assertCountEqual(await self.names("ann"), [name, f"{name} (2)", "lab"])
+
+    async def test_the_documents_move_while_their_deleted_owner_is_kept(self):
+        document = await self.create("bob")
+        await self.cloud.deletions.start("bob", actor="admin")
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document, ["ann"]), "ann")
+
+    async def test_nothing_is_scanned_again_after_the_documents_have_moved(self):
+        await self.create("bob")
+        await self.channels.remove(self.plans, "bob")
+        await self.run_jobs()
+        self.assertEqual([each async for each in self.cloud.jobs.all(PASSING_ON)], [])
 
     async def test_the_documents_of_a_groups_channel_end_with_the_group_membership(self):
         await self.cloud.groups.update("lab", has_channel=True)
