@@ -440,6 +440,9 @@ class Sharing:
             link = msgspec.structs.replace(link, can_upload=can_upload)
         link = options.change_link(link)
         maker, now = await link_maker(self._common.table, user, self._common.environment.now())
+        if link.shows_files(now) and not given.access.shows_files(now):
+            _, entry = await self._files.tree(given.origin.owner).find_id(link.entry_id)
+            await self._files.save_waiting_edits(given.origin.owner, entry)
         if link.lifts_limit_of(given.access):
             link = msgspec.structs.replace(link, widened=now)
         if await self._is_orphaned(given):

@@ -22,6 +22,7 @@ from penncloud.services.base.declarations import ExportedFile, json_file, small_
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
 from penncloud.services.files.documents.comments import exported_comments
+from penncloud.services.files.documents.comments.quotes import threads_for_export
 from penncloud.services.files.documents.unsaved import document_rows
 from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.history.trash import all_trashed
@@ -107,8 +108,8 @@ async def _with_versions(
         yield small_file(path, content)
     else:
         yield ExportedFile(path, tree.read(entry), entry.modified, entry.size)
-    if row and (comments := await exported_comments(row)):
-        yield json_file(f"comments/{path}/comments.json", comments)
+    if row and (threads := await threads_for_export(tree, entry.id, row)):
+        yield json_file(f"comments/{path}/comments.json", exported_comments(threads))
     for number, version in enumerate(await visible_versions(tree, entry), 1):
         version_path = f"versions/{path}/{numbered_name(entry.name, number)}"
         yield ExportedFile(

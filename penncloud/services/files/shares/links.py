@@ -113,6 +113,10 @@ class Link(Stored, frozen=True, omit_defaults=True):
             valid_until(self.expires)
         return self.expires is not None and self.expires <= now
 
+    def shows_files(self, now: float) -> bool:
+        """Return whether the link's own settings let visitors read what it leads to."""
+        return not (self.can_upload or self.is_paused or self.has_expired(now))
+
     def lifts_limit_of(self, old: Link) -> bool:
         """Return whether somebody can do more through this version of a link than through `old`."""
         return (
@@ -132,7 +136,9 @@ class Link(Stored, frozen=True, omit_defaults=True):
             return "deleted"
         if self.has_expired(now):
             return "expired"
-        return "paused" if self.is_paused else "suspended" if is_suspended else "active"
+        if self.is_paused:
+            return "paused"
+        return "suspended" if is_suspended else "active"
 
 
 LINKS: Final = FILE_ROWS.columns(

@@ -6,6 +6,7 @@ from html import unescape
 from itertools import count
 
 from penncloud.services.files.documents.comments import exported_comments
+from penncloud.services.files.documents.comments.rows import THREADS
 from penncloud.services.files.documents.history.rows import PARTS
 from penncloud.services.files.tree.rows import CLEANUP
 from penncloud.store.table import Unavailable
@@ -55,9 +56,8 @@ class CommentCase(DocumentCase):
         return self.cloud.documents.row(self.document_id)
 
     def texts(self):
-        return [
-            x["text"] for each in self.do(exported_comments(self.row)) for x in each["comments"]
-        ]
+        threads = self.do(self.row.values(THREADS))
+        return [x["text"] for each in exported_comments(threads) for x in each["comments"]]
 
     def news(self, user):
         found = self.do(self.cloud.notifications.news(user)).notifications

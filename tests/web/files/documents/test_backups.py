@@ -13,6 +13,7 @@ from penncloud.services.base.restoration import Restoration
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.files.documents.comments import exported_comments
 from penncloud.services.files.documents.comments.rows import (
+    THREADS,
     Author,
     Comment,
     Passage,
@@ -131,7 +132,8 @@ class BackupTests(CommentedCase):
         file = self.lookup("ann", "Lab/a.md")
         self.assertEqual(self.content(file).decode(), TEXT + "unsaved")
         self.document_id = self.open_page(f"ann/{file.id}")
-        [thread] = self.do(exported_comments(self.cloud.documents.row(self.document_id)))
+        row = self.cloud.documents.row(self.document_id)
+        [thread] = exported_comments(self.do(row.values(THREADS)))
         self.assertEqual(thread["quote"], "one")
         self.do(self.shares.share(file, "eve", can_edit=False))
         self.check_shown("eve", self.picture)

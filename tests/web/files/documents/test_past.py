@@ -1,6 +1,9 @@
 """Text that was removed from a document before somebody got access does not reach them."""
 
+import json
 import re
+from io import BytesIO
+from zipfile import ZipFile
 
 from msgspec.structs import replace
 
@@ -110,6 +113,14 @@ class WaitingEditTests(PastCase):
         self.do(self.share(self.folder))
         self.assertEqual(self.content(), b"clean")
 
+    def test_edit_reaches_the_file_before_an_upload_link_shows_its_folder(self):
+        link = self.do(self.shares.create_link(self.folder, can_upload=True))
+        self.put(SECRET.encode())
+        self.editor("ann").type("clean", replacing=SECRET)
+        self.wait()
+        self.do(self.cloud.sharing.change_link("ann", link.token, can_upload=False))
+        self.assertEqual(self.content(), b"clean")
+
     def private_file_with_waiting_edit(self):
         """Return Ann's home, her file with its version, and the id of another folder."""
         self.put(SECRET.encode())
@@ -217,6 +228,30 @@ class QuoteTests(PastCase):
             self.assertEqual((listing["threads"], listing["anchors"]), ([], {}))
         for user in ("ann", "bob"):
             self.assertEqual(self.quotes(user)[0], [SECRET])
+
+    def test_reply_does_not_reveal_a_hidden_thread(self):
+        self.comment_on(SECRET)
+        self.edit("", replacing=SECRET)
+        self.share_with_eve()
+        self.write("eve", "What?", comment="reply")
+        self.ask("eve", "/resolve", thread="t", is_resolved=True)
+        self.assertEqual(self.quotes("eve")[0], [])
+        self.assertEqual(self.texts(), ["Really?"])
+
+    def test_recipient_who_moves_the_file_out_exports_no_removed_quote(self):
+        self.comment_on(SECRET)
+        self.comment_on(f"the {SECRET} are", "Too vague", thread="u")
+        self.edit("", replacing=f"{SECRET} ")
+        self.do(self.shares.share(self.folder, "eve", can_edit=True))
+        eve = self.cloud.files.home("eve")
+        self.do(eve.move([Item(self.do(eve.lookup(["Lab"])).id, "a.md")], ROOT)).single()
+
+        async def read():
+            return b"".join([x async for x in self.cloud.exports.zip("eve", actor="eve")])
+
+        archive = ZipFile(BytesIO(self.do(read())))
+        [name] = [each for each in archive.namelist() if each.endswith("a.md/comments.json")]
+        self.assertEqual([each["quote"] for each in json.loads(archive.read(name))], ["the are"])
 
     def test_older_threads_quote_the_present_text(self):
         self.comment_on(f"the {SECRET} are")

@@ -2,6 +2,7 @@
 
 - `rows`: what is stored, and its limits
 - `threads`: listing, writing, resolving and deleting
+- `quotes`: which threads and quotes a reader may see
 - `people`, `notifications`: authors and mentions, and who is told
 - `copies`: exports, restores, and the anchors in a new generation
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
 
@@ -25,8 +26,8 @@ from penncloud.services.formats.times import utc_time
 from penncloud.store.table import SubOperation
 
 
-async def exported_comments(row: ReadOnlyRow) -> list[dict[str, Any]]:
-    """Return the threads of a document for JSON, the oldest first."""
+def exported_comments(threads: Iterable[Thread]) -> list[dict[str, Any]]:
+    """Return threads for JSON, the oldest first."""
     return [
         {
             "id": thread.id,
@@ -37,7 +38,7 @@ async def exported_comments(row: ReadOnlyRow) -> list[dict[str, Any]]:
                 for each in thread.comments
             ],
         }
-        for thread in sorted(await row.values(THREADS), key=lambda each: each.comments[0].time)
+        for thread in sorted(threads, key=lambda each: each.comments[0].time)
     ]
 
 

@@ -11,20 +11,28 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.platform.environment import Environment
+from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
 from penncloud.services.files.documents.access import Document
-from penncloud.services.files.documents.comments.people import mentioned_names
+from penncloud.services.files.documents.comments.people import mentioned_names, present_users
 from penncloud.services.files.documents.comments.rows import (
+    INDEX,
     MAX_QUOTE_CHARS,
+    THREADS,
     Anchor,
     Author,
+    Index,
     Passage,
     Thread,
 )
 from penncloud.services.files.documents.replica import Replica
-from penncloud.services.files.documents.rows import DOCUMENT_ROWS, Head
+from penncloud.services.files.documents.rows import DOCUMENT_ROWS, HEAD, Head
 from penncloud.services.files.documents.shared_text import find_ranges
+from penncloud.services.files.history.past import may_see
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.entries import Moment
+from penncloud.services.files.tree.tree import Tree
 
 # No place in a text beats this `rival`, so editors do not attach the thread to one.
 _REMOVED: Final = Passage("…", 1, rival=64)
@@ -40,17 +48,52 @@ async def as_seen(
     reader: Author | None,
 ) -> list[Thread]:
     """Return the threads that the visitor of a document may see, with the quotes that they may see."""
-    moments = [each.moment or head.unknown_moment for each in threads]
-    answers = await document.may_see(trees, moments)
+    answers = await document.may_see(trees, _moments(head, threads))
     older = [each for each, is_visible in zip(threads, answers, strict=True) if not is_visible]
-    if not older:
-        return list(threads)
     row = DOCUMENT_ROWS.open(trees.table, document.id)
-    cut = (await Replica.load(trees.environment, row)).cut()
+    passages = await _find_passages(trees.environment, row, head, older, anchors)
+    return _with_passages(threads, passages, reader)
+
+
+async def threads_for_export(tree: Tree[Read], file_id: str, row: Row) -> list[Thread]:
+    """Like `as_seen`, for all threads of a file and its owner, who may have moved it out of a share."""
+    threads = await row.values(THREADS)
+    head, index = await row.read_many((HEAD, INDEX))
+    if not threads or head.value is None:
+        return []
+    answers = await may_see(tree, file_id, _moments(head.value, threads))
+    older = [each for each, is_visible in zip(threads, answers, strict=True) if not is_visible]
+    anchors = {key: each.anchor for key, each in index.value_or(Index()).threads.items()}
+    passages = await _find_passages(tree.environment, row, head.value, older, anchors)
+    owner = next(iter(await present_users(tree.table, [tree.user])), None)  # None for a group
+    return _with_passages(threads, passages, owner)
+
+
+def _moments(head: Head, threads: Sequence[Thread]) -> list[Moment]:
+    return [each.moment or head.unknown_moment for each in threads]
+
+
+async def _find_passages(
+    environment: Environment,
+    row: Row,
+    head: Head,
+    threads: Sequence[Thread],
+    anchors: Mapping[str, Anchor | None],
+) -> dict[str, Passage | None]:
+    """Load a document, and return the `_present_passages` of some of its threads."""
+    if not threads:
+        return {}
+    cut = (await Replica.load(environment, row)).cut()
     is_same_generation = cut.head.generation == head.generation
-    passages = await trees.environment.run_in_thread(
-        _present_passages, cut.text, cut.state, older, anchors if is_same_generation else {}
+    return await environment.run_in_thread(
+        _present_passages, cut.text, cut.state, threads, anchors if is_same_generation else {}
     )
+
+
+def _with_passages(
+    threads: Sequence[Thread], passages: Mapping[str, Passage | None], reader: Author | None
+) -> list[Thread]:
+    """Replace the passages of threads. Leave out a thread without one, unless it involves the reader."""
     seen = []
     for thread in threads:
         if thread.id not in passages:

@@ -17,7 +17,7 @@ from penncloud.platform.i18n import Number, Size, tr
 from penncloud.platform.stored import Stored, keep_unknown
 from penncloud.services.base.records import ReadOnlyRow, json_of
 from penncloud.services.files.documents.replica import NoSuchDocument
-from penncloud.services.files.documents.rows import COMMENT_CHANGES, DOCUMENT_ROWS, HEAD
+from penncloud.services.files.documents.rows import COMMENT_CHANGES, DOCUMENT_ROWS, HEAD, Head
 from penncloud.services.files.tree.entries import FilesError, Moment
 from penncloud.store.table import SubOperation
 
@@ -132,7 +132,7 @@ class StoredThread:
 
     id: str
     thread: Thread | None
-    generation: str
+    head: Head
     index: Index
     _changes: int
     _conditions: list[SubOperation]
@@ -148,7 +148,7 @@ class StoredThread:
         return StoredThread(
             id=thread_id,
             thread=thread.value,
-            generation=head.value.generation,
+            head=head.value,
             index=index.value_or(Index()),
             changes=changes.value_or(0),
             conditions=[head.if_unchanged(), index.if_unchanged()],

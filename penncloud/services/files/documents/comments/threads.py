@@ -132,7 +132,7 @@ class Commenter:
                 raise _deleted()
             moment = await self._document.present_moment(self._trees)
             thread = Thread(place.passage.quote, place.passage, (comment,), moment=moment)
-            anchor = place.anchor if place.generation == stored.generation else None
+            anchor = place.anchor if place.generation == stored.head.generation else None
         elif old := thread.find(comment.id):
             if not self._author.is_same(old.author):
                 raise BadComment(tr("you can edit only your own comments"))
@@ -176,16 +176,26 @@ class Commenter:
     async def move(self, thread_id: str, place: Place) -> None:
         """Store the new anchor at which an editor has found a passage, unless its text is outdated."""
         stored = await StoredThread.read(self._document.row, thread_id)
-        is_new = place.generation == stored.generation and place.anchor not in (None, stored.anchor)
+        is_new = place.generation == stored.head.generation and place.anchor not in (
+            None,
+            stored.anchor,
+        )
         if stored.thread and is_new:
             thread = replace(stored.thread, passage=place.passage)
             stored.check_room(thread)
             await self._document.writable_row().mutate(stored.replace(thread, place.anchor))
 
     async def _thread(self, stored: StoredThread) -> Thread | None:
+        """Return the stored thread. Raises NoSuchEntry if it is hidden, because a reply would reveal it."""
         if stored.thread is None:
             return None
-        return (await with_successors(self._trees.storage.common, [stored.thread]))[0]
+        threads = await with_successors(self._trees.storage.common, [stored.thread])
+        anchors = {stored.id: stored.anchor}
+        if not await as_seen(
+            self._trees, self._document, stored.head, threads, anchors, reader=self._author
+        ):
+            raise _deleted()
+        return threads[0]
 
 
 def _deleted() -> NoSuchEntry:
