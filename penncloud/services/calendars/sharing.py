@@ -55,9 +55,8 @@ LinkRight = Literal["busy", "read"]
 LINK_PATH: Final = "/public/calendars/"
 LINK_MAKER: Final = "link-maker"  # a key of `Collection.properties`: `Maker` as JSON
 LINK_PAUSED: Final = "link-paused"  # another: the secret of the link, while that is paused
-LINK_OPENED: Final = (
-    "link-opened"  # another: the Unix time and the user of its last widening or resuming
-)
+# Another: the Unix time and the user of the link's last widening or resuming.
+LINK_OPENED: Final = "link-opened"
 _TEXTS: Final = {
     "busy": tr("You can see its free/busy information."),
     "read": tr("You can see its events."),

@@ -257,9 +257,8 @@ class ChatFeature(Feature):
         return [each async for each in found]
 
     def inheritance(self) -> Inheritance:
-        return (
-            Inheritance()
-        )  # A user's messages stay, and the preview tells about a group's channel.
+        # A user's messages stay, and the preview tells about a group's channel.
+        return Inheritance()
 
     async def check_transfer(self, owner: str, heir: str) -> int:
         return 0  # Files in a channel count for their uploaders.

@@ -97,9 +97,8 @@ class GroupChannels:
         await self._detach(channel.id, managers)
         access = await open_channel(self._table, SYSTEM, channel.id)
         for user in members:
-            with suppress(
-                BadChannel, NoSuchAccount
-            ):  # The user is in too many channels, or deleted.
+            # The user can be in too many channels, or deleted.
+            with suppress(BadChannel, NoSuchAccount):
                 await self._channels.add(access, [user])
         for user in await group_members(self._table, group):
             if user not in members:

@@ -181,7 +181,7 @@ class Webhooks:
         )
         if account is None or access is None or not access.is_member:
             raise NoSuchWebhook
-        if account.disabled or account.has_lapsed(self._environment.now()):
+        if account.is_suspended(self._environment.now()):
             raise NotAllowed(tr("The account that created this webhook is disabled."))
         return Sender(_public(stored), access)
 

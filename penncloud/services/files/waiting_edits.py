@@ -90,5 +90,5 @@ class EditorLogs(WaitingEdits):
 
 
 def _may_have_leftovers(file: Entry, head: SheetHead) -> bool:
-    """Return whether the editor of release 0.8 may have written a workbook, with copies of deleted values."""
+    """Return whether an earlier release may have saved a workbook with copies of deleted values."""
     return head.kind == "xlsx" and file.is_typed and file.etag != head.cleaned_etag

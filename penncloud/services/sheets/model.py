@@ -384,9 +384,8 @@ class TableEnd(Struct):
 
     name: str  # "" for plain cells that end with totals
     range: Range
-    formulas: list[
-        str
-    ]  # for the row below its data, by column; "" where a column is not calculated
+    # For the row below its data, by column; "" where a column is not calculated.
+    formulas: list[str]
     has_totals: bool = False
 
 

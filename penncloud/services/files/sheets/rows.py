@@ -53,7 +53,7 @@ class SheetHead(Stored, frozen=True, omit_defaults=True):
     # The saved entries after this position have `recent_bytes`. Those before it are deleted next.
     recent_from: int = 0
     recent_bytes: int = 0
-    # The ETag after the last save that has removed the copies of deleted values. Release 0.8 left them.
+    # The ETag after the last save that has removed the copies of deleted values. Earlier releases left them.
     cleaned_etag: str = ""
 
     @property
