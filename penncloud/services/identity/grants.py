@@ -67,7 +67,7 @@ from penncloud.services.identity.groups import Groups, find_group, group_members
 from penncloud.services.identity.legacy import grant_limits
 from penncloud.services.identity.legacy.untagged import is_untagged_maker
 from penncloud.services.identity.rows import Group, find_guest
-from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation, Table
+from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation, Table, Unavailable
 
 MAX_GRANTS: Final = 1000
 GRANT_ROWS: Final = RowKind(
@@ -758,6 +758,8 @@ class Grants:
             await row.mutate([*conditions, column.put(grant)])
         else:
             await row.put(column, grant)
+        if given is INLINE_GRANTS and not grant.since:
+            await _store_start(row, column)
 
     async def add_to_index(self, feature: str, grant: Grant) -> None:
         if not grant.audience:
@@ -817,3 +819,14 @@ async def _completed(row: Row, loaded: Loaded, span: Span[_K, _V]) -> list[Recor
     page = loaded.page(span)
     rest = span.after(page[-1] if page else None)
     return [*page, *[each async for each in row.scan(rest)]] if page.more else list(page)
+
+
+async def _store_start(row: Row, column: Column[Grant]) -> None:
+    """Write a new grant's `since` into its value, because a restore gives the cell another version.
+
+    Without it, the grantee sees less of the past after a restore, and never more.
+    """
+    with suppress(Conflict, Unavailable):
+        stored = await row.read(column)
+        if stored.value is not None:
+            await row.mutate([stored.if_unchanged(), column.put(stored.value)])

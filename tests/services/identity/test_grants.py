@@ -237,10 +237,11 @@ class GroupShareTests(OwnersCase):
     def test_group_is_not_taken_for_a_user(self):
         self.fails(self.shares.share(self.folder, "lab", can_edit=False), CannotShare)
 
-    def test_cells_are_those_of_version_0_3(self):
+    def test_cells_add_only_the_start_to_those_of_version_0_3(self):
         self.share("bob", can_edit=True)
         cell = self.run_now(self.table.get(b"files/ann", f"grant/{self.folder.id}/bob".encode()))
-        self.assertEqual(cell.value, b'{"created":1000000.0,"can_edit":true}')
+        start = b'"since":%d' % (cell.version - 1)
+        self.assertEqual(cell.value, b'{"created":1000000.0,"can_edit":true,%s}' % start)
 
     def test_shares_and_links_lead_to_the_copies_of_an_heir(self):
         for column, (_, value) in list(self.table.rows()[b"files/ann"].items()):
@@ -255,7 +256,8 @@ class GroupShareTests(OwnersCase):
         self.run_now(bob.create_file(self.seen_id, "b", b"b"))
         self.assertEqual(self.names("bob"), ["from ann"])
         self.assertEqual(self.names("dora", self.folder.id), ["b", "run.csv"])
-        self.assertEqual(self.run_now(self.cloud.files.open_link(link.token)).owner, "dora")
+        (copy,) = self.run_now(self.cloud.files.trees.shares("dora").links())
+        self.assertEqual((copy.token, copy.is_paused), (link.token, True))
         self.assertEqual(self.cells_about("ann"), [])
 
     def test_end_of_all_shares_leaves_nothing_in_other_rows(self):
