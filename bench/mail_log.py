@@ -34,6 +34,7 @@ from penncloud.cli._main import parser as commands
 from penncloud.deploy.data_directory.cluster_file import ClusterFile
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
+from penncloud.services.base.jobs.retention import Timeline
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.trace.recorder import MessageTrace, Traced
 from penncloud.services.mail.trace.storage import KEPT_S
@@ -91,7 +92,7 @@ async def _rounds(document: ClusterFile, count: int, table: Table, environment: 
     wait = partial(deferLater, environment.reactor)
 
     def expire() -> Awaitable[object]:
-        return trace.accepted.expire(environment.now() + KEPT_S + 1)
+        return trace.accepted.expire(Timeline(environment.now() + KEPT_S + 1))
 
     costs: dict[int, list[tuple[float, float, float]]] = {pace: [] for pace, _, _ in PACES}
     for _ in range(count):

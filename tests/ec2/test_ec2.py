@@ -325,7 +325,7 @@ class DeployTests(Ec2TestCase):
         self.assertEqual(self.run_main("launch")[0], 0)
         code, output = self.run_main("deploy", "--wheel", str(self.wheel), stdin="correct horse\n")
         self.assertEqual(code, 0, output)
-        self.assertIn("PennCloud is ready at http://", output)
+        self.assertIn("PennCloud is ready at https://", output)
         self.assertEqual(self.run_main("deploy", "--wheel", str(self.wheel), stdin="short\n")[0], 2)
         self.assertEqual(self.run_main("deploy", "--wheel", str(self.file), stdin="x" * 9)[0], 2)
         self.assertEqual(self.run_main("upgrade", "--wheel", str(self.wheel))[0], 0)

@@ -37,7 +37,8 @@ ROWS = [
     ),
     NoEdit(
         "starts an action, or sets one named state",
-        "/account/checklists/hide /account/moves/<move_id> /account/push/test /notifications/read",
+        "/account/checklists/hide /account/moves/<move_id> /account/paused /account/push/test "
+        "/notifications/read",
     ),
     NoEdit(
         "belongs to the protocol of Nextcloud's apps, not to a page",
