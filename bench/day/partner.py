@@ -20,7 +20,8 @@ DNS_RECORDS: Final = tuple(
     for name, record in (
         (b"example.org", dns.Record_MX(10, b"mail.example.org")),
         (b"example.org", dns.Record_TXT(b"v=spf1 mx -all")),
-        (b"_dmarc.example.org", dns.Record_TXT(b"v=DMARC1; p=reject")),
+        # SPF cannot verify a sender on loopback, so a strict policy would make its mail junk.
+        (b"_dmarc.example.org", dns.Record_TXT(b"v=DMARC1; p=none")),
         (b"mail.example.org", dns.Record_A(HOST)),
     )
 )
