@@ -220,7 +220,8 @@ async def link_consequences(
                     title=link.path,
                     heir=action.heir,
                 )
-                yield Consequence("change", "link", link.address, text)
+                effect: Effect = "loss" if link.state == "active" else "change"
+                yield Consequence(effect, "link", link.address, text)
             elif link.state == "active" or action.verb == "delete":
                 yield _ended_link(link)
     for group in await affected_groups(services, action):
