@@ -124,7 +124,12 @@ class Webhooks:
             await self._lists.note_author(access.user, channel.id)
         webhook_id, secret = (self._environment.entropy(size).hex() for size in (4, 16))
         stored = StoredWebhook(
-            webhook_id, name, access.user, self._environment.now(), hash_token(secret), token_id
+            id=webhook_id,
+            name=name,
+            creator=access.user,
+            created=self._environment.now(),
+            secret_hash=hash_token(secret),
+            token_id=token_id,
         )
         row = editor.writable_row()
         await row.put(WEBHOOKS[webhook_id], stored)

@@ -13,7 +13,7 @@ from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.errors import ConfigurationError
 from tests.cli.backups.offline import OfflineCase
-from tests.cli.backups.test_restored_cloud import backup_of
+from tests.cli.backups.release_backups import backup_of
 
 
 class ClosingCase(OfflineCase):

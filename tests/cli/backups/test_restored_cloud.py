@@ -3,7 +3,6 @@
 import contextlib
 import io
 import json
-import shutil
 import smtplib
 import socket
 from pathlib import Path
@@ -17,7 +16,7 @@ from penncloud.cli.backups._writers import SERVING_WAIT_S, Pause, wait_until_ser
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Unavailable
-from tests.compatibility.make_release_data import RELEASES
+from tests.cli.backups.release_backups import backup_of
 from tests.harness.memory_directory import MemoryDirectory
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, port_options
@@ -25,12 +24,6 @@ from tests.services.backups.case import BackupTestCase
 from tests.tiers import second_tier
 
 PHASE = "servers"
-
-
-def backup_of(case, release):
-    directory = Path(case.mktemp()).absolute()
-    shutil.unpack_archive(RELEASES / f"{release}.tar.xz", directory)
-    return directory / "backup"
 
 
 def received_for(address):

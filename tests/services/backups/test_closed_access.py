@@ -9,7 +9,6 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backups.plan.feature import BackupPlanFeature
 from penncloud.services.backups.storage.access import SavedAccess
 from penncloud.services.backups.storage.closed_access import ASSUMPTIONS
-from penncloud.services.backups.storage.reopening import Reopening, find_closed
 from penncloud.services.base.restoration import was_moved
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.files.shares.links import NoSuchLink
@@ -24,16 +23,9 @@ from tests.rights.attempts import Attempt, _roles, try_attempts, world
 from tests.rights.rows import FEATURES
 from tests.rights.servers import Servers, Snapshot
 from tests.rights.world import PASSWORD
+from tests.services.backups.reopening import reopen
 from tests.services.backups.restoring import back_up, restore
 from tests.services.backups.rule_case import RuleCase
-
-
-def reopen(cloud, wait, repository, *reopened):
-    manifest = repository.latest()
-    cells = repository.all_cells(manifest.name, manifest.tablets)
-    saved = SavedAccess(repository, manifest, cloud.features, cells)
-    reopening = Reopening(cloud.table, saved, wait(find_closed(cloud.table)))
-    return wait(reopening.reopen(reopened, cloud.audit, "root"))
 
 
 class WholeCloudTests(SynchronousTestCase):

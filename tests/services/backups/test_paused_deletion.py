@@ -3,8 +3,8 @@
 from penncloud.services.identity.accounts import find_account, revocation_id
 from penncloud.services.leaving.deletions import KEPT_S
 from tests.harness.jobs import run_due_jobs
+from tests.services.backups.reopening import reopen
 from tests.services.backups.rule_case import RuleCase
-from tests.services.backups.test_closed_access import reopen
 
 
 class PausedDeletionTests(RuleCase):

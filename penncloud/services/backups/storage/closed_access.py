@@ -1,4 +1,4 @@
-"""What a restore assumes to be revoked when no cloud can tell what was. No I/O.
+"""The access that a restore closes if the old cloud is gone, and its revocations are unknown. No I/O.
 
 The assumed cells stand for the running cloud in the features' access rules. So the same rules close the
 access, and `--reopen` has the same names. Memberships and the local targets of aliases stay, because mail to

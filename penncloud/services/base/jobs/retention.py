@@ -113,7 +113,7 @@ class Retention:
         return Timeline.of(self._now(), (*self._gaps, *self._unstored))
 
     async def note_time(self) -> None:
-        """Let other servers, and the next start, compare their clocks with this one. Raises Unavailable."""
+        """Store the present time, so that other servers and later starts can find gaps. Raises Unavailable."""
         self._notice_jump()
         await self._compare(may_create=True)
 
