@@ -113,7 +113,7 @@ class Retention:
         return Timeline.of(self._now(), (*self._gaps, *self._unstored))
 
     async def note_time(self) -> None:
-        """Store the present time, so that other servers and later starts can find gaps. Raises Unavailable."""
+        """Store the time, so that other servers and later starts can find gaps. Raises Unavailable."""
         self._notice_jump()
         await self._compare(may_create=True)
 
