@@ -39,6 +39,8 @@ from penncloud.services.identity.rows import Group
 class GivenCalendars(GivenSource):
     """The `GivenSource` of calendars. Those in the trash give no access, and are left out."""
 
+    parts = ("calendars",)
+
     _common: Common
     _calendars: Calendars
     _sharing: CalendarSharing

@@ -20,6 +20,8 @@ from penncloud.services.identity.given_access import Given, GivenSource, given_i
 class GivenForms(GivenSource):
     """The `GivenSource` of forms. The link and the results of a form are paused together."""
 
+    parts = ("forms",)
+
     _common: Common
     _forms: Forms
 

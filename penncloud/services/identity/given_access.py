@@ -9,13 +9,14 @@ from __future__ import annotations
 import hashlib
 import math
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from typing import Final, Protocol
+from typing import ClassVar, Final, Protocol
 
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.jobs.queue import Jobs
+from penncloud.services.base.parts import Parts
 from penncloud.services.base.revocable import Revocable, revocable_key
 from penncloud.services.base.rights import Right
 from penncloud.services.identity.credentials import PAUSES_ALL
@@ -57,6 +58,8 @@ class Given:
 class GivenSource(Protocol):
     """The interface by which a feature lists its shares and public links."""
 
+    parts: ClassVar[tuple[str, ...]] = ()  # While one of them is turned off, pages list nothing.
+
     async def given(self, owner: str) -> list[Given]:
         """Return those of a user or group, except what has expired or belongs to a channel or event."""
 
@@ -72,6 +75,7 @@ class GivenAccess:
     _table: Table
     _groups: Groups
     _jobs: Jobs
+    _parts: Parts
     _sources: Sequence[GivenSource]
 
     async def revocable(self, user: str) -> list[Revocable]:
@@ -120,10 +124,9 @@ class GivenAccess:
     async def _managed_by(self, user: str) -> list[tuple[str, Given]]:
         """Return the shares and links that a user may change, each with its owner."""
         groups = await self._groups.find_all(await self._groups.of(user))
-        places = [(source, user) for source in self._sources]
-        places += [
-            (x, group.name) for x in self._sources for group in groups if x.may_share(group, user)
-        ]
+        sources = [each for each in self._sources if self._parts.is_on(*each.parts)]
+        places = [(source, user) for source in sources]
+        places += [(x, group.name) for x in sources for group in groups if x.may_share(group, user)]
         lists = await gather_limited(_AT_ONCE, (source.given(owner) for source, owner in places))
         found = [(owner, x) for (_, owner), each in zip(places, lists, strict=True) for x in each]
         return sorted(found, key=lambda each: -each[1].opened_s)

@@ -168,7 +168,8 @@ class IdentityServices:
 
     @cached_property
     def given_access(self) -> GivenAccess:
-        return GivenAccess(self.table, self.groups, self.jobs, list(self.all_offered(GivenSource)))
+        sources = list(self.all_offered(GivenSource))
+        return GivenAccess(self.table, self.groups, self.jobs, self.parts, sources)
 
     @cached_property
     def revocations(self) -> Revocations:
