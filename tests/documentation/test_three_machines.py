@@ -122,8 +122,10 @@ class ThreeMachinesTests(SynchronousTestCase):
         output = self.type(
             first,
             f"{setup} --set cluster.acme_url={self.pebble.url} --set smtp.probe_domains=other.test"
+            " --backup /var/backups/penncloud --backup-key-file /root/recovery-key.txt"
             f" --set smtp.private_mx_networks={OUTSIDE}/32 {' '.join(FEW_HEARTBEATS)}",
         )
+        self.assertIn("Backups: ", output)
         self.assertRegex(output, rf"add +MX:{DOMAIN}")
         self.assertEqual(output.count("v=DMARC1"), 1)
         self.assertIn("Everything is set up", output)

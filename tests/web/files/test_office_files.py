@@ -152,10 +152,10 @@ class AccessTests(OfficeCase):
     @second_tier
     async def test_versions_shares_and_links_that_hide_downloads(self):
         old, new = (open_document("text", f"<text:p>{x}</text:p>") for x in ("Sketch", "Final"))
+        await self.share("share", user="bob", role="view", hide_download="yes")
         await self.client.put("a.odt", old, self.photos)
         version = (await self.client.entries(self.photos))["a.odt"]["version"]
         await self.client.put("a.odt", new, self.photos, replace=version)
-        await self.share("share", user="bob", role="view", hide_download="yes")
         link, url = await self.create_link(hide_download="yes"), "/files/photos/a.odt"
         page = (await self.bob.get(f"{url}?preview=1")).text
         query = "?preview=1&" + address(r'(version=\d+)"', page)
