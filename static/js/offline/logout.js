@@ -17,6 +17,12 @@ function summaryOf({ label, fields, plainText }) {
   return `• ${[label, shown].filter(Boolean).join(": ")}`;
 }
 
+/** Sending a message offline leaves an empty draft. @param {string} name */
+function hasContent(name) {
+  const draft = chatDrafts.read(name);
+  return Boolean(draft?.text?.trim() || draft?.attachments?.length);
+}
+
 /** @param {string} name */
 function summaryOfDraft(name) {
   return summaryOf({ label: tr("Chat"), fields: {}, plainText: chatDrafts.read(name)?.text });
@@ -26,7 +32,7 @@ function summaryOfDraft(name) {
 export function prepareLogout(event) {
   const actions = allActions();
   const files = [...unsavedWordFiles.names().map((key) => unsavedWordFiles.read(key)?.name), ...filesWithUnsentEdits()];
-  const unsent = [...actions.map(summaryOf), ...chatDrafts.names().map(summaryOfDraft), ...files.map((name) => `• ${name}`)];
+  const unsent = [...actions.map(summaryOf), ...chatDrafts.names().filter(hasContent).map(summaryOfDraft), ...files.map((name) => `• ${name}`)];
   const question = trn("{count} item has not been sent yet. Log out and delete it?", "{count} items have not been sent yet. Log out and delete them?", unsent.length);
   const lines = [question, "", ...unsent.slice(0, MAX_LISTED), ...(unsent.length > MAX_LISTED ? ["…"] : [])];
   if (unsent.length && !confirm(lines.join("\n"))) {
