@@ -122,7 +122,7 @@ class ThreeMachinesTests(SynchronousTestCase):
         output = self.type(
             first,
             f"{setup} --set cluster.acme_url={self.pebble.url} --set smtp.probe_domains=other.test"
-            " --backup /var/backups/penncloud --backup-key-file /root/recovery-key.txt"
+            " --no-backup"
             f" --set smtp.private_mx_networks={OUTSIDE}/32 {' '.join(FEW_HEARTBEATS)}",
         )
         self.assertIn("Backups: ", output)

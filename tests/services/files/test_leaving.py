@@ -327,7 +327,7 @@ class InterruptionTests(LeavingCase):
             (
                 row,
                 re.sub(rb"^(version/\w+)/\w+", rb"\1", column.replace(new_id, b"new")),
-                value.replace(new_id, b"new"),
+                re.sub(rb',"since":\d+', b"", value.replace(new_id, b"new")),
             )
             for row, found in self.table.rows().items()
             for column, (_, value) in found.items()
