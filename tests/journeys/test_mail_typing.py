@@ -68,6 +68,22 @@ class TypingJourney(MailCase):
         expect(page.locator(".message-list .subject")).to_have_count(1)
 
     @second_tier
+    def test_a_name_that_is_begun_while_the_form_loads_stays_one_recipient(self):
+        user = self.new_user("halvard")
+        page, held, checked = user.page, [], []
+        page.on("request", lambda sent: sent.url.endswith("/chips") and checked.append(sent))
+        page.route("**/mail/compose?inline=1", lambda route: held.append(route))
+        page.goto(self.origin(user) + "/mail")
+        page.keyboard.type("chalv")
+        expect(page.locator(".docked .early").get_by_label("To")).to_have_value("halv")
+        wait_for(page, lambda: held, "the request for the form")
+        with page.expect_request("**/*q=halv"):
+            held[0].continue_()
+        self.assertEqual(checked, [])
+        page.keyboard.type("ard,")
+        expect(page.frame_locator(".docked iframe").locator(".chip")).to_contain_text(["halvard"])
+
+    @second_tier
     def test_reply_in_hebrew_from_another_time_zone(self):
         tamar = self.new_user("tamar")
         page = tamar.page

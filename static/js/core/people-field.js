@@ -96,7 +96,12 @@ class PeopleField extends HTMLElement {
       }
     });
     this.addEventListener("click", ({ target }) => this.#clicked(target));
-    this.check();
+    // Only the server's text is complete. The user may be in the middle of a name that was begun while the page loaded.
+    if (input.value === input.defaultValue) {
+      this.check(() => input.defaultValue);
+    } else {
+      this.#suggestOrCheck();
+    }
   }
 
   /** The entries as a text. */
