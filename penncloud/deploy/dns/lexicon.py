@@ -27,6 +27,8 @@ TIMEOUT_PER_CHANGE_S: Final = 10.0
 # Without a password, because reports show it.
 _URL: Final = re.compile(r"https?://[^\s/@]+(/\S*)?")
 _AWS_LINE: Final = re.compile(r"(aws_[a-z_]+)[ \t]*=[ \t\"']*([^\s\"']+)", re.I)
+# dns-lexicon would send a token of this length to an API that no longer exists.
+_CLOSED_HETZNER_TOKEN_CHARS: Final = 32
 
 
 class LexiconZones:
@@ -51,6 +53,11 @@ class LexiconZones:
         return (await self._call(zone=zone, changes=list(changes))).refused
 
     async def _call(self, **fields: Any) -> Answer:
+        provider = self._provider
+        if provider.name == "hetzner" and len(provider.key.strip()) == _CLOSED_HETZNER_TOKEN_CHARS:
+            raise ProviderFailed(
+                "the token is for dns.hetzner.com, which is shut down: create one in Hetzner Console"
+            )
         request = Request(self._provider.name, self._options, **fields)
         child = Child(self._reactor, request=msgspec.json.encode(request))
         command = python_command("penncloud.deploy.dns.lexicon_child")

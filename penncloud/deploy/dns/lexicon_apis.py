@@ -180,32 +180,9 @@ def _unquote(value: str) -> str:
     return re.sub(r"\\(\D)", r"\1", "".join(re.findall(_STRING, value)))
 
 
-class _RecordZone(Zone):
-    """A zone whose records are created and deleted one by one."""
+class _Cloudflare(Zone):
+    """A zone at Cloudflare, whose records are created and deleted one by one."""
 
-    def _write(self, sets: Sequence[_SetChange]) -> None:
-        for change in sets:
-            is_alias = change.type == "CNAME"  # A name can have only one.
-            for item in change.removed if is_alias else ():
-                self._delete(item)
-            for record in change.added:
-                self._create(record, change)
-            for item in () if is_alias else change.removed:
-                self._delete(item)
-            for item in change.renewed:
-                self._set_ttl(item, change.ttl_s)
-
-    @abstractmethod
-    def _create(self, record: DnsRecord, change: _SetChange) -> None: ...
-
-    @abstractmethod
-    def _delete(self, item: _Item) -> None: ...
-
-    @abstractmethod
-    def _set_ttl(self, item: _Item, ttl_s: int) -> None: ...
-
-
-class _Cloudflare(_RecordZone):
     module = "cloudflare"
 
     @property
@@ -227,6 +204,18 @@ class _Cloudflare(_RecordZone):
         found = super().listing(names)
         proxied = [each.record for each in self._items if each.source.get("proxied")]
         return found | {proxy_of(each): 0 for each in proxied if each in found}
+
+    def _write(self, sets: Sequence[_SetChange]) -> None:
+        for change in sets:
+            is_alias = change.type == "CNAME"  # A name can have only one.
+            for item in change.removed if is_alias else ():
+                self._delete(item)
+            for record in change.added:
+                self._create(record, change)
+            for item in () if is_alias else change.removed:
+                self._delete(item)
+            for item in change.renewed:
+                self._set_ttl(item, change.ttl_s)
 
     def _create(self, record: DnsRecord, change: _SetChange) -> None:
         body: _Json = {"type": record.type, "name": record.name, "ttl": change.ttl_s}
@@ -300,33 +289,6 @@ class _Hetzner(Zone):
             action, pause_s = self._api.hetzner_action(action["id"]), _ACTION_POLL_S
         if action["status"] != "success":
             raise ChangeRefused(action["error"]["message"])
-
-
-class _OldHetzner(_RecordZone):
-    """The API at dns.hetzner.com. A record without a TTL has that of the zone."""
-
-    module = "hetzner"
-    has_relative_targets = True
-    TOKEN_CHARS: Final = 32
-
-    def _list(self) -> Iterator[_Item]:
-        zone = self._api.old_hetzner_zone(self.name)
-        for each in self._api.get("/records", {"zone_id": zone["id"]})["records"]:
-            name, ttl_s = self._absolute(each["name"]), each.get("ttl") or zone["ttl"]
-            yield self._item(name, each["type"], each["value"], ttl_s, each)
-
-    def _create(self, record: DnsRecord, change: _SetChange) -> None:
-        self._api.post("/records", self._body(record, change.ttl_s))
-
-    def _delete(self, item: _Item) -> None:
-        self._api.delete(f"/records/{item.source['id']}")
-
-    def _set_ttl(self, item: _Item, ttl_s: int) -> None:
-        self._api.put(f"/records/{item.source['id']}", self._body(item.record, ttl_s))
-
-    def _body(self, record: DnsRecord, ttl_s: int) -> _Json:
-        place = {"zone_id": self._api.zone_id, "name": self._relative(record.name)}
-        return {**place, "type": record.type, "value": record.zone_value, "ttl": ttl_s}
 
 
 class _Google(Zone):
@@ -452,6 +414,4 @@ _ZONES: Final[dict[str, type[Zone]]] = {
 
 
 def open_zone(provider: str, options: dict[str, str], name: str) -> Zone:
-    if provider == "hetzner" and len(options["auth_token"]) == _OldHetzner.TOKEN_CHARS:
-        return _OldHetzner(options, name)
     return _ZONES[provider](options, name)

@@ -20,6 +20,11 @@ _MAX_RUN_S: Final = 600
 _MAX_ERROR_CHARS: Final = 250
 # These are about one zone or one record, and not about the account or the provider.
 _REFUSALS: Final = (400, 403, 404, 409, 422)
+# At these providers, a zone is found in the list of all zones, which needs a permission of its own.
+_LISTING_PERMISSIONS: Final = {
+    "google": "dns.managedZones.list",
+    "route53": "route53:ListHostedZonesByName",
+}
 
 
 class Request(msgspec.Struct, frozen=True):
@@ -63,6 +68,9 @@ def _find_zone(request: Request) -> Answer:
             return Answer(zone=open_zone(request.provider, request.options, name).name)
         except Exception as error:
             status, _ = _status(error)
+            if status == 403 and (permission := _LISTING_PERMISSIONS.get(request.provider)):
+                reason = _text(request, error)
+                return Answer(error=f"listing zones, which needs {permission}, failed: {reason}")
             # The library also raises this if the zone is not in the account's list.
             is_unlisted = not status and type(error).__name__ == "AuthenticationError"
             if not (is_unlisted or status in _REFUSALS):

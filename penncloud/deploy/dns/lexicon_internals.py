@@ -35,9 +35,6 @@ class Api:
     def hetzner_action(self, action_id: int) -> Any:
         return self._provider._get_action(action_id)
 
-    def old_hetzner_zone(self, name: str) -> Any:
-        return self._provider._get_zone_by_domain(name)
-
     def google_sets(self) -> Any:
         return self._provider._get_rrsets([])
 

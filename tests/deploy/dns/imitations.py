@@ -1,7 +1,7 @@
 """Imitations of the providers that cannot run here. They refuse what the real ones are described to refuse.
 
 Sources: Hetzner's OpenAPI description, Cloudflare's manual and Python client, Google's discovery document,
-and for Gandi and Hetzner's old API the clients in dns-lexicon and octoDNS. Each is a `Zones`, with our real
+and for Gandi the clients in dns-lexicon and octoDNS. Each is a `Zones`, with our real
 code in between. dns-lexicon has fixed addresses, so its transport is replaced.
 """
 
@@ -175,24 +175,6 @@ class Hetzner(_Imitation):
             if verb == "set_records":
                 old.clear()
             self.add(*key, *values, ttl=ttl)
-
-
-class OldHetzner(_Imitation):
-    name, prefix, token = "hetzner", "/api/v1/", "t" * 32
-
-    def _get(self, path, query):
-        records = [
-            {"name": relative(name), "type": kind} | {k: v for k, v in each.items() if v}
-            for name, kind, each in self._records()
-        ]
-        return {"zones": [{"id": "z", "name": DOMAIN, "ttl": ZONE_TTL_S}], "records": records}
-
-    def _write(self, method, path, body):
-        require(method == "DELETE" or {"zone_id", "name", "type", "value"} <= set(body), "fields")
-        if method == "POST":
-            self.add(absolute(body["name"]), body["type"], body["value"], ttl=body.get("ttl"))
-        else:
-            self._change_record(method, path[1], body)
 
 
 class Cloudflare(_Imitation):

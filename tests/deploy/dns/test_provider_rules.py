@@ -95,10 +95,6 @@ class HetznerTests(_OptionalTtl, CloudCase):
             self.assertRaises(ProviderFailed, self.change, [MX])
 
 
-class OldHetznerTests(_OptionalTtl, CloudCase):
-    new_zones = imitations.OldHetzner
-
-
 class GandiTests(_RelativeNames, CloudCase):
     new_zones = imitations.Gandi
 

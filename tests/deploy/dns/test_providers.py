@@ -258,6 +258,17 @@ class UnrelatedTextTests(_MadeUpCase):
         body = self.add_spf("google", lambda _: answers, **google_options())
         self.assertEqual(body["additions"][0]["rrdatas"], [UNRELATED.zone_value, SPF.zone_value])
 
+    def test_google_key_that_may_not_list_zones_names_the_permission(self):
+        request = Request("google", google_options(), find=ZONE)
+        error = self.call(request, lambda _: {"error": {"message": "Forbidden"}}, 403).error
+        self.assertIn("dns.managedZones.list", error)
+        self.assertIn("Forbidden", error)
+
+    def test_token_for_the_closed_api_of_hetzner_is_refused(self):
+        zones = LexiconZones(None, Provider("hetzner", "t" * 32))
+        failure = self.failureResultOf(zones.find_zone(ZONE), ProviderFailed)
+        self.assertRegex(failure.getErrorMessage(), "shut down.*Hetzner Console")
+
 
 class CloudflareTests(_MadeUpCase):
     def ask(self, listed=(), status=200, **fields):
