@@ -11,6 +11,7 @@ from twisted.internet.threads import deferToThread
 from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cloud import Cloud
+from penncloud.services.cluster import certificate_orders
 from penncloud.services.cluster.certificate_orders import OrderFailed
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificate_schedule import make_due
@@ -151,6 +152,25 @@ class PublicCertificateTests(PebbleTestCase):
         self.assertEqual((state.error, state.app_hosts_at > 0), ("", True))
         self.assertTrue(await renewal.renew(ignore_pause=True))
         self.assertEqual(await read_renewal_state(self.frontend.table), state)
+
+    async def test_outage_of_the_authority_costs_no_name(self):
+        alias, table = "autoconfig.example.org", self.frontend.table
+        renewal = await self.renewal_for(["example.org"], alias)
+        order, attempts = certificate_orders.order_certificate, []
+
+        async def fail_once(*arguments, **options):
+            attempts.append(options["names"])
+            if len(attempts) == 1:
+                raise OrderFailed("down for maintenance", "serverInternal", retry_after_s=1800)
+            return await order(*arguments, **options)
+
+        self.patch(certificate_orders, "order_certificate", fail_once)
+        with self.assertRaisesRegex(OrderFailed, "maintenance"):
+            await renewal.renew()
+        self.assertFalse(await renewal.renew())
+        self.assertEqual(len(attempts), 1)
+        self.assertTrue(await renewal.renew(ignore_pause=True))
+        self.assertEqual((await read_certificate(table)).names, [*NAMES, alias])
 
     async def test_unreachable_authority(self) -> None:
         self.pebble.stop()

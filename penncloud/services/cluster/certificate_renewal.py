@@ -52,9 +52,9 @@ _MAX_PAUSE_PART: Final = 1 / 48
 _MAX_RETRY_AFTER_S: Final = 86400.0
 # Minimum time between two certificates, in case that servers are configured differently.
 _SUCCESS_PAUSE_S: Final = 3600.0
-# If an order with the names for mail clients fails, it is retried at once without them, for this long.
+# If a name for mail clients may have failed an order, it is retried at once without them, for this long.
 _APP_HOSTS_PAUSE_S: Final = 86400.0
-# Another kind of challenge does not help against these.
+# Another kind of challenge, or an order with fewer names, does not help against these.
 _ERRORS_OF_AUTHORITY: Final = ("rateLimited", "serverInternal", "unavailable")
 
 
@@ -64,6 +64,26 @@ def _pause_s(failures: int, certificate: PublicCertificate | None) -> float:
     if certificate is not None:
         longest_s = min(longest_s, certificate.lifetime_s * _MAX_PAUSE_PART)
     return max(_MIN_PAUSE_S, min(_MIN_PAUSE_S * 2.0 ** min(failures - 1, 10), longest_s))
+
+
+def _may_be_caused_by_name(error: PennCloudError) -> bool:
+    """Return whether an order has failed for a reason that an order with fewer names may not have."""
+    from penncloud.services.cluster.certificate_orders import OrderFailed
+
+    if not isinstance(error, OrderFailed):
+        return False
+    return not error.retry_after_s and error.error_type not in _ERRORS_OF_AUTHORITY
+
+
+def _omits_optional_names(before: RenewalState) -> bool:
+    """Return whether a renewal leaves out the optional names, so that they cannot prevent it.
+
+    Every other attempt does. A single error of the authority is no reason, but a lasting one may be a rate
+    limit on those names.
+    """
+    if before.failures == 1 and before.error_type in _ERRORS_OF_AUTHORITY:
+        return False
+    return before.failures % 2 == 1
 
 
 class CertificateRenewal:
@@ -120,8 +140,7 @@ class CertificateRenewal:
             ignore_pause |= before.error_type not in _ERRORS_OF_AUTHORITY
         optional: list[str] = []
         for_apps: list[str] = []
-        # Every other attempt leaves the optional names out, so that they cannot prevent a renewal.
-        if has_new_provider or not (is_needed and before.failures % 2):
+        if has_new_provider or not (is_needed and _omits_optional_names(before)):
             optional = await self._leading_here(map(policy_host, domains))
             for_apps = await self._leading_here(app_hosts(domains)) if with_app_hosts else []
         # Skip the backoff if the order only adds names. The number of names limits such orders.
@@ -139,7 +158,7 @@ class CertificateRenewal:
             with self._keeping_turn():
                 certificate = await self._order_either_way(present, optional + for_apps, by_dns)
         except PennCloudError as error:
-            if for_apps:
+            if for_apps and _may_be_caused_by_name(error):
                 self.log.warn(
                     "no certificate for {names}: {error}",
                     names=", ".join(for_apps),
@@ -217,7 +236,7 @@ class CertificateRenewal:
         except DnsCallFailed as error:
             reason = str(error)
         except OrderFailed as error:
-            if error.retry_after_s or error.error_type in _ERRORS_OF_AUTHORITY:
+            if not _may_be_caused_by_name(error):
                 raise
             reason = str(error)
         finally:
