@@ -1,12 +1,14 @@
 """The keys of backups in a cloud with PostgreSQL."""
 
+import os
 from pathlib import Path
 
 import msgspec
 import psycopg
 from twisted.internet import reactor
-from twisted.trial.unittest import TestCase
+from twisted.trial.unittest import SynchronousTestCase, TestCase
 
+from penncloud.deploy.agents import backup_host
 from penncloud.deploy.agents.backup_host import BackupHost
 from penncloud.deploy.cloud_access import write_records_key
 from penncloud.deploy.data_directory.layout import Layout
@@ -72,3 +74,31 @@ class SeveralMachinesTests(TestCase):
                     self.assertEqual((permission.key(), permission.credentials("")), (key, ACCESS))
                 stored, _ = await self.plans.read()
                 self.assertEqual((stored.has_key, all(stored.credentials)), (is_in_table,) * 2)
+
+
+class DirectoryTests(SynchronousTestCase):
+    if os.geteuid() != 0:
+        skip = "needs root"
+
+    def setUp(self):
+        self.place = Path(self.mktemp()).absolute()
+        self.place.mkdir()
+        self.patch(backup_host, "WRITABLE_PLACES", (str(self.place),))
+        layout = Layout.at(self.mktemp())
+        layout.create()
+        os.chown(layout.etc, 4321, 4321)
+        self.host = BackupHost(Cluster(), layout)
+
+    def owner_after(self, path):
+        self.host.create_directory(str(path))
+        return path.stat().st_uid if path.exists() else None
+
+    def test_missing_directory_and_new_disk_go_to_the_user_of_the_servers(self):
+        (self.place / "disk/lost+found").mkdir(parents=True)
+        self.assertEqual([self.owner_after(self.place / x) for x in ("a/b", "disk")], [4321, 4321])
+
+    def test_other_directories_keep_their_owner(self):
+        self.assertEqual(self.owner_after(self.place), 0)
+        (self.place / "used/photos").mkdir(parents=True)
+        self.assertEqual(self.owner_after(self.place / "used"), 0)
+        self.assertIsNone(self.owner_after(Path(self.mktemp()).absolute()))

@@ -59,7 +59,8 @@ class ThreeMachinesTests(SynchronousTestCase):
         network = Machines(self, namespaces=True)
         places = [network.new() for _ in range(3 if IS_LONG else 2)]
         self.addresses = [each.host for each in places]
-        zones = {"other.test": "@ MX 10 ns", "0.77.10.in-addr.arpa": f"* PTR {HOST}."}
+        # The search for a DMARC policy goes up to the top-level domain.
+        zones = {"test": "", "other.test": "@ MX 10 ns", "0.77.10.in-addr.arpa": f"* PTR {HOST}."}
         self.bind = Bind(self, host=OUTSIDE, zones=zones)
         # It looks for HTTP challenges at a port on which nobody listens.
         self.pebble = Pebble(self.mktemp(), host=OUTSIDE, dns=self.bind.provider.server)
@@ -122,10 +123,10 @@ class ThreeMachinesTests(SynchronousTestCase):
         output = self.type(
             first,
             f"{setup} --set cluster.acme_url={self.pebble.url} --set smtp.probe_domains=other.test"
-            " --no-backup"
+            " --backup /var/backups/penncloud --backup-key-file /root/recovery-key.txt"
             f" --set smtp.private_mx_networks={OUTSIDE}/32 {' '.join(FEW_HEARTBEATS)}",
         )
-        self.assertIn("Backups: ", output)
+        self.assertIn("Backups: ok", output)
         self.assertRegex(output, rf"add +MX:{DOMAIN}")
         self.assertEqual(output.count("v=DMARC1"), 1)
         self.assertIn("Everything is set up", output)

@@ -17,6 +17,7 @@ import msgspec
 from penncloud.cli._backup_target import (
     add_target_options,
     create_key_file,
+    get_host,
     is_new_key_file,
     open_target,
     plan_target,
@@ -133,6 +134,12 @@ def add_to(commands: Any) -> None:
     run.add_argument("--now", action="store_true", help="back up, even if it is not due")
     run.add_argument("--check", action="store_true", help="verify the entire latest backup")
     run.add_argument("--parent", type=int, help=argparse.SUPPRESS)
+    start_over = add_command(
+        actions,
+        "start-over",
+        "continue in a target that has lost its backups, such as a new disk",
+        _start_over,
+    )
     pause = add_command(actions, "pause", "pause the schedule, and keep the plan", _pause)
     pause.set_defaults(is_paused=True)
     resume = add_command(actions, "resume", "resume the schedule", _pause)
@@ -141,7 +148,7 @@ def add_to(commands: Any) -> None:
         actions, "remove", "delete the plan and its keys, but keep the backups", _remove
     )
     remove.add_argument("--yes", action="store_true", help="do not ask before deleting the keys")
-    for parser in (change, show, key, run, pause, resume, remove):
+    for parser in (change, show, key, run, start_over, pause, resume, remove):
         add_cluster_options(parser)
 
 
@@ -165,7 +172,8 @@ def _set(arguments: argparse.Namespace) -> int:
             changes.setdefault("machine", cloud.cluster.machine)
         plan = checked_plan(msgspec.structs.replace(old, target=target, **changes))
         chosen = key
-        if arguments.new_key or (path is not None and key is None):
+        is_new_key = arguments.new_key or (path is not None and key is None)
+        if is_new_key:
             chosen = RecoveryKey.generate(cloud.environment.entropy)
             if is_same_target:
                 is_local = plan.machine == old.machine == cloud.cluster.machine
@@ -177,11 +185,14 @@ def _set(arguments: argparse.Namespace) -> int:
             target, key.id if key else key_id(stored.fingerprint)
         ):
             plan = msgspec.structs.replace(plan, target=old.target)
+        if plan.machine in ("", cloud.cluster.machine) and not (is_same_target and state.kept):
+            get_host(arguments, cloud.cluster).create_directory(target)
         save = partial(
             cloud.backup_plans.set,
             actor(),
             plan,
             key=chosen,
+            is_new_key=is_new_key,
             credentials=_credentials(),
             confirm=partial(_confirm, arguments, cloud, failures),
             adopts_backups=arguments.adopt,
@@ -326,6 +337,10 @@ def _describe(plan: Plan, status: BackupStatus) -> dict[str, str]:
     }
 
 
+def _start_over(arguments: argparse.Namespace) -> int:
+    return change_cloud(arguments, lambda cloud, name: cloud.backup_plans.start_over(name))
+
+
 def _pause(arguments: argparse.Namespace) -> int:
     return change_cloud(
         arguments, lambda cloud, name: cloud.backup_plans.pause(name, is_paused=arguments.is_paused)
@@ -394,6 +409,11 @@ def _run(arguments: argparse.Namespace) -> int:
                 features=DECLARATIONS,
                 shares_disk=partial(shares_disk, arguments, environment, stored.plan.target),
             ).run(backup=arguments.now, check=arguments.check)
+        current, _ = await source.plans.read()
+        own_folder = key_folder(stored.plan.target, key_id(stored.fingerprint))
+        if current and current.plan.target == own_folder != stored.plan.target:
+            await follow(source, environment, progress)
+            return
         if arguments.check and not state.kept:
             raise PennCloudError("the plan has no backup to verify yet; add --now")
         if arguments.now and state.kept and state.kept[-1].missing:

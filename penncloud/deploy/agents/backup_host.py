@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -23,6 +24,7 @@ from penncloud.deploy.data_directory.topology import ROLES
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster, read_file
 from penncloud.platform.disks.devices import Devices
+from penncloud.platform.disks.disk_problems import mount_advice
 from penncloud.platform.disks.plain_files import as_owner_of, replace_file
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
@@ -30,7 +32,7 @@ from penncloud.platform.tls.authority import is_grown
 from penncloud.services.backups.plan.confirmations import Confirmations
 from penncloud.services.backups.plan.legacy import needs_secrets_in_table
 from penncloud.services.backups.plan.permission import NotConfirmed, Permission, endpoint_of
-from penncloud.services.backups.plan.plan import is_bucket, parse_target
+from penncloud.services.backups.plan.plan import WRITABLE_PLACES, is_bucket, parse_target
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import StoredPlan
 from penncloud.services.common import Common
@@ -75,6 +77,22 @@ class BackupHost:
             raise NotConfirmed(
                 "the directory is among the cloud's own files, so it needs a confirmation"
             )
+
+    def create_directory(self, target: str) -> None:
+        """If this process is root, give the servers' user a target that is missing or empty.
+
+        That user cannot create directories in the usual places for backups. The backup reports all errors.
+        """
+        if is_bucket(target) or os.geteuid() != 0:
+            return
+        path = Path(realpath(target))
+        if mount_advice(path) or not any(Path(x) in path.parents for x in WRITABLE_PLACES):
+            return
+        with suppress(OSError):
+            owner = self._directory.stat()
+            path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if path.lstat().st_uid == 0 and set(os.listdir(path)) <= {"lost+found"}:
+                os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
     def shares_disk(self, target: str, view: ClusterView) -> bool | None:
         """Return whether a target is on a disk with the only copy of some data, or None if unknown.

@@ -29,6 +29,7 @@ _DONE: Final = {
     "pause": tr("Automatic backups are paused."),
     "resume": tr("Automatic backups resumed."),
     "remove": tr("Automatic backups are turned off. Existing backups are still in the target."),
+    "start-over": tr("A full backup is starting in the empty target."),
     "test-key": tr("This is the correct recovery key."),
 }
 _TEXTS: Final = ("target", "machine", "at", "zone")
@@ -151,6 +152,8 @@ class BackupPages(AdminPages):
                     await plans.request(actor, is_check=action == "check")
                 case "pause" | "resume":
                     await plans.pause(actor, is_paused=action == "pause")
+                case "start-over":
+                    await plans.start_over(actor)
                 case "remove":
                     await plans.remove(actor)
                 case "test-key":
@@ -160,7 +163,7 @@ class BackupPages(AdminPages):
                         )
                 case _:
                     raise WebError(404, tr("There is no such action."))
-        except (NoPlan, BadKey) as error:
+        except (NoPlan, BadKey, BadPlan) as error:
             return await self.show(request, sentence(error))
         return see_other(request, f"/admin/backups?done={action}")
 

@@ -81,10 +81,17 @@ async def remove_backup_plan(call: Call) -> None:
     await call.cloud.backup_plans.remove(call.user)
 
 
-@api.route("POST", "/backups/plan/{action}", _NO_PLAN)
-async def control_backups(call: Call, action: Literal["run", "check", "pause", "resume"]) -> None:
-    """Start a backup or a check of the latest backup, or pause or resume the schedule."""
-    if action in ("run", "check"):
+@api.route("POST", "/backups/plan/{action}", _NO_PLAN, Refusal(409, "bad_plan", BadPlan))
+async def control_backups(
+    call: Call, action: Literal["run", "check", "pause", "resume", "start-over"]
+) -> None:
+    """Start a backup or a check of the latest backup, or pause or resume the schedule.
+
+    `start-over` continues in a target that has lost its backups, such as a new disk.
+    """
+    if action == "start-over":
+        await call.cloud.backup_plans.start_over(call.user)
+    elif action in ("run", "check"):
         await call.cloud.backup_plans.request(call.user, is_check=action == "check")
     else:
         await call.cloud.backup_plans.pause(call.user, is_paused=action == "pause")

@@ -18,6 +18,7 @@ from penncloud.platform.errors import ConfigurationError, DirectoryLocked
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.backups.plan.agent_calls import BackupFailed
 from penncloud.services.backups.plan.feature import BackupPlanFeature
+from penncloud.services.backups.plan.key_folders import key_folder
 from penncloud.services.backups.plan.plan import (
     NAME_FORMAT,
     BadPlan,
@@ -309,8 +310,44 @@ class AutomaticBackupTests(BackupTestCase):
             "mounted", self.failureResultOf(self.jobs(), ConfigurationError).getErrorMessage()
         )
         self.assertFalse(self.root.exists())
-        self.assertIsNone(self.run_now(self.plans.set("admin", self.plan)))
-        self.assertEqual([each.name for each in self.after(0).backups], self.names())
+        self.assertTrue(self.run_now(self.plans.status()).is_target_empty)
+        self.run_now(self.plans.start_over("admin"))
+        status = self.after(0)
+        self.assertEqual([each.name for each in status.backups], self.names())
+        self.assertEqual((len(status.backups), status.is_target_empty), (1, False))
+
+    def test_saving_the_plan_or_turning_it_off_and_on_keeps_the_guard_of_the_disk(self):
+        self.start()
+        shutil.rmtree(self.root)
+        self.now += DAY_S
+        self.run_now(self.plans.set("admin", replace(self.plan, at="04:00")))
+        self.assertIn("mounted", self.failureResultOf(self.jobs()).getErrorMessage())
+        self.run_now(self.plans.remove("admin"))
+        self.run_now(self.plans.set("admin", self.plan, key=self.recovery_key))
+        self.assertIn("mounted", self.failureResultOf(self.jobs()).getErrorMessage())
+        self.assertFalse(self.root.exists())
+
+    def test_starting_over_is_refused_once_the_disk_is_back(self):
+        self.start()
+        away = self.root.rename(self.mktemp())
+        self.now += DAY_S
+        self.failureResultOf(self.jobs(), ConfigurationError)
+        away.rename(self.root)
+        self.after(3600)
+        self.failureResultOf(Deferred.fromCoroutine(self.plans.start_over("admin")), BadPlan)
+        self.assertEqual(len(self.after(0).backups), 2)
+
+    def test_key_that_is_shown_after_turning_backups_off_and_on_opens_the_next_backup(self):
+        self.start()
+        earlier = self.names()
+        self.run_now(self.plans.remove("admin"))
+        key = self.run_now(self.plans.set("admin", self.plan))
+        status = self.after(60)
+        self.assertEqual(status.plan.target, key_folder(self.plan.target, key.id))
+        with closing(Repository(Path(status.plan.target), key)) as repository:
+            repository.prove_key()
+            self.assertEqual(repository.names(), [status.latest.name])
+        self.assertEqual(self.names(), earlier)
 
     def test_backup_waits_for_another_writer(self):
         self.start()

@@ -12,8 +12,9 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backups.plan.key_folders import key_folder
 from penncloud.services.backups.plan.plan import is_bucket, names_to_remove, parse_target
-from penncloud.services.backups.plan.recovery_key import RecoveryKey
+from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.state import (
     HOW_TO_CONFIRM,
     KEPT_AS_BEFORE,
@@ -53,7 +54,11 @@ class Permission:
 
     @property
     def is_target_confirmed(self) -> bool:
-        return self.confirmed is not None and self.confirmed.plan.target == self.stored.plan.target
+        if self.confirmed is None:
+            return False
+        target = self.confirmed.plan.target
+        own_folder = key_folder(target, key_id(self.confirmed.fingerprint))
+        return self.stored.plan.target in (target, own_folder)
 
     @property
     def may_save_secrets(self) -> bool:

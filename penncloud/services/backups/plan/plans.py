@@ -20,6 +20,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.backups.plan.edits import PlanEdit
+from penncloud.services.backups.plan.key_folders import key_folder, outer_target
 from penncloud.services.backups.plan.plan import (
     BadPlan,
     Plan,
@@ -78,7 +79,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     `latest` can also be a backup by command; `backups` are those in the target of the plan, newest first.
     `problem` tells why the last attempt has failed, and `next` when the next one begins. `unconfirmed` is
     what the latest backup has left out until `penncloud backup-plan set` confirms the plan. `advice` is about
-    the target, such as the settings of a bucket.
+    the target, such as the settings of a bucket. `is_target_empty` tells that backups have stopped because
+    the earlier ones are missing from the target.
     """
 
     plan: Plan | None
@@ -92,6 +94,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
     next: float | None
     unconfirmed: list[str]
     advice: list[str]
+    is_target_empty: bool = False
 
 
 @frozen
@@ -143,6 +146,7 @@ class BackupPlans(BackupSetup):
             next=job.due if problem else None if due is None else max(due, self._now()),
             unconfirmed=list(state.unconfirmed),
             advice=[*state.advice, *about_disk],
+            is_target_empty=state.is_target_empty,
         )
 
     async def machines(self) -> list[str]:
@@ -168,8 +172,9 @@ class BackupPlans(BackupSetup):
         """Store a plan. Return the recovery key if this call generated it; it is never shown again.
 
         Without `key` or `credentials`, those of the current plan stay; two empty strings remove the
-        credentials. With another target or key, a backup begins at once. Only commands can pass
-        `Confirmations.confirm`, and the `confirmed_plan` that it replaces.
+        credentials. `is_new_key` generates a key, or tells that the caller has generated `key`. With another
+        target or key, a backup begins at once. Only commands can pass `Confirmations.confirm`, and the
+        `confirmed_plan` that it replaces.
 
         With `adopts_backups`, the retention also applies to the listed backups that the plan has not made.
         Raises BadPlan, EditConflict, and DeletesBackups unless `may_delete` has all that the change deletes.
@@ -209,12 +214,15 @@ class BackupPlans(BackupSetup):
 
         def change(cells: _Cells) -> _Cells:
             stored = confirmed or merged(cells)
-            state = cells.state if _is_current(stored, cells) else State(cells.state.latest)
+            state = cells.state if _is_current(stored, cells) else _state_for(stored.plan, cells)
+            if cells.stored is None or cells.stored.fingerprint != stored.fingerprint:
+                is_generated = is_new_key or stored.fingerprint == fresh.fingerprint
+                state = replace(state, is_key_new=is_generated)
             if adopts_backups:
                 state = _adopted(state)
             if confirmed and state.unconfirmed and not plan.paused:
                 state = replace(state, wants_backup=True, unconfirmed=())
-            return _Cells(stored, replace(state, is_target_known=False))
+            return _Cells(stored, state)
 
         stored = _required((await self._change_and_run(change)).stored)
         await self._common.audit.record(actor, "plan backups", stored.plan.target)
@@ -267,6 +275,19 @@ class BackupPlans(BackupSetup):
         await self._change_and_run(change)
         await self._common.audit.record(actor, "check backup" if is_check else "back up", "")
 
+    async def start_over(self, actor: str) -> None:
+        """Accept that the target has lost its backups, and make a full one there. Raises BadPlan, NoPlan."""
+
+        def change(cells: _Cells) -> _Cells:
+            stored, old = _required(cells.stored), cells.state
+            if not old.is_target_empty:
+                raise BadPlan(tr("the last backup attempt did not find the target empty"))
+            latest = None if _is_in_target(old.latest, stored.plan) else old.latest
+            return _Cells(stored, State(latest, wants_backup=True, is_key_new=old.is_key_new))
+
+        stored = _required((await self._change_and_run(change)).stored)
+        await self._common.audit.record(actor, "start backups over", stored.plan.target)
+
     async def is_key(self, key: RecoveryKey) -> bool:
         """Return whether this is the recovery key of the plan. Raises NoPlan."""
         return hmac.compare_digest(_required((await self.read())[0]).fingerprint, key.fingerprint)
@@ -316,6 +337,7 @@ class BackupPlans(BackupSetup):
                     wants_check=state.wants_check or is_check_due,
                     is_check_routine=not (is_requested or state.is_damaged),
                     is_target_known=True,
+                    is_key_new=False,
                 )
             return _Cells(cells.stored, state)
 
@@ -331,6 +353,21 @@ class BackupPlans(BackupSetup):
             return _Cells(cells.stored, replace(cells.state, latest=latest, kept=kept))
 
         await self._change(change)
+
+    async def record_emptiness(self, stored: StoredPlan, *, is_empty: bool) -> None:
+        await self._record(stored, is_target_empty=is_empty)
+
+    async def use_key_folder(self, stored: StoredPlan) -> None:
+        """Move the plan to its key's folder in the target, unless it has changed meanwhile."""
+        folder = key_folder(stored.plan.target, key_id(stored.fingerprint))
+        moved = replace(stored, plan=replace(stored.plan, target=folder))
+
+        def change(cells: _Cells) -> _Cells:
+            if cells.stored != stored:
+                return cells
+            return _Cells(moved, State(cells.state.latest, wants_backup=True))
+
+        await self._change_and_run(change)
 
     async def record_check(self, stored: StoredPlan, check: Check) -> None:
         await self._record(stored, check=check, wants_check=False)
@@ -401,6 +438,21 @@ def _required(stored: StoredPlan | None) -> StoredPlan:
     if stored is None:
         raise NoPlan
     return stored
+
+
+def _state_for(plan: Plan, cells: _Cells) -> State:
+    """Return the state of a plan with a new target, or of one that turns backups on again."""
+    latest = cells.state.latest
+    was_automatic = cells.stored is None and latest is not None and latest.is_automatic
+    return State(latest, is_target_known=was_automatic and _is_in_target(latest, plan))
+
+
+def _is_in_target(made: Made | None, plan: Plan) -> bool:
+    if made is None:
+        return False
+    # The record of a backup has no region or endpoint.
+    label = plan.target.partition("?")[0] if is_bucket(plan.target) else plan.target
+    return label.rstrip("/") in (made.target, outer_target(made.target))
 
 
 def _adopted(state: State) -> State:

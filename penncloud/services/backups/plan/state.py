@@ -112,10 +112,17 @@ class State(Stored, frozen=True):
     check: Check | None = None
     wants_backup: bool = False
     wants_check: bool = False
-    is_target_known: bool = False  # it has had backups since the plan was last saved
+    is_target_known: bool = False  # it has had automatic backups, even if `kept` lists none
     unconfirmed: tuple[str, ...] = ()  # what the latest run has not done for lack of a confirmation
     is_check_routine: bool = False  # the wanted check is neither requested nor follows damage
     advice: tuple[str, ...] = ()  # about the settings of the target
+    is_target_empty: bool = False  # the latest run has found none of the expected backups
+    is_key_new: bool = False  # it was generated for this plan, and no backup has it yet
+
+    @property
+    def expects_backups(self) -> bool:
+        """Whether an empty target is a fault, such as a disk that is not mounted."""
+        return self.is_target_known or bool(self.kept)
 
     @property
     def automatic_names(self) -> list[str]:

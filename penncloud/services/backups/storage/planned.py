@@ -96,13 +96,17 @@ class PlannedRun:
         return Permission(self.stored, self.confirmed)
 
     async def run(self, *, backup: bool = False, check: bool = False) -> State:
-        """Run the steps that are due or requested, and return the new state."""
-        if (await self._state()).is_target_known and not self.repository.exists():
-            # Otherwise the backups would fill the disk below a mount point.
-            raise ConfigurationError(
-                f"the backups in {self.repository.label} are gone. Is their disk mounted?"
-                " To begin anew there, save the plan again"
-            )
+        """Run the steps that are due or requested, and return the new state.
+
+        If the plan moves to the folder of its key, the next run makes the backup.
+        """
+        state = await self._state()
+        await self._require_earlier_backups(state)
+        if state.is_key_new and self.repository.has_other_key():
+            # The administrator has written down the new key, so it must open the next backup.
+            await self.plans.use_key_folder(self.stored)
+            self.report(f"The backups in {self.repository.label} stay, and need their own key.")
+            return await self._state()
         if self.repository.exists() and not self._permission.is_key_confirmed:
             self.repository.prove_key()
         self.repository.open_to_write()
@@ -128,6 +132,17 @@ class PlannedRun:
             await self._check(state.kept[-1].name, state.check if is_partial else None)
         await self._thin()
         return await self._state()
+
+    async def _require_earlier_backups(self, state: State) -> None:
+        """Refuse a target that has become empty, or the backups would fill the disk below a mount point."""
+        is_empty = state.expects_backups and not self.repository.exists()
+        if is_empty != state.is_target_empty:
+            await self.plans.record_emptiness(self.stored, is_empty=is_empty)
+        if is_empty:
+            raise ConfigurationError(
+                f"the backups in {self.repository.label} are gone. Is their disk mounted?"
+                " If it is a new disk, run `penncloud backup-plan start-over`"
+            )
 
     async def _state(self) -> State:
         return (await self.plans.read())[1]

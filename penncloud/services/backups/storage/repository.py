@@ -329,6 +329,12 @@ class Repository:
             f" {encrypted[1].decode()}, but this one has {self.key.id}"
         )
 
+    def has_other_key(self) -> bool:
+        """Return whether the target has backups with another key, or without encryption."""
+        found = read_file(self._plain, "FORMAT") or b""
+        is_encrypted = re.fullmatch(_ENCRYPTED_FORMAT % b"[0-9a-f]+", found) is not None
+        return found != self._format and (is_encrypted or found == _FORMAT)
+
     def prove_key(self) -> None:
         """Like `check`, but also decrypt a file, to reject a key forged to have the same short id."""
         self.check()
