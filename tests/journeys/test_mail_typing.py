@@ -72,7 +72,7 @@ class TypingJourney(MailCase):
         user = self.new_user("halvard")
         page, held, checked = user.page, [], []
         page.on("request", lambda sent: sent.url.endswith("/chips") and checked.append(sent))
-        page.route("**/mail/compose?inline=1", lambda route: held.append(route))
+        page.route("**/mail/compose?inline=1", lambda route, _: held.append(route))
         page.goto(self.origin(user) + "/mail")
         page.keyboard.type("chalv")
         expect(page.locator(".docked .early").get_by_label("To")).to_have_value("halv")
