@@ -13,8 +13,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import gather
-from penncloud.services.formats.addresses import BadAddress, NamedAddress, comparable, parse_address
+from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.mailbox.editor import (
     OutdatedRevision,
@@ -46,8 +45,8 @@ from penncloud.web.mail._outgoing import Composer
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
 from penncloud.web.mail._recipients import draft_recipients, read_recipients
-from penncloud.web.mail._replies import subscribed_addresses
 from penncloud.web.mail._saved_drafts import BeingSent, DraftGone, SavedDrafts, draft_id
+from penncloud.web.mail._senders import Senders
 from penncloud.web.mail._thread_drafts import (
     answered_url,
     draft_url,
@@ -83,6 +82,9 @@ class ComposePages(MessagePages):
             self._context, self._messages, self._editable(request), request.login.id[:16]
         )
 
+    def _senders(self, request: WebRequest) -> Senders:
+        return Senders(self._cloud.mail.addresses, place_of(request).access)
+
     # -- forms -----------------------------------------------------------------------------------
 
     async def compose(self, request: WebRequest) -> bytes:
@@ -98,27 +100,12 @@ class ComposePages(MessagePages):
             raise WebError(404, tr("This draft has been sent or deleted."))
         to, subject = (one_line(request.query.text(name, "")) for name in ("to", "subject"))
         draft = Draft(to=to, subject=subject, text=request.query.text("text", ""))
-        own = await self._cloud.mail.addresses.sender_addresses(place_of(request).owner)
         if uid := request.query.integer("uid", 0, 0, MAX_UID):
             folder_id = request.query.text("folder", INBOX)
             original = await self._messages.open(self._mailbox(request), folder_id, uid)
-            draft.sender = await self._usable(request, subscribed_addresses(original, own), own)
+            draft.sender = (await self._senders(request).for_message(original)).subscribed
         # A list server would read a signature after the given text as further commands.
-        return await self._form(request, draft, [], own=own, adds_signature=not draft.text)
-
-    async def _usable(self, request: WebRequest, wanted: Sequence[str], own: Sequence[str]) -> str:
-        """Return the first `wanted` address from which the user may send, or "".
-
-        `own` lists the user's addresses, without their tagged variants.
-        """
-        listed, addresses = {comparable(each): each for each in own}, self._cloud.mail.addresses
-        for each in wanted:
-            if comparable(each) in listed:
-                return listed[comparable(each)]
-            with suppress(BadAddress):
-                if await addresses.can_send_from(request.login.name, parse_address(each)):
-                    return each
-        return ""
+        return await self._form(request, draft, [], adds_signature=not draft.text)
 
     async def resume(self, request: WebRequest, uid: int) -> bytes:
         """Show the form with a saved draft.
@@ -167,18 +154,6 @@ class ComposePages(MessagePages):
                 raise
             return page
 
-    async def _shared(self, addresses: Sequence[str]) -> list[str]:
-        """Return those of the addresses that deliver to a group, to several users, or to the outside."""
-        resolve = self._cloud.mail.addresses.resolve
-        destinations = await gather(resolve(parse_address(each)) for each in addresses)
-        return [
-            each
-            for each, found in zip(addresses, destinations, strict=True)
-            if len(found.recipients) > 1
-            or found.outside
-            or any(one.group for one in found.recipients)
-        ]
-
     async def _prefilled_page(
         self, request: WebRequest, how: _How, folder_id: str, uid: int
     ) -> bytes:
@@ -193,16 +168,12 @@ class ComposePages(MessagePages):
             return see_other(request, f"{draft_url(place, begun)}&inline=1")
         plain, is_cut = await self._messages.text(original)
         text = OriginalText(plain, await self._messages.editable_html(original))
-        own = await self._cloud.mail.addresses.sender_addresses(place.owner)
+        senders = self._senders(request)
+        own = await senders.for_message(original)
         attachments = await self._attachments(original)
         if how in ("reply", "reply-all"):
             to_all = how == "reply-all"
-            shared = await self._shared(replies.addressed(original, own[1:])) if to_all else []
-            draft = prefill.reply(
-                original, text, own, time_zone(request), to_all=to_all, shared=shared
-            )
-            subscribed = await self._usable(request, subscribed_addresses(original, own), own)
-            draft.sender = subscribed or draft.sender
+            draft = prefill.reply(original, text, own, time_zone(request), to_all=to_all)
             shown = embedded_images(draft.html)
             attachments = [each for each in attachments if each.content_id in shown]
         elif how == "forward":
@@ -210,10 +181,10 @@ class ComposePages(MessagePages):
         elif is_cut:
             raise WebError(413, tr("This message is too long to be edited here."))
         else:
-            draft = (prefill.edit if how == "edit" else prefill.resume)(original, text, own)
+            draft = (prefill.edit if how == "edit" else prefill.resume)(original, text, own.all)
         if how == "resume":
             authors = [each.address for each in replies.addresses(original, "from")[:1]]
-            draft.sender = await self._usable(request, authors, own) or draft.sender
+            draft.sender = await senders.usable(authors, own.all) or draft.sender
             seen = evolve(draft, keep=[each.key for each in attachments])
             draft.base = await self._drafts(request).base_of(seen, uid)
         draft.folder, draft.uid = folder_id, str(uid)
@@ -222,7 +193,7 @@ class ComposePages(MessagePages):
             message_id = draft.in_reply_to or draft.forwarded
             answered = await answered_url(place, original.message, message_id)
         return await self._form(
-            request, draft, attachments, own=own, adds_signature=is_new, answered=answered
+            request, draft, attachments, own=own.all, adds_signature=is_new, answered=answered
         )
 
     async def _form(

@@ -51,6 +51,7 @@ from penncloud.web.mail._places import place_of
 from penncloud.web.mail._printing import Printout, printed_messages
 from penncloud.web.mail._recipient_names import recipient_names
 from penncloud.web.mail._replies import offers_reply_to_all
+from penncloud.web.mail._senders import answering_owner
 from penncloud.web.mail._template_filters import shown_messages
 from penncloud.web.mail._thread_drafts import draft_url, latest_draft, message_to_answer
 from penncloud.web.mail._views import ViewPages
@@ -329,7 +330,7 @@ class MailboxPages(MessagePages):
             "reply_to": parsed.addresses["reply-to"],
             "headers": parsed.structure.headers,
             "offers_reply_to_all": offers_reply_to_all(
-                parsed, self._cloud.renamed.address(place.owner)
+                parsed, self._cloud.renamed.address(answering_owner(place.access))
             ),
             "subject": parsed.subject,
             "view": view,

@@ -22,6 +22,7 @@ from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._draft import Draft
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage
 from penncloud.web.mail._places import MailboxLocation
+from penncloud.web.mail._senders import Senders, answering_owner
 
 KEPT_DAYS: Final = 28
 MAX_FOLDERS: Final = 12
@@ -127,7 +128,8 @@ class MailCopies(MessagePages):
         """Return a value that changes whenever the offline compose forms of a mailbox would change."""
         _, signatures = await read_with_signatures(place.access.mailbox)
         own = await self._cloud.mail.addresses.sender_addresses(place.owner)
-        return place.access.can_edit, [(each, signatures.of(each).text) for each in own]
+        answering = answering_owner(place.access)
+        return place.access.can_edit, answering, [(each, signatures.of(each).text) for each in own]
 
     async def _render_folder(self, user: str, key: str) -> str:
         folders = await self._kept_folders(user)
@@ -171,11 +173,13 @@ class MailCopies(MessagePages):
         self, request: WebRequest, place: MailboxLocation, parsed: ParsedMessage, text: str
     ) -> Sequence[Draft]:
         """Return the prefilled reply to the sender, and the reply to all if that reaches more people."""
-        own = await self._cloud.mail.addresses.sender_addresses(place.owner)
+        own = await Senders(self._cloud.mail.addresses, place.access).for_message(parsed)
         original, zone = prefill.OriginalText(text, ""), time_zone(request)
         drafts = [prefill.reply(parsed, original, own, zone, to_all=False)]
-        if replies.offers_reply_to_all(parsed, own[0]):
+        if replies.offers_reply_to_all(parsed, own.main):
             drafts.append(prefill.reply(parsed, original, own, zone, to_all=True))
+        for each in drafts:  # The form has no field in which to choose it.
+            each.sender = each.sender or own.main
         return [await self._signed(place, each) for each in drafts]
 
     async def _signed(self, place: MailboxLocation, draft: Draft) -> Draft:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import re
 from base64 import b64encode
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime, tzinfo
 from html import escape
 
@@ -21,6 +21,7 @@ from penncloud.services.mail.settings.signatures import Signature
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._draft import TOKEN, Draft
 from penncloud.web.mail._messages import ParsedMessage
+from penncloud.web.mail._replies import OwnAddresses
 
 # Characters of the original that are quoted, as text and as HTML, and Message-IDs in the References field.
 _MAX_QUOTED_CHARS = 100_000
@@ -80,24 +81,18 @@ class OriginalText:
 
 
 def reply(
-    original: ParsedMessage,
-    text: OriginalText,
-    own_addresses: Sequence[str],
-    zone: tzinfo,
-    *,
-    to_all: bool,
-    shared: Collection[str] = (),
+    original: ParsedMessage, text: OriginalText, own: OwnAddresses, zone: tzinfo, *, to_all: bool
 ) -> Draft:
     """Return the form for a reply to the sender, or to the sender and all recipients."""
     headers = original.structure.headers
-    recipients = replies.recipients(original, own_addresses, to_all=to_all, shared=shared)
+    recipients = replies.recipients(original, own, to_all=to_all)
     introduction = _introduction(original, zone)
     references = headers.message_ids("references") or headers.message_ids("in-reply-to")
     own_id = headers.message_ids("message-id", 1)
     subject = original.subject[: MAX_SUBJECT_CHARS - 10]
     return Draft(
         kind="reply",
-        sender=replies.sender(original, own_addresses),
+        sender=own.subscribed or replies.sender(original, own),
         to=as_typed(recipients.to),
         cc=as_typed(recipients.cc),
         bcc=as_typed(recipients.bcc),
@@ -111,15 +106,13 @@ def reply(
     )
 
 
-def forward(
-    original: ParsedMessage, text: OriginalText, own_addresses: Sequence[str], zone: tzinfo
-) -> Draft:
+def forward(original: ParsedMessage, text: OriginalText, own: OwnAddresses, zone: tzinfo) -> Draft:
     """Return the form to forward a message."""
     head = _forwarded_head(original, zone)
     return Draft(
         kind="forward",
         forwarded=original.message.entry.message_id,
-        sender=replies.sender(original, own_addresses),
+        sender=replies.sender(original, own),
         subject=f"FWD: {original.subject[: MAX_SUBJECT_CHARS - 10]}",
         text=f"\n\n{head}\n\n{text.text[:_MAX_QUOTED_CHARS]}",
         html=2 * _EMPTY_LINE

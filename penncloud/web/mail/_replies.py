@@ -1,8 +1,4 @@
-"""Chooses a reply's recipients, and which of the user's addresses it is sent from.
-
-`own` are the addresses from which the user can send, the main one first. `shared` are those of them at which
-other users receive mail, too.
-"""
+"""Chooses a reply's recipients, and which of the user's addresses it is sent from."""
 
 from __future__ import annotations
 
@@ -28,57 +24,92 @@ class ReplyRecipients:
     bcc: Sequence[NamedAddress] = ()
 
 
-def recipients(
-    original: ParsedMessage, own: Sequence[str], *, to_all: bool, shared: Collection[str] = ()
-) -> ReplyRecipients:
+@frozen
+class OwnAddresses:
+    """The addresses from which a user can send, and their roles for one message. See `_senders`.
+
+    all: the main one first.
+    shared: those at which others receive mail, too.
+    lists: those that do not stand for the user: mailing lists, and addresses that the message's author
+        shares too. The answer to a private reply from one of them would reach everybody behind it.
+    subscribed: the one to which another mailing list has sent the message.
+    """
+
+    all: Sequence[str]
+    shared: Collection[str] = ()
+    lists: Collection[str] = ()
+    subscribed: str = ""
+
+    @property
+    def main(self) -> str:
+        return self.all[0]
+
+    @property
+    def personal(self) -> list[str]:
+        return [each for each in self.all if each not in self.shared]
+
+    @property
+    def senders(self) -> list[str]:
+        """The addresses that can be chosen for a reply without asking the user."""
+        return [each for each in self.all if each not in self.lists]
+
+
+def recipients(original: ParsedMessage, own: OwnAddresses, *, to_all: bool) -> ReplyRecipients:
     """Return the recipients of a reply (RFC 5322 3.6.2, 3.6.3)."""
-    if _is_own(original, own):
+    if _is_own(original, own.senders):
         return _of_own_message(original, own, to_all=to_all)
     to = addresses(original, "reply-to") or addresses(original, "from")
     if not to_all:
         return ReplyRecipients(to)
     # A colleague may have written from the address of the user's group.
-    kept = _without(own[:1], to)
-    personal = [each for each in own if each not in shared]
-    to = _unique([*kept, *_without(personal, addresses(original, "to"))]) or to
-    return ReplyRecipients(to, _besides(to, _without(personal, addresses(original, "cc"))))
+    kept = _without([own.main], to)
+    to = _unique([*kept, *_without(own.personal, addresses(original, "to"))]) or to
+    return ReplyRecipients(to, _besides(to, _without(own.personal, addresses(original, "cc"))))
 
 
 def offers_reply_to_all(original: ParsedMessage, main_address: str) -> bool:
     """Return whether a reply to all can reach more people. A single recipient may be a mailing list."""
     if len(original.addresses["to"]) + len(original.addresses["cc"]) > 1:
         return True
-    one, everybody = (recipients(original, [main_address], to_all=each) for each in (False, True))
+    own = OwnAddresses([main_address])
+    one, everybody = (recipients(original, own, to_all=each) for each in (False, True))
     return len([*everybody.to, *everybody.cc, *everybody.bcc]) > len([*one.to, *one.bcc])
 
 
-def addressed(original: ParsedMessage, own: Sequence[str]) -> list[str]:
-    """Return those of the user's addresses that are in a message's `To` or `Cc` header."""
-    found = {_mailbox(each.address) for name in ("to", "cc") for each in addresses(original, name)}
+def involved(original: ParsedMessage, own: Sequence[str]) -> list[str]:
+    """Return those of the user's addresses that a message is from, names as recipients, or has reached."""
+    found = {_mailbox(original.message.entry.delivered_to)}
+    for name in ("from", *_RECIPIENT_FIELDS):
+        found.update(_mailbox(each.address) for each in addresses(original, name))
     return [each for each in own if _mailbox(each) in found]
 
 
-def sender(original: ParsedMessage, own: Sequence[str]) -> str:
-    """Return the user's own address that sent or received a message, to reply from, or ""."""
-    author = own_author(original, own) if _is_own(original, own) else ""
+def sender(original: ParsedMessage, own: OwnAddresses) -> str:
+    """Return the user's address that sent or received a message, to reply from, or "" for the main one."""
+    if _is_own(original, own.senders) and (author := own_author(original, own.all)):
+        return author
     reached = original.message.entry.delivered_to
-    if not author and reached in own and original.structure.headers.text("x-fetched-for"):
+    if reached in own.senders and original.structure.headers.text("x-fetched-for"):
         return reached  # The account from which it was fetched, also after Bcc or a list.
-    return author or next(iter(addressed(original, own)), "")
+    named = [*addresses(original, "to"), *addresses(original, "cc")]
+    return _own_address(own.senders, named)
 
 
-def subscribed_addresses(message: ParsedMessage, own: Sequence[str]) -> list[str]:
+def subscribed_addresses(message: ParsedMessage, own: OwnAddresses) -> list[str]:
     """Return the addresses to which a list may have sent a message, the likeliest first.
 
     They include their tags. Lists refuse mail from any other address. Other mail has none.
     """
     entry, headers = message.message.entry, message.structure.headers
-    encoded = _in_return_path(entry.return_path or "", own)
+    encoded = _in_return_path(entry.return_path or "", own.senders)
     has_fields = any(name.startswith("list-") for name, _ in headers.fields)
     if not (encoded or has_fields or headers.text("precedence").lower() == "list"):
         return []
-    named = [x for name in _RECIPIENT_FIELDS for x in own_in_field(message, name, own)]
-    return list(filter(None, [entry.delivered_to, encoded, *named[:1]]))
+    named = [x for name in _RECIPIENT_FIELDS for x in own_in_field(message, name, own.senders)]
+    # The posts of this cloud's lists are delivered to the address of the list.
+    lists = set(map(_mailbox, own.lists))
+    found = filter(None, [entry.delivered_to, encoded, *named[:1]])
+    return [each for each in found if _mailbox(each) not in lists]
 
 
 def _in_return_path(return_path: str, own: Sequence[str]) -> str:
@@ -136,15 +167,13 @@ def _is_own(original: ParsedMessage, own: Sequence[str]) -> bool:
     return author == own[0] and not _without(own, addresses(original, "reply-to"))
 
 
-def _of_own_message(
-    original: ParsedMessage, own: Sequence[str], *, to_all: bool
-) -> ReplyRecipients:
+def _of_own_message(original: ParsedMessage, own: OwnAddresses, *, to_all: bool) -> ReplyRecipients:
     """Return the recipients for a reply to the user's own message: its original recipients.
 
     Bcc recipients stay hidden.
     """
     authors = addresses(original, "from")
-    writer = [own[0], *(each.address for each in authors)]
+    writer = [own.main, *(each.address for each in _without(own.shared, authors))]
     to, cc, bcc = (_without(writer, addresses(original, name)) for name in ("to", "cc", "bcc"))
     if not to:
         to, cc = cc, []
@@ -163,7 +192,7 @@ def _own_address(own: Sequence[str], found: Iterable[NamedAddress]) -> str:
     return next((each for each in own if _mailbox(each) in mailboxes), "")
 
 
-def _without(own: Sequence[str], found: Iterable[NamedAddress]) -> list[NamedAddress]:
+def _without(own: Collection[str], found: Iterable[NamedAddress]) -> list[NamedAddress]:
     mailboxes = set(map(_mailbox, own))
     return _unique(each for each in found if _mailbox(each.address) not in mailboxes)
 
