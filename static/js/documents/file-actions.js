@@ -4,7 +4,7 @@ import { cloudName, postJson } from "../core/http.js";
 import { afterActions, showNotice } from "../core/notice.js";
 import { copyLink } from "../files/copy-link.js";
 import { root } from "./place.js";
-import { nameFor, titleOf } from "./titles.js";
+import { nameFor, stemOf, titleOf } from "./titles.js";
 
 /** @param {string} name */
 export function showName(name) {
@@ -33,7 +33,7 @@ function rename() {
   };
   [field.value, problem.hidden] = [titleOf(root.dataset.name), true];
   dialog.showModal();
-  field.select();
+  field.setSelectionRange(0, stemOf(root.dataset.name).length);
 }
 
 async function share() {

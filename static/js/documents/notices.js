@@ -115,6 +115,18 @@ function followRefusals(shared) {
   show();
 }
 
+/** Let a download wait until the server has the edits that were typed before it. */
+function delayDownloads(shared) {
+  for (const link of root.querySelectorAll("a[download]")) {
+    link.addEventListener("click", (event) => {
+      if (shared.state === "saving") {
+        event.preventDefault();
+        shared.settled().then(() => link.click());
+      }
+    });
+  }
+}
+
 export function showNotices(shared) {
   showState(shared, (address) => `/file/edit?id=${address}`);
   followRefusals(shared);
@@ -124,6 +136,7 @@ export function showNotices(shared) {
 export function showState(shared, pageUrl) {
   followState(shared);
   followStatus(shared, pageUrl);
+  delayDownloads(shared);
   // The others would get unconfirmed edits only when this browser opens the document again.
   addEventListener("beforeunload", (event) => shared.hasUnconfirmed && event.preventDefault());
   addEventListener("keydown", (event) => {

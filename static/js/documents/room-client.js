@@ -65,6 +65,13 @@ export class RoomClient extends EventTarget {
     this.addEventListener(name, (event) => listener(/** @type {CustomEvent} */ (event).detail));
   }
 
+  /** Resolve when no edit is on its way to the server any more. */
+  async settled() {
+    while (this.state === "saving") {
+      await new Promise((resolve) => this.addEventListener("state", resolve, { once: true }));
+    }
+  }
+
   reconnect() {
     this.#connection?.reopen();
     // All editors of a document are routed to one server process. After a refusal, that process may be full, so accept any.

@@ -62,6 +62,7 @@ async function keepCopy({ currentTarget: button }) {
   const { folder, name } = root.dataset;
   button.disabled = true;
   try {
+    await session.settled();
     const { refused } = await postJson("/file/copy", { folder, target: folder, items: [{ name }] });
     if (refused.length) {
       throw new Error(refused[0].error);
