@@ -1,12 +1,13 @@
 """Writes the waiting edits of documents and spreadsheets to their files before others can read these.
 
 The editors show an edit before the file has it. Until then, a recipient could download what was removed.
+So sharing and copying require that the edits are written. For reading, see `home.latest`.
 """
 
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Final, Protocol
+from typing import Protocol
 
 from attrs import frozen
 
@@ -15,17 +16,16 @@ from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.pasted_pictures import PastedPictures
-from penncloud.services.files.documents.rows import HEAD, LAST
+from penncloud.services.files.documents.replica import NoSuchDocument
+from penncloud.services.files.documents.rows import HEAD, LAST, Head
 from penncloud.services.files.documents.service import Documents
+from penncloud.services.files.home.latest import FILES_AT_ONCE, EditWriter, files_with_documents
 from penncloud.services.files.shares.shares import CannotShare
-from penncloud.services.files.sheets.rows import SHEET, TIP, SheetHead
+from penncloud.services.files.sheets.rows import SHEET, TIP, SheetHead, Tip
 from penncloud.services.files.sheets.service import Sheets
-from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
-from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
-
-_AT_ONCE: Final = 8
+from penncloud.services.identity.quotas import QuotaExceeded
 
 
 class WaitingEdits(Protocol):
@@ -39,27 +39,39 @@ class WaitingEdits(Protocol):
 
 
 @frozen
-class EditorLogs(WaitingEdits):
+class EditorLogs(WaitingEdits, EditWriter):
     """The waiting edits in the logs of documents and spreadsheets."""
 
     _documents: Documents
     _sheets: Sheets
 
     async def save(self, tree: Tree[Read], entry: Entry, *, is_copy: bool = False) -> None:
-        if not entry.is_folder:
-            if mark := await tree.row.get(MARKS[entry.id]):
-                await self._save(entry, mark.document_id)
-            return
-        locator, documents = Locator(tree), dict[str, Entry]()
-        async for page in tree.row.pages(MARKS):
-            marks = {each.key: each.value for each in page}
-            found = await locator.entries(marks)
-            files = [file for folder, file in found if folder.is_within(entry.id)]
-            saves = (self._save(each, marks[each.id].document_id) for each in files)
-            await gather_limited(_AT_ONCE, saves)
-            documents |= {marks[each.id].document_id: each for each in files}
-        if not is_copy:
+        documents: dict[str, Entry] = {}
+        async for page in files_with_documents(tree, [entry]):
+            await gather_limited(FILES_AT_ONCE, (self._save(page[each], each) for each in page))
+            documents |= page
+        if entry.is_folder and not is_copy:
             await PastedPictures(self._documents).set_aside_removed(tree.user, entry.id, documents)
+
+    async def write(self, file: Entry, document_id: str) -> bool:
+        row = self._documents.row(document_id)
+        head, last, sheet, tip = await row.read_many((HEAD, LAST, SHEET, TIP))
+        text_waits = _text_waits(head.value, last.value)
+        cells_wait = _cells_wait(sheet.value, tip.value)
+        with suppress(NotEditable, NoSuchEntry, NoSuchDocument, QuotaExceeded):
+            if text_waits:
+                await self._documents.save(document_id)
+            if cells_wait:
+                await self._sheets.save(document_id)
+        saved_etags = {each.etag for each in (head.value, sheet.value) if each and each.etag}
+        return bool(text_waits or cells_wait or saved_etags - {file.etag})
+
+    async def unwritten(self, tree: Tree[Read], file: Entry, document_id: str) -> bytes | None:
+        row = self._documents.row(document_id)
+        head, last, sheet, tip = await row.read_many((HEAD, LAST, SHEET, TIP))
+        if not _text_waits(head.value, last.value) and not _cells_wait(sheet.value, tip.value):
+            return None
+        return await self._sheets.unsaved_content(tree, file, row)
 
     async def _save(self, file: Entry, document_id: str) -> None:
         # After these errors, the file has been replaced or deleted.
@@ -77,16 +89,24 @@ class EditorLogs(WaitingEdits):
         """Return whether the file has all edits up to now. People may go on typing meanwhile."""
         row = self._documents.row(document_id)
         head, last, sheet, tip = await row.read_many((HEAD, LAST, SHEET, TIP))
-        if head.value and head.value.position < last.value_or(0):
+        if _text_waits(head.value, last.value):
             replica = await self._documents.save(document_id)
             if replica.head.position < last.value_or(0):
                 return False
         if sheet.value and _may_have_leftovers(file, sheet.value):
             await self._sheets.request_cleaning(document_id)
             tip = await row.read(TIP)
-        if sheet.value and tip.value and sheet.value.position < tip.value.position:
+        if tip.value and _cells_wait(sheet.value, tip.value):
             return (await self._sheets.save(document_id)).head.position >= tip.value.position
         return True
+
+
+def _text_waits(head: Head | None, last_position: int | None) -> bool:
+    return head is not None and head.position < (last_position or 0)
+
+
+def _cells_wait(head: SheetHead | None, tip: Tip | None) -> bool:
+    return head is not None and tip is not None and head.position < tip.position
 
 
 def _may_have_leftovers(file: Entry, head: SheetHead) -> bool:

@@ -27,6 +27,7 @@ from penncloud.services.chat.posting.attachments import (
     StoredFile,
 )
 from penncloud.services.files.contents.pictures import Pictures, picture_size
+from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.tree.entries import Entry, FilesError
 from penncloud.services.files.tree.reading import Contents
 from penncloud.web.chat._pages import NO_SUCH_CHANNEL, NOT_ALLOWED, ChatPages
@@ -162,6 +163,7 @@ class _AttachmentRoutes(ChatPages):
         home = self._cloud.files.home(access.user)
         try:
             entry = await home.find(folder_id, file_name)
+            entry = entry and await with_edits(home, entry)
         except FilesError:
             entry = None
         if entry is None or entry.is_folder:

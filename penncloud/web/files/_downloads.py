@@ -9,9 +9,12 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.rights import Read
 from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.latest import unwritten_content
 from penncloud.services.files.tree.entries import Denied, Entry, Use, share_of
 from penncloud.services.files.tree.reading import Reader
+from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.http_dates import http_date
 from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.conditions import check_conditions, is_cached
@@ -60,19 +63,38 @@ async def send_content(request: WebRequest, home: Reader, entry: Entry, view: bo
     await request.send_all(home.read(entry, requested.start, requested.length))
 
 
+async def send_file(request: WebRequest, files: Home | Tree[Read], file: Entry, view: bool) -> None:
+    """Like `send_content`. With `?download=1`, include the edits that wait for space or for a lock."""
+    content = None
+    if request.query.text("download", "") and not view and request.getHeader("range") is None:
+        check_download(file)
+        content = await unwritten_content(files, file)
+    if content is None:
+        await send_content(request, files, file, view)
+        return
+    _set_content_headers(request, file, view=False)
+    # No ETag describes this content.
+    request.setHeader("cache-control", "no-store")
+    await request.send_large(content)
+
+
 def check_download(entry: Entry) -> None:
     """Raise WebError if the share or link of an entry hides downloads."""
     if not entry.can_download:
         raise WebError(403, sentence(Denied("download")))
 
 
-def _set_headers(request: WebRequest, entry: Entry, etag: str, view: bool) -> None:
+def _set_content_headers(request: WebRequest, entry: Entry, view: bool) -> None:
     displayed = inline_type(entry.name) if view else None
     kind = "attachment" if displayed is None else "inline"
     request.setHeader("content-type", displayed or download_type(media_type(entry.name)))
     request.setHeader("content-disposition", disposition(kind, entry.name))
     request.setHeader("content-security-policy", _SANDBOX)
     request.setHeader("x-content-type-options", "nosniff")
+
+
+def _set_headers(request: WebRequest, entry: Entry, etag: str, view: bool) -> None:
+    _set_content_headers(request, entry, view)
     request.setHeader("accept-ranges", "bytes")
     request.setHeader("etag", etag)
     request.setHeader("last-modified", http_date(entry.modified))

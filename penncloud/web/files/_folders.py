@@ -20,6 +20,7 @@ from penncloud.services.base.rights import Read
 from penncloud.services.files.home.addresses import Address, address_of, addresses_of, parse_address
 from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.entries import (
@@ -43,7 +44,7 @@ from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.languages import reader
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._addresses import Addresses
-from penncloud.web.files._downloads import send_content
+from penncloud.web.files._downloads import send_file
 from penncloud.web.files._entries import (
     FilePages,
     breadcrumbs,
@@ -131,6 +132,8 @@ class FolderPages(FilePages):
             return self._respond(request, found, await requested_warning(request, home))
         if path.endswith("/"):
             raise WebError(404, tr("There is no such folder."))
+        if not request.query.text("thumbnail", ""):
+            found = await with_edits(home, found)
         folder = tuple(names_of(path)[:-1])
         [address] = await addresses_of(home.places, [found])
         file = describe(found, folder, stored_by=address.owner)
@@ -146,7 +149,7 @@ class FolderPages(FilePages):
         )
         if preview is not None:
             return preview
-        await send_content(request, home, found, bool(request.query.text("view", "")))
+        await send_file(request, home, found, bool(request.query.text("view", "")))
         return None
 
     async def _find(

@@ -17,6 +17,7 @@ from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.home.sorting import list_for_visitor
 from penncloud.services.files.link_visits import LinkPasswords, confirm_link
@@ -44,7 +45,7 @@ from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import assume_zone_of, time_zone
 from penncloud.web.files._arguments import existing_entry, read_arguments
-from penncloud.web.files._downloads import send_content
+from penncloud.web.files._downloads import send_file
 from penncloud.web.files._entries import (
     FilePages,
     category,
@@ -288,8 +289,10 @@ class LinkPages(FilePages):
         if opened.link.can_upload:
             return await self._page(request, opened, "upload", entry)
         if not entry.is_folder:
+            if not request.query.text("thumbnail", ""):
+                entry = await with_edits(tree, entry)
             if wants_content:
-                await send_content(request, tree, entry, wants_view)
+                await send_file(request, tree, entry, wants_view)
                 return None
             return await self._file_page(request, opened, entry, names[:-1])
         if wants_content:

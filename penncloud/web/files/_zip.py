@@ -15,6 +15,7 @@ from penncloud.platform.scheduling.long_bytes import stream_of
 from penncloud.platform.scheduling.long_work import Pace, paced
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.home import Home, list_all
+from penncloud.services.files.home.latest import all_with_edits
 from penncloud.services.files.tree.entries import Entry, share_of
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.zip_format import MAX_PATH_BYTES, Member, safe_path, zip_pieces
@@ -69,6 +70,7 @@ async def send_zip(
     """Send a zip file with files and folders. Raises FilesError or WebError before the response begins."""
     for entry in selected:
         check_download(entry)
+    selected = await all_with_edits(home, selected)
     pace = Pace(request.environment)
     kept: list[tuple[str, Entry]] = []
     async for each in _find_members(home, selected, pace):

@@ -10,6 +10,7 @@ from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Read
+from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.tree.entries import Entry, FilesError
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.media_types import media_type
@@ -122,11 +123,13 @@ class Composer:
 
         Raises InvalidMessage.
         """
+        home = self._context.cloud.files.home(user)
         found: list[Entry] = []
         for path in paths:
             folder_id, _, name = path.partition("/")
             try:
-                entry = await self._context.cloud.files.home(user).find(folder_id, name)
+                entry = await home.find(folder_id, name)
+                entry = entry and await with_edits(home, entry)
             except FilesError:
                 entry = None
             if entry is None or entry.is_folder:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.tree.entries import NoSuchEntry
 from penncloud.services.formats import base64url
 from penncloud.services.identity.logins.login_tokens import LoginTokens, TokenEnded
@@ -54,4 +55,5 @@ def mount_direct(app: Application, context: WebContext) -> None:
         delegation = await tokens.read(text)
         request.rights.hold(partial(tokens.confirm, delegation))
         _, entry = await find_number(files, delegation.user, delegation.value)
-        await send_content(request, files.home(delegation.user), entry, view=False)
+        home = files.home(delegation.user)
+        await send_content(request, home, await with_edits(home, entry), view=False)

@@ -16,6 +16,7 @@ from penncloud.platform.scheduling.long_bytes import stream_of
 from penncloud.services.base.locks import Path
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.cloud import Cloud
+from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.link_visits import LinkPasswords, confirm_link
 from penncloud.services.files.shares.links import NoSuchLink, OpenLink
 from penncloud.services.files.tree.entries import Denied, Entry, NameTaken, NoSuchEntry, if_exists
@@ -82,7 +83,8 @@ class _LinkFiles(ResourceTree[File]):
         return [self._file((*collection.path, x.name), x) for x in page.entries], page.cursor
 
     async def read(self, resource: File) -> None:
-        await send_content(self.request, self._tree, resource.entry, view=False)
+        entry = await with_edits(self._tree, resource.entry)
+        await send_content(self.request, self._tree, entry, view=False)
 
     async def target(self, path: Path) -> Target[File] | None:
         self._opened.require(Edit)

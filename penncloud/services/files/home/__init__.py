@@ -4,5 +4,6 @@
 - `places`, `teams`, `team_folders`: who has which right to them
 - `upload_rights`, `partial_uploads`, `transfers`, `restored_folders`, `notes`: changes in several steps
 - `addresses`: the address of an entry that is the same for all users
+- `latest`: a file with the edits that its editor has not written yet
 - `searches`, `sorting`, `favourites`, `activity`: views of folders
 """

@@ -12,6 +12,7 @@ from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
 from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import (
     Changed,
@@ -80,6 +81,7 @@ class Notes:
             raise NoSuchEntry(tr("“{name}” does not exist", name=name))
         if entry.hides_view:
             raise Denied("download")
+        entry = await with_edits(self._home, entry)
         return Note(entry, await self._decode(entry))
 
     async def save(

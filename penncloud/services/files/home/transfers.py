@@ -134,7 +134,7 @@ class Transfers:
             source, original = await self._places.locate(Item(item.folder, item.name))
         place, destination = await self._destination(entry, target, name, overwrite)
         overwrite = await _check_arrival(entry, place, destination, overwrite, "add")
-        if await _needs_edits(source, entry, place, destination):
+        if entry.is_folder or await source.tree.row.get(MARKS[entry.id]) is not None:
             original = await self._with_edits(source.tree, original, entry, is_copy=True)
         copier = Copier(source.tree, place.tree)
         with place.errors_as_seen():
@@ -365,7 +365,7 @@ class Transfers:
 async def _needs_edits(
     source: Place[Read], entry: Entry, target: Place[Read], destination: Item
 ) -> bool:
-    """Return whether an entry may have waiting edits, and may get new readers by a move or copy."""
+    """Return whether an entry may have waiting edits, and may get new readers by a move."""
     tree = target.tree
     # A file that replaces another one gets its readers.
     replaces = not entry.is_folder and await tree.find(destination.folder, destination.name)

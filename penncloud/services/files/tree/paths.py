@@ -39,6 +39,7 @@ from penncloud.services.files.tree.cells import (
     entry_column,
     is_id,
 )
+from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import ROOT, BadName, Folder, clean_name
 from penncloud.services.files.tree.folder_sizes import ROOT_COLUMNS, SIZES, size_columns
 from penncloud.services.files.tree.path_hints import Hint, OwnerHint, PathHints, UploadHint
@@ -60,7 +61,7 @@ class PrefetchOptions:
 
     is_file: the path is expected to lead to a file, or to nothing.
     is_change: something is written there.
-    content: of a file that has it in its own row. `chunk`: also of another small file.
+    content: of a file that has it in its own row, and the file's mark. `chunk`: also of another small file.
     members: this many entries of the folder are listed.
     spans: of additional cells in the user's own row.
     """
@@ -176,6 +177,8 @@ class _Plan:
             return
         if needs.is_change and hint.has_versions:
             self.spans.append(VERSIONS.under(hint.id))
+        if needs.content and hint.kind == "file":
+            self.columns.append(MARKS[hint.id])
         if needs.content and hint.is_inline:
             self.columns.append(INLINE_CONTENTS[hint.small_blob])
         elif needs.chunk and hint.small_blob:

@@ -14,6 +14,7 @@ from penncloud.services.base.records import Span
 from penncloud.services.base.rights import Read
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.favourites import FAVOURITES, Favourites
+from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.home.places import Shared
 from penncloud.services.files.home.team_lookups import Found, find_in_team, find_team_folders
 from penncloud.services.files.tree.entries import (
@@ -126,13 +127,19 @@ class DavFiles(ResourceTree[File]):
         places = self.home.places
         if self.needs_only_entry and (found := await find_in_team(places, path, self._needs)):
             self.teams = {found.place.shared: found}
-            return File.at(path, found.place.seen_on_path(found.entry, path))
+            entry = found.entry
+            if self._needs.content:
+                entry = await with_edits(found.place.tree, entry)
+            return File.at(path, found.place.seen_on_path(entry, path))
         await self.home.own.read_ahead(path, self._needs)
         if self._needs.members and not path:
             mounts = await self.home.own.mounts()
             if len(mounts) <= PAGE_CELLS:
                 self._shared = await self._read_shared(mounts)
-        return File.at(path, await self.home.lookup(path, self._shared))
+        entry = await self.home.lookup(path, self._shared)
+        if self._needs.content:
+            entry = await with_edits(self.home, entry)
+        return File.at(path, entry)
 
     async def _read_shared(self, mounts: Mapping[str, str]) -> Shared:
         places = self.home.places
