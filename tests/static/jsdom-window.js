@@ -246,7 +246,17 @@ export function shareStorage(window, local, session, others) {
   define(window._currentOriginData, "windowsInSameOrigin", others);
 }
 
+/** In browsers, document.open() also removes the listeners of the window and the document. */
+function completeOpen(window) {
+  const { document } = window;
+  const open = document.open.bind(document);
+  document.open = () => {
+    [window, document].forEach((each) => (implForWrapper(each)._eventListeners = Object.create(null)));
+    return open();
+  };
+}
+
 export function completeWindow(window) {
   window.eval(NEWER_JAVASCRIPT);
-  [addLayout, addTopLayer, addProperties, addEventSource, speedUpSelectors].forEach((add) => add(window));
+  [addLayout, addTopLayer, addProperties, addEventSource, completeOpen, speedUpSelectors].forEach((add) => add(window));
 }

@@ -181,7 +181,7 @@ test("a login deletes the copy of the previous user, whose outbox stays hidden u
   const others = { "chat-outbox/grace/2": "{}", "offline-outbox/grace/1": "{}" };
   Object.assign(page.localStorage, { user: "grace", "chat-draft-grace-1": "{}", ...others });
   await (await import("../../static/js/app/privacy.js?next-page")).forgotten;
-  assert.deepEqual(Object.keys(page.localStorage).sort(), [...Object.keys(others), `offline-outbox/ada/${id}`, "user"].sort());
+  assert.deepEqual(Object.keys(page.localStorage).sort(), [...Object.keys(others), `offline-outbox/ada/${id}`, "last-user", "user"].sort());
   assert.deepEqual(deletedCaches, ["device-copy"]);
   page.document.body.dataset.identity = "ada";
   assert.deepEqual(allActions().map((each) => each.id), [id]);

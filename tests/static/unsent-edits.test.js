@@ -38,7 +38,7 @@ test("unsent edits outlast their session, but other drafts and a visitor's edits
   Object.assign(localStorage, { user: "grace", "chat-draft-grace-1": "{}", "document:guest/link:1:tab": "{}", ...editsOf("grace") });
   Object.assign(sessionStorage, { user: "grace", "note:grace:root/a.txt": "{}" });
   await (await import("../../static/js/app/privacy.js?next-page")).forgotten;
-  assert.deepEqual({ ...localStorage, "unfinished-logout": "" }, { user: "ada", "unfinished-logout": "", ...editsOf("grace") });
+  assert.deepEqual({ ...localStorage, "unfinished-logout": "" }, { user: "ada", "last-user": "ada", "unfinished-logout": "", ...editsOf("grace") });
   assert.deepEqual({ ...sessionStorage }, { user: "ada", "note:grace:root/a.txt": "{}" });
 });
 

@@ -1,4 +1,4 @@
-// Deletes what the browser has of a user, when the session has ended or somebody else has logged in.
+// Deletes what the browser has of a user, when the session has ended or somebody else has logged in, and closes that user's pages.
 //
 // It runs before the other scripts of a page. The header Clear-Site-Data cannot do all of this: it would also remove the service
 // worker, and a photo that is shared before the login would be lost.
@@ -7,6 +7,7 @@ import { sessionName, userName } from "../core/http.js";
 import { removeItems, waitingItems } from "./shared-items.js";
 
 const USER = "user"; // whose data a storage has
+const LAST_USER = "last-user"; // who has logged in last. It outlasts an expired session, but not a logout.
 const UNFINISHED = "unfinished-logout";
 /** The time until which shared items belong to the user who is logged in. Later ones wait for the next login. */
 export const SHARED_SEEN = "shared-seen";
@@ -25,10 +26,23 @@ export const UNSENT_EDITS = /^(?:(?:(?:text|refused|sheet|returned|name):)?docum
 // Other pages lack the session also if the server could not look for it.
 const isLoggedOut = !sessionName && document.body.classList.contains("logged-out");
 
-/** Return whether the user of this page has logged out in another tab. */
+/** Return whether another tab has seen that the session of this page's user is over. */
 export const hasLoginEnded = () => Boolean(userName) && localStorage.getItem(USER) !== userName;
 
-const keysWith = (prefix, storage = localStorage) => Object.keys(storage).filter((key) => key.startsWith(prefix));
+/** Return whether the user of this page has logged out, or somebody else has logged in. An expired session alone is neither. */
+const hasUserLeft = () => hasLoginEnded() && localStorage.getItem(LAST_USER) !== userName;
+
+/** Return whether a key names its user, and stays for that user if the session ends without a logout. @param {string} key */
+const waitsForUser = (key) => UNSENT_EDITS.test(key) || key.startsWith(OUTBOX) || key.startsWith(OLD_CHAT_OUTBOX);
+
+/** Return whether this page may still write a key of either storage. @param {string} key */
+export function mayStore(key) {
+  const wasLogout = localStorage.getItem(LAST_USER) === null;
+  return !hasLoginEnded() || (waitsForUser(key) && !wasLogout);
+}
+
+/** Tell the other tabs that the session is about to end on purpose. */
+export const announceLogout = () => localStorage.removeItem(LAST_USER);
 
 export async function forgetCopy() {
   localStorage.removeItem(COPY);
@@ -40,11 +54,9 @@ function takeOver(storage) {
   const previous = storage.getItem(USER);
   const hasEnded = previous !== null && previous !== userName;
   if (hasEnded || isLoggedOut) {
-    const ofGuest = hasEnded ? [] : Object.keys(storage).filter((key) => OF_GUEST.test(key));
-    const edits = Object.keys(storage).filter((key) => UNSENT_EDITS.test(key));
-    const kept = [UNFINISHED, SHARED_SEEN, ...ofGuest, ...edits, ...keysWith(OUTBOX, storage), ...keysWith(OLD_CHAT_OUTBOX, storage)].map((key) => [key, storage.getItem(key)]);
-    storage.clear();
-    kept.filter(([, value]) => value !== null).forEach(([key, value]) => storage.setItem(key, value));
+    const isKept = (/** @type {string} */ key) =>
+      [LAST_USER, UNFINISHED, SHARED_SEEN].includes(key) || waitsForUser(key) || (!hasEnded && OF_GUEST.test(key));
+    Object.keys(storage).filter((key) => !isKept(key)).forEach((key) => storage.removeItem(key));
   }
   if (userName) {
     storage.setItem(USER, userName);
@@ -75,6 +87,29 @@ async function forgetDatabases() {
   }
 }
 
+/** Empty this page and load another. It waits neither for the network nor for the user, who may be somebody else by now. */
+function closePage() {
+  dispatchEvent(new Event("pagehide")); // Scripts store what is unsent.
+  // This removes all elements and all listeners, also those that would ask the user to stay.
+  document.open();
+  document.close();
+  if (localStorage.getItem(USER) === null) {
+    location.reload();
+  } else {
+    location.replace("/"); // The address can contain the user's text, too.
+  }
+}
+
+/** Close this page when its user has left. The server cannot tell it that: its next request has the cookie of the next user. */
+function watchLogin() {
+  const check = () => hasUserLeft() && closePage();
+  addEventListener("storage", check);
+  // A frozen tab can miss that event.
+  addEventListener("visibilitychange", check, true);
+  // Some browsers keep a page for the back button in spite of its header Cache-Control.
+  addEventListener("pageshow", ({ persisted }) => persisted && hasLoginEnded() && closePage());
+}
+
 async function forget() {
   if (!userName && !isLoggedOut) {
     return;
@@ -82,6 +117,10 @@ async function forget() {
   takeOver(sessionStorage);
   if (takeOver(localStorage)) {
     localStorage.setItem(UNFINISHED, "");
+  }
+  if (userName) {
+    watchLogin();
+    localStorage.setItem(LAST_USER, userName);
   }
   if (localStorage.getItem(UNFINISHED) !== null) {
     const cache = isSecureContext && fetch("/clear-cache");
@@ -94,11 +133,3 @@ async function forget() {
 
 /** Resolves when nothing of an earlier user is left. If a storage is switched off, it has nothing; otherwise the next page goes on. */
 export const forgotten = forget().catch(() => {});
-
-// Some browsers keep a page for the back button in spite of its header Cache-Control.
-addEventListener("pageshow", ({ persisted }) => {
-  if (persisted && hasLoginEnded()) {
-    document.body.replaceChildren();
-    location.reload();
-  }
-});

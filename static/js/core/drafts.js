@@ -1,6 +1,6 @@
 // Keeps drafts (input that the user has not sent yet) in localStorage or sessionStorage. Logging out deletes them.
 
-import { hasLoginEnded } from "../app/privacy.js";
+import { mayStore } from "../app/privacy.js";
 
 /**
  * A key-value store for the browser storage keys that start with one prefix. No method throws if the storage is full or switched off.
@@ -41,12 +41,12 @@ export class Drafts {
   }
 
   /**
-   * Store a value and return whether that succeeded. It always fails after a logout in another tab.
+   * Store a value and return whether that succeeded. After the end of the session, it succeeds only for what waits for the user.
    * @param {string} name @param {Value} value
    */
   save(name, value) {
     return Boolean(this.#access((storage) => {
-      if (hasLoginEnded()) {
+      if (!mayStore(this.#prefix + name)) {
         return false;
       }
       storage.setItem(this.#prefix + name, this.#isText ? String(value) : JSON.stringify(value));

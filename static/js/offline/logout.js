@@ -1,6 +1,6 @@
 // Asks before a logout deletes what is unsent.
 
-import { forgetCopy } from "../app/privacy.js";
+import { announceLogout, forgetCopy } from "../app/privacy.js";
 import { drafts as chatDrafts } from "../chat/drafts.js";
 import { tr, trn } from "../core/i18n.js";
 import { deleteUnsentEdits, filesWithUnsentEdits } from "../documents/unsent.js";
@@ -43,4 +43,5 @@ export function prepareLogout(event) {
   unsavedWordFiles.names().forEach((key) => unsavedWordFiles.remove(key));
   deleteUnsentEdits();
   forgetCopy().catch(() => {});
+  announceLogout();
 }
