@@ -49,6 +49,8 @@ EXECUTED_BY = {
     r"penncloud (purge --empty-trash|group delete NAME --cancel|user erase NAME --yes)": (
         "tests.defaults.test_leaving.DeletionTests"
     ),
+    r"penncloud kv trace.*": "tests.cli.diagnosis.test_kv_trace.TraceCommandTests",
+    r"penncloud kv put greetings en Hello": "tests.cli.diagnosis.test_kv.KvTests",
     r"penncloud purge": "tests.processes.test_purge.PurgeTests",
     r"CELLS=.*|curl .*\$CELLS.*": "tests.web.files.documents.test_cells.CellTests",
     r"penncloud note show": "tests.cli.test_control_characters.ControlCharacterTests",

@@ -27,6 +27,7 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
 )
+from penncloud.cli.diagnosis._kv_trace import add_trace
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.store.table import (
@@ -158,6 +159,8 @@ def add_to(commands: Any) -> None:
     scan.add_argument("--reverse", action="store_true", help="list the last column first")
     scan.add_argument("--bytes", type=int, metavar="N", help="print only N bytes of each value")
     add_json_option(scan)
+
+    add_trace(actions)
 
 
 def _run(arguments: argparse.Namespace, command: KvCommand) -> int:

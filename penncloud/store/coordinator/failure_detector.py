@@ -126,6 +126,15 @@ class FailureDetector:
             return "dead"
         return "suspected" if server.missed >= self._suspected_after else "live"
 
+    def describe_silence(self, node_id: str) -> str:
+        """Return why a server is suspected or dead, as the end of a sentence."""
+        server = self._servers.get(node_id)
+        if server is None:
+            return "has not connected"
+        if server.has_left:
+            return "has stopped"
+        return f"has missed {min(server.missed, self._dead_after)} heartbeats"
+
     def has_connected(self, node_id: str) -> bool:
         """Return whether a server has connected since this coordinator started."""
         return node_id in self._servers and self._servers[node_id].has_connected

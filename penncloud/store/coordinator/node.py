@@ -35,9 +35,11 @@ from penncloud.store.coordinator.servers import Servers
 from penncloud.store.coordinator.shared_authority import SharedAuthority, fetch_from_peer
 from penncloud.store.coordinator.tablet_manager import TabletManager
 from penncloud.store.coordinator.text_protocol import TextFactory, locate
+from penncloud.store.coordinator.trace import ClusterChanges
 from penncloud.store.coordinator.view import ClusterMetrics, ViewBuilder
 from penncloud.store.placement.seats import GroupPlan
 from penncloud.store.shared_port import SharedPortFactory
+from penncloud.store.trace import Tracer
 from penncloud.store.wire.messages import Map, Reply, Where
 
 # A coordinator without others leads as soon as its disk has stored its vote.
@@ -104,6 +106,8 @@ class CoordinatorNode:
             self._peers,
             on_change=self._on_change,
         )
+        self._tracer = Tracer(role.id, environment.reactor, environment.now)
+        self._changes = ClusterChanges(self._tracer, self.raft, self._servers.detector)
         self._seating = CoordinatorPlacement(environment, role, self.raft, self._servers)
         copies = cluster.replication_factor
         assignments = Assignments(environment, copies, self.raft, self._servers)
@@ -155,6 +159,7 @@ class CoordinatorNode:
             part.serve(calls)
         self._authority.serve(calls, "coordinator")
         self._admissions.serve(calls)
+        self._tracer.serve(calls)
         self._rpc = RpcServerFactory(environment, calls, hooks=Hooks(closed=self._disconnected))
         switch = SharedPortFactory(
             environment.reactor,
@@ -255,6 +260,8 @@ class CoordinatorNode:
     def _on_change(self) -> None:
         """React to a change of the replicated state, the leader or a server's liveness."""
         self._servers.update()
+        if self._tracer.is_on:
+            self._changes.report()
         self._api.notify_soon()
         self.tablet_manager.run_soon()
         self._reconcile_group()
@@ -266,6 +273,7 @@ class CoordinatorNode:
     def _disconnected(self, connection: RpcProtocol, why: Failure) -> None:
         self._servers.disconnected(connection)
         self._api.disconnected(connection)
+        self._tracer.forget(connection)
 
 
 def _check(cluster: config.Cluster, role: config.Coordinator) -> None:

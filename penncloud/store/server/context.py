@@ -19,6 +19,7 @@ from penncloud.store.server.replica_metadata import ReplicaMetadataFile
 from penncloud.store.server.space import DiskSpace
 from penncloud.store.server.stamps import RowStamps
 from penncloud.store.server.watches import Watches
+from penncloud.store.trace import Tracer
 
 
 @define(eq=False)
@@ -35,6 +36,7 @@ class ServerContext:
     options: Options = field(factory=Options)
     watches: Watches = field(factory=Watches)
     stamps: RowStamps = field(factory=RowStamps)
+    tracer: Tracer = field(kw_only=True)
     # Set while the server starts.
     log_writer: LogWriter = field(init=False)
     incarnation: int = field(default=0, init=False)

@@ -26,6 +26,7 @@ from penncloud.store.replication.primary import Primary
 from penncloud.store.replication.secondary import Secondary
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.replica_driver import ReplicaDriver
+from penncloud.store.server.trace import trace_ack, trace_prep
 
 # A secondary applies committed entries when it has so many, or gets a PREP of this size.
 APPLY_ENTRIES: Final = 32
@@ -51,6 +52,7 @@ class FastPath:
         `schedule` requests a round of a replica. `on_stored` is called when its stored log has grown.
         """
         self._context = context
+        self._tracer = context.tracer
         self._schedule = schedule
         self._on_stored = on_stored
         self._answers_early = context.options.mode == "async"
@@ -72,6 +74,9 @@ class FastPath:
             return False
         prep, size = released
         context = self._context
+        if self._tracer.is_on:
+            for peer in primary.membership.peers:
+                trace_prep(self._tracer, driver, prep, peer)
         context.peers.send_to_all(prep, primary.membership.peers)
         context.log_writer.append(driver.write_queue, prep.entries, size, self._stored, driver)
         return True
@@ -115,7 +120,10 @@ class FastPath:
     def _acknowledge(self, stored: tuple[ReplicaDriver, Ack]) -> None:
         """Send a secondary's ACK, after it has stored the entries of a PREP."""
         driver, ack = stored
-        driver.replica.log.stored()
+        log = driver.replica.log
+        if self._tracer.is_on:
+            trace_ack(self._tracer, driver, ack, log.between(log.stable, ack.version))
+        log.stored()
         self._context.peers.send(ack)
         self._on_stored(driver)
         if not driver.is_steady:

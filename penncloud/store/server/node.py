@@ -10,6 +10,7 @@ from twisted.internet.defer import DeferredLock, maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
+from twisted.python.failure import Failure
 
 from penncloud.platform import config
 from penncloud.platform.capacity import usable_memory_bytes
@@ -18,7 +19,7 @@ from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DiskError, DiskFull
 from penncloud.rpc.endpoints import address_text
-from penncloud.rpc.protocol import Calls, Hooks
+from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
 from penncloud.rpc.registration import DATA_VERSION, Assign, Registration, identity, new_incarnation
 from penncloud.rpc.server import RpcServerFactory
 from penncloud.store.lsm.compaction import Merger
@@ -50,6 +51,7 @@ from penncloud.store.server.space import DiskSpace, default_reserve_bytes
 from penncloud.store.server.splitter import Splitter
 from penncloud.store.server.stamps import RowStamps
 from penncloud.store.shared_port import SharedPortFactory
+from penncloud.store.trace import LISTENER_ROLES, Tracer
 
 # Limits for the steps of an orderly stop: until other members are primary, until requests are answered and
 # clients have read the replies, and until the disk has finished.
@@ -65,9 +67,9 @@ _STARTUP_ERRORS: Final = (
     CorruptMetadata,
     DiskError,
 )
-# Roles that can use the key-value protocol, and internal calls.
+# Roles that can use the key-value protocol, and internal calls. Each call has its own roles too.
 KEY_VALUE_ROLES: Final = frozenset(("http", "smtp", "imap", "admin"))
-RPC_ROLES: Final = frozenset(("storage", "coordinator", "admin"))
+RPC_ROLES: Final = frozenset(("storage", "coordinator", "admin", *LISTENER_ROLES))
 
 
 class StorageNode:
@@ -125,6 +127,7 @@ class StorageNode:
             space=DiskSpace(role.id, disk, options.reserve_bytes),
             options=_replication_options(cluster),
             stamps=RowStamps(1 + int.from_bytes(environment.entropy(7))),
+            tracer=Tracer(role.id, clock, environment.now),
         )
         self._replicas = Replicas(context)
         self._lifecycle = ReplicaLifecycle(context, self._replicas)
@@ -225,8 +228,8 @@ class StorageNode:
         self._backup.serve(calls)
         RestoreServer(self._router, self._splitter).serve(calls)
         self._purger.serve(calls)
-        hooks = Hooks(closed=lambda connection, _reason: peers.connection_lost(connection))
-        self._rpc = RpcServerFactory(environment, calls, hooks=hooks)
+        self._context.tracer.serve(calls)
+        self._rpc = RpcServerFactory(environment, calls, hooks=Hooks(closed=self._disconnected))
         factory = SharedPortFactory(
             environment.reactor,
             self._rpc,
@@ -240,6 +243,10 @@ class StorageNode:
         if environment.local_servers is not None:
             address = address_text(self._role.public_host, self.port)
             environment.local_servers.add(address, self._local)
+
+    def _disconnected(self, connection: RpcProtocol, _why: Failure) -> None:
+        self._context.peers.connection_lost(connection)
+        self._context.tracer.forget(connection)
 
     async def stop(self) -> None:
         """Hand over to other members, answer all requests, and close the files."""

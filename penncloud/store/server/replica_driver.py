@@ -45,6 +45,7 @@ from penncloud.store.server.log_writer import WriteQueue
 from penncloud.store.server.replica_metadata import ReplicaMetadata
 from penncloud.store.server.split import Split
 from penncloud.store.server.tablet import Tablet, TabletRange
+from penncloud.store.server.trace import trace_aborts, trace_sent, trace_stored
 
 # How long a split waits until the replica's data is stored.
 SPLIT_TIMEOUT_S: Final = 10.0
@@ -326,6 +327,8 @@ class ReplicaDriver:
         replica.tick(now)
         ready = replica.ready(hold)
         if ready is not None:
+            if context.tracer.is_on:
+                trace_aborts(context.tracer, self, replica, ready)
             self.tablet.handle(ready)
             for message in ready.prompt:
                 self._send(message)
@@ -355,6 +358,8 @@ class ReplicaDriver:
             except TableDamaged:
                 self.replica.on_entries_deleted(message.to, self._context.clock.seconds())
                 return
+        if self._context.tracer.is_on:
+            trace_sent(self._context.tracer, self, message)
         self._context.peers.send(message)
 
     async def _send_piece(self, wanted: ReadPiece) -> None:
@@ -475,6 +480,8 @@ class ReplicaDriver:
         self.tablet.damage = ""
 
     def stored(self, ready: Ready) -> None:
+        if self._context.tracer.is_on:
+            trace_stored(self._context.tracer, self, ready)
         for message in ready.messages:
             self._send(message)
         if self.replica.advance(ready):

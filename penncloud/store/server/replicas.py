@@ -26,7 +26,7 @@ from penncloud.rpc.registration import Assign, ReplicaChanges
 from penncloud.store.lsm.engine import TabletRecovery
 from penncloud.store.lsm.manifest import TabletState
 from penncloud.store.replication.leases import Servers
-from penncloud.store.replication.messages import Configuration, Message
+from penncloud.store.replication.messages import Configuration, Message, Sync
 from penncloud.store.replication.primary import NotAccepted
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.fast_path import FastPath
@@ -35,6 +35,7 @@ from penncloud.store.server.peer_messages import ServerHeartbeat
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.replica_metadata import ReplicaMetadataFile
 from penncloud.store.server.tablet import TabletRange
+from penncloud.store.server.trace import trace_sync
 
 # Interval at which the status of replicas with continuous writes is reported.
 REPORT_INTERVAL_S: Final = 1.0
@@ -54,6 +55,7 @@ class Replicas:
         self._context = context
         self._server_id = context.server_id
         self._clock = context.clock
+        self._tracer = context.tracer
         self._log_writer = context.log_writer = LogWriter(
             context.engine, self.run, on_append_finished=self._release_held
         )
@@ -233,6 +235,8 @@ class Replicas:
             driver = drivers.get(message.tablet)
             if driver is None or (driver.is_steady and receive_fast(driver, message, now)):
                 continue
+            if self._tracer.is_on and isinstance(message, Sync):
+                trace_sync(self._tracer, driver, driver.replica, message)
             if driver.replica.step(message, now):
                 self.schedule(driver)
         if self._log_writer.can_write:
@@ -397,6 +401,11 @@ class Replicas:
     def _checkpointed(self, tablet: int, state: TabletState) -> None:
         driver = self.drivers.get(tablet)
         if driver is not None:
+            if self._tracer.is_on:
+                detail = f"number {state.checkpoint_no}"
+                self._tracer.event(
+                    "CHECKPOINT", detail, driver, epoch=state.entry_epoch, version=state.version
+                )
             driver.checkpointed(state)
             self.changed(driver)
 

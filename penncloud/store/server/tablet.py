@@ -57,6 +57,7 @@ from penncloud.store.server.reads import (
 )
 from penncloud.store.server.space import STORAGE_FULL
 from penncloud.store.server.split import PREPARE, Split, last_split, split_entry, split_of
+from penncloud.store.server.trace import trace_commit
 from penncloud.store.server.uncommitted import Respond, UncommittedWrites, Write
 from penncloud.store.wire.limits import MAX_GET_CELLS, MAX_SCAN_CELLS
 from penncloud.store.wire.messages import (
@@ -495,6 +496,8 @@ class Tablet:
                     self._engine.checkpoint(self.id).addErrback(lambda _failure: None)
         self.committed = version
         self._engine.commit(self.id, version)
+        if self._context.tracer.is_on:
+            trace_commit(self._context.tracer, self, self.replica, entries)
         self._context.stamps.forget_changed(entries)
         for write in self._uncommitted.take(version):
             write.respond()

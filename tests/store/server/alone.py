@@ -29,6 +29,7 @@ from penncloud.store.server.replicas import Replicas
 from penncloud.store.server.router import RequestRouter
 from penncloud.store.server.space import DiskSpace
 from penncloud.store.server.tablet import Tablet
+from penncloud.store.trace import Tracer
 from penncloud.store.wire.messages import Mutation, RequestId
 from tests.harness.memory_disk import MemoryDisk
 from tests.store.server.memory_engine import MemoryEngine
@@ -95,6 +96,7 @@ class SingleServer:
             Quarantine(disk, lambda: 0.0, 2**20),
             DiskSpace("storage-1", disk, 0),
             options,
+            tracer=Tracer("storage-1", clock, clock.seconds),
         )
         self.replicas = Replicas(context)
         self.lifecycle = ReplicaLifecycle(context, self.replicas)
