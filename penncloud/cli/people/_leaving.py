@@ -243,8 +243,14 @@ def _delete(arguments: argparse.Namespace, typed: str, *, is_group: bool) -> int
         heir = cloud.renamed.key(typed_heir)
         deletions, inheritance = cloud.deletions, cloud.deletions.inheritance()
         if arguments.cancel:
-            await deletions.cancel(name, actor=actor())
+            is_closed = await deletions.cancel(name, actor=actor())
             print(f"Cancelled the deletion of {typed}.")
+            if is_closed:
+                print(
+                    "The account comes from a backup, so it is disabled, and has no password or"
+                    " administrator rights. To reopen it, enable it and set a password.",
+                    file=sys.stderr,
+                )
             return
         action = Action("delete", name, is_group=is_group, heir=heir)
         if not await show_preview(cloud, action, arguments):
@@ -343,6 +349,9 @@ async def _complete(cloud: Cloud, name: str, command: str) -> None:
             )
         print(f"The deletion of {name} is not complete. {advice}", file=sys.stderr)
         raise
+    if deletion := await cloud.deletions.get(name):
+        for line in deletion.skipped:
+            print(f"Skipped {line}", file=sys.stderr)
 
 
 def _release(arguments: argparse.Namespace) -> int:
@@ -356,6 +365,10 @@ def _release(arguments: argparse.Namespace) -> int:
     return with_cloud(arguments, run)
 
 
+def _problem(deletion: Deletion) -> str:
+    return deletion.problem or "; ".join(f"skipped {each}" for each in deletion.skipped)
+
+
 def _kept_until(deletion: Deletion) -> str:
     return format_time(deletion.erase_at or 0.0) if deletion.is_kept else "-"
 
@@ -364,7 +377,7 @@ def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
         deletions = await cloud.deletions.all()
         rows = [
-            (x.name, format_time(x.started), x.heir or "-", x.state, x.problem, _kept_until(x))
+            (x.name, format_time(x.started), x.heir or "-", x.state, _problem(x), _kept_until(x))
             for x in deletions
         ]
         header = ("NAME", "STARTED", "HEIR", "STATE", "PROBLEM", "KEPT UNTIL")

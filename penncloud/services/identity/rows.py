@@ -107,6 +107,7 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
     version: int = 0
     erase_at: float | None = None  # None: the data was never to be kept; 0: it is kept no longer
     is_paused: bool = False  # by a restore that cannot tell whether it was canceled
+    skipped: tuple[str, ...] = ()  # see `skipped_items`
 
     @property
     def started(self) -> float:
@@ -115,6 +116,11 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
     @property
     def can_cancel(self) -> bool:
         return self.stage in ("locking", "transferring")
+
+    @property
+    def restores_closed(self) -> bool:
+        """Whether canceling brings back an account without its access, see `Deletions.cancel`."""
+        return self.is_paused and self.can_cancel and not self.is_group
 
     @property
     def is_kept(self) -> bool:

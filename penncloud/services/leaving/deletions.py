@@ -10,6 +10,9 @@ Unless the administrator asks to erase it at once, the data is *kept* for `KEPT_
 first step that destroys anything. Without a new owner, the deletion can be cancelled until then, which
 restores the owner. After a transfer, what the new owner did not get can still be exported.
 
+A feature skips an item that it cannot process (see `skipped_items`). If a whole feature fails, the others
+still do their work of that stage, and the stage is repeated.
+
 Requests that were in flight can write to the owner's rows after those were deleted. So the stages run again
 after `LATE_ROUND_S` (the *late round*), and before a name is released.
 
@@ -20,7 +23,7 @@ remove the last two administrators, or both an owner and the new owner.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from datetime import datetime
 from typing import Final
 
@@ -32,7 +35,7 @@ from penncloud.platform.i18n import Listed, Size, message_of, tr
 from penncloud.services.base.audit.entries import AuditEntry
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Action
-from penncloud.services.base.declarations import Inheritance
+from penncloud.services.base.declarations import Feature, Inheritance
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, NoSuchJob
 from penncloud.services.base.records import MARK
 from penncloud.services.common import Common
@@ -44,6 +47,7 @@ from penncloud.services.identity.accounts import (
     get_account,
     is_valid_name,
 )
+from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.groups import find_group, find_owner
 from penncloud.services.identity.rows import (
     ADMINISTRATOR_DELETED,
@@ -55,7 +59,9 @@ from penncloud.services.identity.rows import (
     Stage,
     is_reserved,
 )
+from penncloud.services.identity.skipped_items import stops_deletion
 from penncloud.services.leaving.legacy import is_name_in_use
+from penncloud.services.leaving.notifications import announce_transfer
 from penncloud.store.table import (
     Conflict,
     SubOperation,
@@ -97,6 +103,9 @@ class DeletionStatus(msgspec.Struct, frozen=True):
 
     In the stage `deleted`, nobody has access any more. The data is then kept until `erase_at`, or has been
     erased if that is null. `can_restore` tells whether the deletion can still be canceled.
+
+    `skipped` names the first 20 items that could not be transferred or canceled. If `restores_closed` is
+    true, canceling brings the account back disabled, and without its password and administrator rights.
     """
 
     is_named_by_key = True
@@ -108,6 +117,8 @@ class DeletionStatus(msgspec.Struct, frozen=True):
     problem: str | None
     erase_at: datetime | None
     can_restore: bool
+    restores_closed: bool
+    skipped: tuple[str, ...]
 
     @classmethod
     def of(cls, deletion: Deletion) -> DeletionStatus:
@@ -121,6 +132,8 @@ class DeletionStatus(msgspec.Struct, frozen=True):
             problem=deletion.problem or None,
             erase_at=utc_time(erase_at) if erase_at else None,
             can_restore=deletion.can_cancel,
+            restores_closed=deletion.restores_closed,
+            skipped=deletion.skipped,
         )
 
 
@@ -132,6 +145,24 @@ async def find_deletion(table: Table, name: str) -> Deletion | None:
 
 def _job_of(deletion: Deletion) -> JobKind:
     return DELETION if deletion.erase_at is None else DELAYED_DELETION
+
+
+def _outcome(deletion: Deletion) -> str:
+    return f"done, but skipped {'; '.join(deletion.skipped)}" if deletion.skipped else "done"
+
+
+async def _in_each(features: Iterable[Feature], step: Callable[[Feature], Awaitable[None]]) -> None:
+    """Run a step in all features, and then raise the first failure. An outage is raised at once."""
+    failures = []
+    for feature in features:
+        try:
+            await step(feature)
+        except Exception as error:
+            if stops_deletion(error):
+                raise
+            failures.append(error)
+    if failures:
+        raise failures[0]
 
 
 class Deletions:
@@ -244,11 +275,11 @@ class Deletions:
         await self.complete(name)
 
     @retry_on_conflict
-    async def cancel(self, name: str, *, actor: str) -> None:
+    async def cancel(self, name: str, *, actor: str) -> bool:
         """Restore a user or group whose data has been neither moved nor erased. Raises DeletionRefused.
 
         If a restore has paused the deletion, nothing tells what was revoked after the backup. So the account
-        returns closed, like all others in that backup.
+        returns closed, like all others in that backup. Return whether it does.
         """
         deletion = await find_deletion(self._table, name)
         is_closed = False
@@ -257,7 +288,7 @@ class Deletions:
             if owner is None or not owner.is_leaving:
                 raise DeletionRefused(tr("{name} is not being deleted.", name=name))
         elif deletion.can_cancel:
-            is_closed = deletion.is_paused and await self._accounts.close_locked(name)
+            is_closed = deletion.restores_closed and await self._accounts.close_locked(name)
             await self._remove(deletion)
             await self._common.audit.finish(deletion.entry, "cancelled")
         else:
@@ -270,6 +301,7 @@ class Deletions:
         kind = DELAYED_DELETION if deletion is None else _job_of(deletion)
         await self._jobs.cancel(kind, name)
         await self._jobs.schedule(kind, name, MARGIN_S)
+        return is_closed
 
     @retry_on_conflict
     async def release(self, name: str, *, actor: str) -> None:
@@ -557,7 +589,7 @@ class Deletions:
             await self._common.people.try_to_follow(name)
             if account := await self._accounts.get(name):
                 await self._common.revocations.follow_disabling(account)
-        await self._common.audit.finish(deletion.entry, "done")
+        await self._common.audit.finish(deletion.entry, _outcome(deletion))
 
     async def _resume(self, name: str) -> None:
         """Unlock an owner whose deletion was cancelled, and reschedule its background jobs.
@@ -585,17 +617,22 @@ class Deletions:
                 await self._check_transfer(name, heir)
                 await self._store(replace(deletion, stage="handing-over"))
             case "handing-over":
-                for feature in features if heir else ():
-                    await feature.hand_over(name, heir)
+                if heir:
+                    await _in_each(features, lambda feature: feature.hand_over(name, heir))
+                if heir and deletion.finished is None:
+                    await announce_transfer(self._common, deletion)
                 await self._store(replace(deletion, stage="deleting"))
             case "deleting":
-                for feature in reversed(features):
+                # The features that follow `IdentityFeature` need the account until they have succeeded.
+                later = features.index(self._common.feature(IdentityFeature)) + 1
+                await _in_each(reversed(features[later:]), lambda feature: feature.delete(name))
+                for feature in reversed(features[:later]):
                     await feature.delete(name)
                 await self._finish(deletion)
 
     async def _finish(self, deletion: Deletion) -> None:
         if deletion.finished is None:
-            await self._common.audit.finish(deletion.entry, "done")
+            await self._common.audit.finish(deletion.entry, _outcome(deletion))
         if deletion.releases_name:
             # Otherwise the next owner of the name would get the mail of those kept accounts.
             for other in await self._row.values(DELETIONS):

@@ -8,12 +8,14 @@ from functools import partial
 from penncloud.platform.i18n import trc
 from penncloud.services.base.declarations import Feature, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
+from penncloud.services.base.notifications import Source
 from penncloud.services.common import Common
 from penncloud.services.identity.rows import DELETION_ROW
 from penncloud.services.leaving.access_rules import ACCESS_RULES
 from penncloud.services.leaving.deletions import DELAYED_DELETION, DELETION, Deletions
 from penncloud.services.leaving.exports import Exports
 from penncloud.services.leaving.legacy import TAG_NAMES, tag_released_names
+from penncloud.services.leaving.notifications import TransferNotifications
 from penncloud.services.leaving.previews import Previews
 
 
@@ -30,6 +32,9 @@ class LeavingFeature(Feature):
         self.deletions = Deletions(common)
         self.previews = Previews(common, self.deletions)
         self.exports = Exports(common)
+
+    def notification_source(self) -> Source:
+        return TransferNotifications()
 
     def inheritance(self) -> Inheritance:
         # No feature transfers what is in its `TrashBin`.

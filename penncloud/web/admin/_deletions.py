@@ -21,6 +21,10 @@ _DONE: Final = {
     "start": tr("The deletion has started. It continues if you leave this page."),
     "retry": tr("Trying again."),
     "cancel": tr("Deletion canceled."),
+    "cancel-closed": tr(
+        "Deletion canceled. The account is disabled, and has no password or administrator rights. Enable it,"
+        " and create a password link."
+    ),
     "erase": tr("The data is being erased."),
     "release": tr("Name released."),
 }
@@ -114,7 +118,8 @@ class DeletionPages(AdminPages):
                 case "retry":
                     await deletions.retry(name, actor=actor)
                 case "cancel":
-                    await deletions.cancel(name, actor=actor)
+                    if await deletions.cancel(name, actor=actor):
+                        action = "cancel-closed"
                 case "erase":
                     self._check_confirmed(request, name)
                     await deletions.erase(name, actor=actor)

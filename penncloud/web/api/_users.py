@@ -303,7 +303,10 @@ async def get_deletion(call: Call, name: Name) -> DeletionStatus:
 
 @api.route("POST", "/deletions/{name}/cancel", DELETION_REFUSED)
 async def cancel_deletion(call: Call, name: Name) -> None:
-    """Restore a deleted user or group, unless the data has been transferred or erased."""
+    """Restore a deleted user or group, unless the data has been transferred or erased.
+
+    If the deletion has `restores_closed`, the account returns disabled, and without its password.
+    """
     await call.cloud.deletions.cancel(call.name(name), actor=call.user)
 
 

@@ -41,7 +41,8 @@ class PausedDeletionTests(RuleCase):
         self.assertIsNone(self.account())
 
     def test_it_can_be_canceled(self):
-        self.wait(self.cloud.deletions.cancel("ada", actor="root"))
+        self.assertTrue(self.wait(self.cloud.deletions.get("ada")).restores_closed)
+        self.assertTrue(self.wait(self.cloud.deletions.cancel("ada", actor="root")))
         self.assertFalse(self.account().is_leaving)
 
     def test_canceling_it_revives_no_access(self):
