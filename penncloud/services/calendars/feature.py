@@ -17,6 +17,7 @@ Three methods remove data:
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import partial
 from typing import Self
 
 from penncloud.platform.i18n import tr, trc
@@ -47,11 +48,15 @@ from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
 from penncloud.services.calendars.given_access import GivenCalendars
 from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.leaving import (
+    STALE_INVITATIONS,
     check_transfer,
     end_assignments,
+    end_meetings,
     exported_files,
     hand_over,
     remove_personal,
+    remove_stale_invitations,
+    send_pending,
 )
 from penncloud.services.calendars.link_administration import CalendarLinks
 from penncloud.services.calendars.notifications import CalendarNotifications
@@ -182,6 +187,7 @@ class CalendarsFeature(Feature):
             REMIND: self.reminders.run,
             REFRESH: self.subscriptions.run,
             SENDING: self.scheduling.dispatch.run,
+            STALE_INVITATIONS: partial(remove_stale_invitations, self._common, self.calendars),
         }
 
     async def search(
@@ -232,18 +238,17 @@ class CalendarsFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         for view in await self.calendars.owned_by(owner):
-            await self.scheduling.decline_all(view)
-            await self.scheduling.forget(view)
+            await end_meetings(self._common, view, owner)
         async for view in self.calendars.visited(owner):
-            await self.scheduling.forget(view, owner)
-            await self.scheduling.dispatch.run(view.owner)
-            await remove_personal(view, owner)
+            await end_meetings(self._common, view, owner)
+            await send_pending(self._common, self.scheduling.dispatch, view.owner, owner)
+            await remove_personal(self._common, view, owner)
             await self.reminders.of_readers.forget(view, owner)
         await self._bin.forget(owner)
         if not is_guest(owner):
             await end_assignments(self._common, self.calendars, owner)
         # Undelivered messages would be deleted with their owner.
-        await self.scheduling.dispatch.run(owner)
+        await send_pending(self._common, self.scheduling.dispatch, owner, owner)
         await super().delete(owner)
         await LINK_ROW.open(self._table).delete_all(LINKS.starting_with(link_position(owner, "")))
 

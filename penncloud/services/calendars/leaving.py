@@ -7,11 +7,15 @@ import re
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import suppress
 from datetime import UTC
+from math import inf
 from typing import Final
+
+from attrs import evolve
 
 from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import ExportedFile
+from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.calendars import (
     FEATURE,
@@ -25,6 +29,8 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.todo_details import with_former_assignee
 from penncloud.services.calendars.importing import add_missing
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name, inherited_key
+from penncloud.services.calendars.scheduling.dispatch import Dispatch
+from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.view import (
     AUTHOR,
@@ -35,22 +41,32 @@ from penncloud.services.calendars.view import (
     SOURCE,
     BusyTimes,
     CalendarView,
+    Item,
+    NoSuchObject,
 )
 from penncloud.services.collections.collections import (
     DEFAULT,
     MAX_COLLECTIONS,
     BadCollection,
+    BadObject,
     Delete,
     NoSuchCollection,
-    ObjectTooLarge,
     Put,
     batches,
 )
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
-from penncloud.services.identity.rows import read_all_groups
+from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.rows import DELETION_ROW, DELETIONS, read_all_groups
+from penncloud.services.identity.skipped_items import skipping
 
+STALE_INVITATIONS: Final = JobKind(
+    "calendars-transferred",
+    "Removes the invitations that earlier versions have transferred, but that get no updates.",
+    is_standing=True,
+)
 _AT_ONCE: Final = 200
+_INHERITED: Final = "from-"
 
 
 def as_file(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes, None]:
@@ -134,7 +150,11 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         target = await _inherited(calendars, view, heir, title[:MAX_TITLE_CHARACTERS])
         puts = list[Put]()
         async for item in view.items():
-            if not item.content.is_private:
+            async with skipping(common.table, owner, _label(view, item.name)):
+                if item.content.is_private or await _is_out_of_reach(
+                    common, calendars, target, item
+                ):
+                    continue
                 notes = dict(item.notes)
                 if key := notes.get(AUDIENCE_KEY):
                     notes[AUDIENCE_KEY] = keys[key] = inherited_key(key, heir)
@@ -142,9 +162,9 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
                 if ORGANIZER in item.notes:
                     meetings.append((view, item.name))
             if len(puts) == _AT_ONCE:
-                await _add(target, puts)
+                await _add(common, view, target, puts)
                 puts = []
-        await _add(target, puts)
+        await _add(common, view, target, puts)
         old, new = view.collection, target.collection
         if new.name != DEFAULT:  # whose other events are not for these people
             items |= {old.id: new.id, busy_item(old): busy_item(new)}
@@ -157,12 +177,68 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         await retry_on_conflict(view.write)([Delete(name)])
 
 
-async def remove_personal(view: CalendarView[Manage], user: str) -> None:
+async def _is_out_of_reach(
+    common: Common, calendars: Calendars, target: CalendarView[Manage], item: Item
+) -> bool:
+    """Return whether an item is a coming invitation whose updates would not reach a transferred calendar.
+
+    The organizer's messages change only one copy of each user, and none of a group.
+    """
+    if INVITED not in item.notes or not _is_coming(common, item):
+        return False
+    if await find_group(common.table, target.owner):
+        return True
+    others = [x for x in await calendars.owned_by(target.owner) if x.key != target.key]
+    return any([await each.find(item.uid) for each in others])
+
+
+def _is_coming(common: Common, item: Item) -> bool:
+    return item.content.bounds[1] > common.environment.now()
+
+
+async def remove_stale_invitations(common: Common, calendars: Calendars, _key: str) -> None:
+    """Move the invitations that `hand_over` leaves out from transferred calendars to the trash."""
+    heirs = {x.heir for x in await DELETION_ROW.open(common.table).values(DELETIONS) if x.heir}
+    for heir in sorted(heirs):
+        for view in await calendars.owned_by(heir):
+            if not view.collection.name.startswith(_INHERITED):
+                continue
+            async for item in view.between(common.environment.now(), inf, kind="VEVENT"):
+                if await _is_out_of_reach(common, calendars, view, item):
+                    with suppress(NoSuchObject):
+                        await view.delete(item.name, schedules=False)
+
+
+async def end_meetings(common: Common, view: CalendarView[Manage], leaver: str) -> None:
+    """Cancel or decline a deleted owner's coming meetings. In another owner's calendar, cancel private ones.
+
+    `view` is that of the calendar's owner. Imported meetings stay, because nobody was invited from here.
+    """
+    is_own = view.owner == leaver
+    async for item in view.of_kind("VEVENT", UTC):
+        is_organized = ORGANIZER in item.notes and (is_own or item.notes.get(AUTHOR) == leaver)
+        if is_organized or (is_own and INVITED in item.notes):
+            # Otherwise a group's mailbox could keep the cancellation of a private meeting.
+            sender = item.notes.get(AUTHOR, view.user) if is_organized else view.user
+            async with skipping(common.table, leaver, _label(view, item.name)):
+                if _is_coming(common, item):
+                    with suppress(NoSuchObject):
+                        await evolve(view, user=sender).delete(item.name)
+
+
+async def send_pending(common: Common, dispatch: Dispatch, owner: str, leaver: str) -> None:
+    """Deliver an owner's waiting invitations and cancellations before `leaver` is deleted."""
+    async with skipping(common.table, leaver, f"calendars/{owner}/messages to attendees"):
+        await dispatch.run(owner)
+
+
+async def remove_personal(common: Common, view: CalendarView[Manage], user: str) -> None:
     """Delete a user's alarms and private events, which a later account with that name would get."""
     with suppress(NoSuchCollection):
         async for stored in view.stored().all_objects():
             if stored.notes.get(AUTHOR) == user or has_alarms_of(stored.data, user):
-                await _remove_from(view, stored.name, user)
+                async with skipping(common.table, user, _label(view, stored.name)):
+                    await _remove_from(view, stored.name, user)
 
 
 @retry_on_conflict
@@ -188,8 +264,7 @@ async def end_assignments(common: Common, calendars: Calendars, user: str) -> No
         for view in views + await calendars.deleted_of(group.name):
             with suppress(NoSuchCollection):
                 async for item in view.of_kind("VTODO", UTC):
-                    # A task without room for the mark must not stop the deletion.
-                    with suppress(ObjectTooLarge):
+                    async with skipping(common.table, user, _label(view, item.name)):
                         if with_former_assignee(item.content, user, domain, key):
                             await _end_assignment(view, item.name, user, domain, key)
 
@@ -205,9 +280,20 @@ async def _end_assignment(
             await view.write([put], ignores_quota=True)
 
 
-async def _add(target: CalendarView[Manage], puts: list[Put]) -> None:
+async def _add(
+    common: Common, source: CalendarView[Manage], target: CalendarView[Manage], puts: list[Put]
+) -> None:
     for batch in batches(puts):
-        await add_missing(target, batch, ignores_quota=True)
+        try:
+            await add_missing(target, batch, ignores_quota=True)
+        except BadObject:
+            for put in batch:
+                async with skipping(common.table, source.owner, _label(source, put.name)):
+                    await add_missing(target, [put], ignores_quota=True)
+
+
+def _label(view: CalendarView[Manage], name: str) -> str:
+    return f"calendars/{view.owner}/{view.collection.name}/{name}"
 
 
 async def _with_own_objects(calendars: Calendars, owner: str) -> list[CalendarView[Manage]]:
@@ -223,7 +309,9 @@ async def _inherited(
     A retry finds the same calendar.
     """
     old = view.collection
-    name = "from-" + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
+    name = (
+        _INHERITED + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
+    )
     properties = {key: x for key, x in old.properties.items() if key in (COLOR, COMPONENTS)}
     with suppress(BadCollection):  # It exists, or the heir has too many.
         await calendars.create(

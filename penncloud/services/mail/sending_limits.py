@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+from contextlib import suppress
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
@@ -14,6 +15,7 @@ from penncloud.services.base.rights import Edit
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.store.table import Conflict
 
 # A sender gets the same vacation reply once in so many days (RFC 3834, 2).
@@ -69,7 +71,9 @@ class SendingLimits:
     async def count_recipients(self, more: int, at_most: int) -> None:
         """Check and count recipients. `more` is negative for a message that was not sent after all."""
         if at_most:
-            await self._row.update(_RECIPIENTS, lambda counted: self._add(counted, more, at_most))
+            # The deletion of an account still sends the cancellations of its meetings.
+            with suppress(MailboxClosed):
+                await self._row.update(_RECIPIENTS, lambda old: self._add(old, more, at_most))
 
     def _add(self, counted: list[int] | None, more: int, at_most: int) -> list[int]:
         """Add `more` to today's recipient count; return [day, count]. Raises TooManyToday."""

@@ -234,24 +234,17 @@ class Scheduling:
         except Unavailable as error:  # The change is stored, so the user must not repeat it.
             self._log.warn("invitations are left to a job: {error}", error=str(error))
 
-    async def forget(self, view: CalendarView[Manage], author: str = "") -> None:
-        """Cancel and delete the coming meetings of a calendar, or the private ones of an author.
+    async def forget(self, view: CalendarView[Manage]) -> None:
+        """Cancel and delete the coming meetings of a calendar.
 
         `view` is that of the owner. Imported meetings stay, because nobody was invited from here.
         """
         async for item in view.between(self._common.environment.now(), inf, kind="VEVENT"):
-            if ORGANIZER in item.notes and author in ("", item.notes.get(AUTHOR)):
+            if ORGANIZER in item.notes:
                 # Otherwise a group's mailbox could keep the cancellation of a private meeting.
                 own = evolve(view, user=item.notes.get(AUTHOR, view.user))
                 with suppress(NoSuchObject, TooManyAttendees):
                     await own.delete(item.name)
-
-    async def decline_all(self, view: CalendarView[Manage]) -> None:
-        """Decline and delete the coming invitations in a calendar whose owner leaves."""
-        async for item in view.between(self._common.environment.now(), inf, kind="VEVENT"):
-            if INVITED in item.notes:
-                with suppress(NoSuchObject):
-                    await view.delete(item.name)
 
     async def _add_default_reminder(
         self, view: CalendarView[BusyTimes], events: Iterable[Component], own: Collection[str]
@@ -340,6 +333,9 @@ class Scheduling:
         host = (await self.addresses.route(organizer, actor)).user
         routes = await self._routes(actor, host, before, draft, organizer=organizer)
         own = {organizer, *(key for key, route in routes.items() if host and route.user == host)}
+        if organizer not in self.addresses.personal(host):
+            # The new owner of an organizer's address can have an invitation from before the transfer.
+            own -= _delivered_to(old) - {organizer}
         is_over = all(self._is_over(each) for each in (old, draft) if each)
         if is_over and old is None:
             return []  # Its answers are history, and stay.
@@ -521,6 +517,15 @@ def _check_number(guests: Collection[str]) -> None:
 
 def _scheduled(content: CalendarObject | None) -> CalendarObject | None:
     return content if content and content.kind == "VEVENT" and organizer_of(content) else None
+
+
+def _delivered_to(content: CalendarObject | None) -> set[str]:
+    return {
+        address
+        for event in (content.components if content else ())
+        for address, line in attendees(event).items()
+        if line.parameter("SCHEDULE-STATUS") not in ("", UNKNOWN)
+    }
 
 
 def _to_repeat(old: CalendarObject | None, draft: CalendarObject | None) -> set[str]:

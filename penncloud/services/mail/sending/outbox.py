@@ -341,8 +341,7 @@ class Outbox:
         await self._queue.finish(claimed)
         self.trace.record_queued("canceled", traced, item, detail)
         limits = SendingLimits(self._local_delivery.mailbox(item.user))
-        with suppress(MailboxClosed):
-            await limits.count_recipients(-len(item.recipients), self.max_recipients_per_day)
+        await limits.count_recipients(-len(item.recipients), self.max_recipients_per_day)
 
     async def send_notice(
         self,
