@@ -4,7 +4,7 @@ An owner reads all files of the own tree. So the grant to an audience counts onl
 that audience (see `Grants`): from the moment of leaving, nobody else writes into the folder. A job then moves
 the folder to a member, and records the new addresses for the links in messages and events.
 
-The copy is shared before the original is deleted. A crash can leave a second copy, but loses nothing.
+The copy is shared before the original is deleted. After a failure, the next attempt completes the same copy.
 """
 
 from __future__ import annotations
@@ -19,13 +19,12 @@ from msgspec.structs import replace
 from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.rights import Manage
+from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.files.documents.pasted_pictures import PastedPictures
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.history.past import with_owner
 from penncloud.services.files.history.trash import Trash, all_trashed
 from penncloud.services.files.history.versions import add_version
-from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.audience_index import (
@@ -36,17 +35,17 @@ from penncloud.services.files.tree.audience_index import (
     record_moves,
 )
 from penncloud.services.files.tree.cells import TREE
+from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
     FilesError,
     Item,
-    NameTaken,
     if_exists,
 )
 from penncloud.services.files.tree.rows import FILES
-from penncloud.services.files.tree.tree import Storage, Tree
-from penncloud.services.files.writing.copying import Copier
+from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.copying import CopiedFile, Copier
 from penncloud.services.files.writing.document_moves import DocumentMoves
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.identity.accounts import find_account
@@ -64,6 +63,8 @@ PASSING_ON: Final = JobKind(
 )
 # This many members are tried, because some may have no space.
 _MAX_SUCCESSORS: Final = 20
+# Before a folder's id in `record_moves`, for a copy to which no address may lead yet.
+_BEGUN: Final = "begun-"
 
 
 class _NoQuotas(Quotas):
@@ -127,14 +128,19 @@ class AudienceFolders:
     async def _successors(self, grant: Grant) -> AsyncGenerator[str, None]:
         audiences, count = self._trees.grants.audiences, 0
         for user in await audiences.members(grant.audience):
-            if user == grant.owner or is_guest(user):
-                continue
-            account = await find_account(self._trees.table, user)
-            if account and not account.disabled and await audiences.includes(grant.audience, user):
+            if await self._can_succeed(grant, user):
                 yield user
                 count += 1
                 if count == _MAX_SUCCESSORS:
                     return
+
+    async def _can_succeed(self, grant: Grant, user: str) -> bool:
+        if user == grant.owner or is_guest(user):
+            return False
+        account = await find_account(self._trees.table, user)
+        if account is None or account.disabled:
+            return False
+        return await self._trees.grants.audiences.includes(grant.audience, user)
 
     async def _pass_on(self, grant: Grant) -> None:
         source = self._trees.as_owner(grant.owner)
@@ -146,11 +152,37 @@ class AudienceFolders:
                 await self._erase_original(grant)
             return
         folder = found[1]
-        if successor := await self._choose_successor(grant, await source.with_size(folder)):
-            target: Tree[Manage] = Tree(self._storage_without_quotas(), successor, grant.owner)
+        if begun := await self._find_copy(grant) or await self._begin_copy(source, folder, grant):
+            target, copy = begun
             copier = Copier(source, target, is_move=True)
-            copy = await self._share_copy(copier, folder, grant)
+            await _copy_missing(copier, folder, copy)
+            await self._share(target, copy, grant)
             await self._replace_original(copier, folder, copy, grant)
+
+    async def _find_copy(self, grant: Grant) -> tuple[Tree[Manage], Entry] | None:
+        """Return the copy that an earlier attempt has begun, if its owner can still keep it."""
+        begun = await find_moved(self._trees.table, _BEGUN + grant.item)
+        if begun is None or not await self._can_succeed(grant, begun[0]):
+            return None
+        target = self._target(begun[0], grant)
+        found = await if_exists(target.find_id(begun[1]))
+        return (target, found[1]) if found else None
+
+    async def _begin_copy(
+        self, source: Tree[Manage], folder: Entry, grant: Grant
+    ) -> tuple[Tree[Manage], Entry] | None:
+        """Create an empty folder for the copy, or return None if no member is left."""
+        successor = await self._choose_successor(grant, await source.with_size(folder))
+        if not successor:
+            return None
+        target = self._target(successor, grant)
+        await unmount(target, folder.id)
+        name = await target.distinct_name(ROOT, folder.name, "folder")
+        copy = await Editor(target).create_folder(
+            ROOT, name, created=folder.created, original=folder
+        )
+        await record_moves(self._trees.table, successor, {_BEGUN + folder.id: copy.id})
+        return target, copy
 
     async def _choose_successor(self, grant: Grant, folder: Entry) -> str:
         """Return the first member who has space for a folder, or else the first member."""
@@ -160,30 +192,19 @@ class AudienceFolders:
                 return user
         return users[0] if users else ""
 
-    def _storage_without_quotas(self) -> Storage:
+    def _target(self, successor: str, grant: Grant) -> Tree[Manage]:
         storage = self._trees.storage
-        common = storage.common
-        return evolve(storage, quotas=_NoQuotas(storage.table, common.features, common.settings))
+        quotas = _NoQuotas(storage.table, storage.common.features, storage.common.settings)
+        return Tree(evolve(storage, quotas=quotas), successor, grant.owner)
 
-    async def _share_copy(self, copier: Copier, folder: Entry, grant: Grant) -> Entry:
-        """Copy a folder with its versions, and share the copy. Raises CannotGrant, FilesError."""
-        target = copier.target
-        await unmount(target, folder.id)
-        name = await target.distinct_name(ROOT, folder.name, "folder")
-        try:
-            copy = await copier.copy(Item(folder.folder, folder.name), ROOT, name, overwrite=False)
-            await _copy_versions(copier)
-            await self._trees.grants.give_to_audience(
-                FILES, target.user, copy.id, grant.audience, grant.terms.label
-            )
-        except NameTaken:
-            raise  # Somebody else has created that folder meanwhile, so it must stay.
-        except (CannotGrant, FilesError):
-            if await target.find(ROOT, name):
-                await Home(self._trees, target.user).delete_forever(Item(ROOT, name))
-            raise
-        await add_folder(self._trees.table, grant.audience, (target.user, copy.id))
-        return copy
+    async def _share(self, target: Tree[Manage], copy: Entry, grant: Grant) -> None:
+        """Share the copy of a folder with its audience. Raises CannotGrant."""
+        await self._trees.grants.give_to_audience(
+            FILES, target.user, copy.id, grant.audience, grant.terms.label
+        )
+        listed = await AUDIENCE_INDEX.open(self._trees.table).get(FOLDERS[grant.audience])
+        if (target.user, copy.id) not in (listed or ()):
+            await add_folder(self._trees.table, grant.audience, (target.user, copy.id))
 
     async def _replace_original(
         self, copier: Copier, folder: Entry, copy: Entry, grant: Grant
@@ -209,12 +230,47 @@ class AudienceFolders:
         await self._trees.shares(grant.owner).unshare(grant.item, AUDIENCE)
 
 
-async def _copy_versions(copier: Copier) -> None:
-    """Copy the versions of the moved files with their moments, so that the same people see them."""
-    source = copier.source
-    for original_id, copy in copier.moved.items():
-        _, original = await source.find_id(original_id)
-        for version in await source.versions(original):
-            moment = await with_owner(source, version.moment_in(original_id))
-            if copy:
-                await add_version(copier.target, copy.id, replace(version, moment=moment))
+async def _copy_missing(copier: Copier, folder: Entry, copy: Entry) -> None:
+    """Copy what the copy of a folder lacks, with the versions. What members have changed in it stays."""
+    target = copier.target
+    async for original in copier.source.children(folder.id):
+        present = await _find_counterpart(target, original, copy)
+        if present is None:
+            name = await target.distinct_name(copy.id, original.name, original.kind)
+            if original.is_folder:
+                present = await Editor(target).create_folder(
+                    copy.id, name, created=original.created, original=original
+                )
+            else:
+                present = await copier.copy_file(original, copy.id, name, created=original.created)
+        elif not original.is_folder and original.modified > present.modified:
+            present = await copier.copy_file(original, present.folder, present.name, overwrite=True)
+        if original.is_folder:
+            await _copy_missing(copier, original, present)
+        else:
+            copier.moved[original.id] = CopiedFile(present.id, present.etag, original.etag)
+            if is_markdown(original.name):
+                copier.markdown_files[original.id] = present.id
+            await _copy_versions(copier, original, present)
+    await Editor(target).change(
+        Item(copy.folder, copy.name), modified=folder.modified, properties=folder.properties
+    )
+
+
+async def _find_counterpart(target: Tree[Edit], original: Entry, folder: Entry) -> Entry | None:
+    """Return an earlier attempt's copy of an entry. Members may have renamed it since it was shared."""
+    moved = await find_moved(target.storage.table, original.id)
+    if moved and moved[0] == target.user and (found := await if_exists(target.find_id(moved[1]))):
+        return found[1]
+    present = await target.find(folder.id, original.name)
+    return present if present and present.kind == original.kind else None
+
+
+async def _copy_versions(copier: Copier, original: Entry, copy: Entry) -> None:
+    """Copy the missing versions of a file with their moments, so that the same people see them."""
+    source, target = copier.source, copier.target
+    copied = {(each.modified, each.size) for each in await target.versions(copy)}
+    for version in await source.versions(original):
+        if (version.modified, version.size) not in copied:
+            moment = await with_owner(source, version.moment_in(original.id))
+            await add_version(target, copy.id, replace(version, moment=moment))

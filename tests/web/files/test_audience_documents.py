@@ -1,5 +1,7 @@
 """The documents of channels and the notes of events, and who can edit them."""
 
+from urllib.parse import quote
+
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import Alarm, EventFields
@@ -10,8 +12,9 @@ from penncloud.services.files.documents.access import read_file_state
 from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.home.addresses import parse_address
 from penncloud.services.files.home.upload_rights import find_destination
-from penncloud.services.files.tree.entries import ROOT, NameTaken, if_exists
+from penncloud.services.files.tree.entries import ROOT, FilesError, NameTaken, if_exists
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.document_moves import DocumentMoves
 from penncloud.services.identity import grants
 from tests.harness.jobs import run_due_jobs
 from tests.web.api.case import PASSWORD
@@ -197,6 +200,27 @@ class ChannelTests(DocumentsCase):
         self.now += 3600
         await self.run_jobs()
         self.assertEqual(await self.editors(document), "ann")
+
+    async def test_retries_of_a_failed_move_leave_one_copy_with_the_members_changes(self):
+        document, name = await self.create("bob"), "Documents of #plans"
+        await self.channels.remove(self.plans, "bob")
+
+        async def fail(*_):
+            raise FilesError("busy")
+
+        failing = self.patch(DocumentMoves, "begin", fail)
+        for _ in range(2):
+            self.now += 3600
+            with self.assertRaises(FilesError):
+                await self.run_jobs()
+        [file] = await self.names("ann", quote(name))
+        await self.dav("ann", 201, "MOVE", quote(f"{name}/{file}"), to=quote(f"{name}/new.md"))
+        failing.restore()
+        self.now += 3600
+        await self.run_jobs()
+        self.assertEqual(await self.editors(document), "ann")
+        self.assertCountEqual(await self.names("ann"), [name, "lab"])
+        self.assertEqual(await self.names("ann", quote(name)), ["new.md"])
 
     async def test_a_folder_that_the_successor_creates_meanwhile_stays(self):
         document, name = await self.create("bob"), "Documents of #plans"
