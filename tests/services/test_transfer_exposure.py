@@ -110,11 +110,43 @@ class ChannelTests(KeptCase):
         self.delete("team", "heir", is_group=True)
         self.check_kept_for({"heir"}, ("heir",))
 
-    def test_members_of_a_group_get_the_channel(self):
+    def give_to_lab(self, **settings):
         self.do(self.cloud.groups.create("lab", members=["heir", "other"]))
-        self.do(self.cloud.groups.update("lab", has_folder=True, managers=["other"]))
+        self.do(self.cloud.groups.update("lab", has_folder=True, managers=["other"], **settings))
         self.do(self.deletions.start_group("team", "lab", actor="admin", erase_now=True))
-        self.check_kept_for({"heir", "other"}, ("other",))
+        self.do(self.deletions.complete("team"))
+
+    def check_follows_lab(self):
+        self.fails(NoSuchChannel, self.channels.open("leavy", "team"))
+        access = self.do(self.channels.open("other", "team"))
+        self.assertTrue(self.do(access.may_manage()))
+        self.do(self.cloud.groups.remove("lab", "heir"))
+        self.fails(NoSuchChannel, self.channels.open("heir", "team"))
+        self.do(self.cloud.groups.add("lab", "admin"))
+        self.wait(1)
+        self.assertIn("team", [x.channel.name for x in self.do(self.cloud.chat.lists.of("admin"))])
+        texts = [x.text for x in self.do(latest(self.cloud, access.channel.id))]
+        self.assertEqual(texts, ["The plan"])
+        self.delete("lab", is_group=True)
+        self.wait(15)
+        rows = {row for row, _ in self.world.mentions(access.channel.id)}
+        self.assertFalse(rows & {"chat-directory", f"chat/{access.channel.id}"})
+
+    def test_group_without_a_channel_gets_the_channel(self):
+        self.give_to_lab()
+        self.check_follows_lab()
+
+    def test_group_gets_a_further_channel(self):
+        self.give_to_lab(has_channel=True)
+        self.do(self.channels.open("heir", "lab"))
+        self.check_follows_lab()
+
+    def test_group_whose_channel_is_off_is_refused(self):
+        self.do(self.cloud.groups.create("lab", members=["heir"]))
+        self.do(self.cloud.groups.update("lab", has_folder=True, has_channel=True))
+        self.do(self.cloud.groups.update("lab", has_channel=False))
+        starting = self.deletions.start_group("team", "lab", actor="admin")
+        self.assertIn("Turn it on", self.fails(DeletionRefused, starting))
 
     def test_channel_returns_with_a_restored_group(self):
         self.delete("team", is_group=True)

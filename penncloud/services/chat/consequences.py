@@ -29,9 +29,11 @@ class ChatConsequences:
         return self._of_group(action) if action.is_group else self._of_user(action.name)
 
     async def _of_group(self, action: Action) -> AsyncIterator[Consequence]:
-        channel = await self._of_groups.find(action.name)
-        if channel is None:
-            return
+        for channel in await self._of_groups.all(action.name):
+            async for each in self._of_channel(channel, action):
+                yield each
+
+    async def _of_channel(self, channel: Channel, action: Action) -> AsyncIterator[Consequence]:
         if action.heir:
             text = tr(
                 "#{channel} becomes a private channel of {heir}, with all its messages. The other members"

@@ -131,7 +131,9 @@ class ChatFeature(Feature):
         self.unread = UnreadCounts(common.table, common.environment, self.lists)
         self.overview = Overview(common)
         self.deletion = ChannelDeletion(common, self.channels, self.lists, self.attachments)
-        self.of_groups = GroupChannels(common.table, self.channels, self.lists, self.deletion)
+        self.of_groups = GroupChannels(
+            common.table, self.channels, self.lists, self.deletion, common.groups
+        )
         self._authorship = Authorship(common.table, self.channels, self.lists, self.attachments)
         self._trash = ChannelTrash(
             common=common,
@@ -221,10 +223,12 @@ class ChatFeature(Feature):
         await self.webhooks.end_of_tokens(user, token_ids)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
-        if await find_group(self._table, owner) and (channel := await self.of_groups.find(owner)):
-            yield ExportedFile("messages.json", as_json(self._authorship.messages_in(channel)))
-            async for file in self.attachments.export_channel(channel.id):
-                yield file
+        if await find_group(self._table, owner) and (channels := await self.of_groups.all(owner)):
+            for channel in channels:
+                name = "messages" if channel is channels[0] else f"messages-{channel.name}"
+                yield ExportedFile(f"{name}.json", as_json(self._authorship.messages_in(channel)))
+                async for file in self.attachments.export_channel(channel.id):
+                    yield file
             return
         yield ExportedFile("messages.json", as_json(self._authorship.messages_of(owner)))
         created = self.webhooks.created_by(owner)
@@ -261,6 +265,7 @@ class ChatFeature(Feature):
         return Inheritance()
 
     async def check_transfer(self, owner: str, heir: str) -> int:
+        await self.of_groups.check_transfer(owner, heir)
         return 0  # Files in a channel count for their uploaders.
 
     async def hand_over(self, owner: str, heir: str) -> None:

@@ -2,6 +2,8 @@
 
 Access follows from the cell of the group. So nothing is written when the channel is switched off: the
 messages and the members' read positions stay, and are not shown.
+
+A group can have further channels, which deleted groups have left to it.
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import MARK
 from penncloud.services.base.rights import SYSTEM
@@ -26,6 +29,7 @@ from penncloud.services.chat.model import (
     DIRECTORY,
     INFO,
     MESSAGES,
+    RECEIVED,
     REMOVALS,
     BadChannel,
     Channel,
@@ -33,7 +37,7 @@ from penncloud.services.chat.model import (
     channel_row,
 )
 from penncloud.services.identity.accounts import NoSuchAccount
-from penncloud.services.identity.groups import find_group, group_members
+from penncloud.services.identity.groups import Groups, find_group, group_members
 from penncloud.services.identity.rows import Group
 from penncloud.store.table import Table
 
@@ -50,6 +54,7 @@ class GroupChannels:
     _channels: Channels
     _lists: Lists
     _deletion: ChannelDeletion
+    _groups: Groups
 
     async def find(self, group: str) -> Channel | None:
         """Return the channel of a group, also while it is switched off."""
@@ -57,18 +62,23 @@ class GroupChannels:
         access = await find_access(self._table, SYSTEM, channel_id) if channel_id else None
         return None if access is None else access.channel
 
+    async def all(self, group: str) -> list[Channel]:
+        """Return the channel of a group, and then those that were transferred to it."""
+        found = [await find_access(self._table, SYSTEM, each) for each in await self._ids(group)]
+        return [access.channel for access in found if access]
+
     async def has_messages(self, group: str) -> bool:
-        if channel_id := await self._find_id(group):
-            return bool(await channel_row(self._table, channel_id).first(MESSAGES))
-        return False
+        rows = [channel_row(self._table, each) for each in await self._ids(group)]
+        return any([await row.first(MESSAGES) for row in rows])
 
     async def follow_group(self, name: str) -> None:
-        """Create a group's channel if it should have one, or delete the channel of a deleted group."""
+        """Create a group's channel if it should have one, or delete the channels of a deleted group."""
         group = await find_group(self._table, name)
         if group is None:
-            if channel_id := await self._find_id(name):
+            for channel_id in await self._ids(name):
                 await self._deletion.start(channel_id)
                 await self._deletion.delete_data(channel_id)
+                await self._channels.release(RECEIVED[name, channel_id], channel_id)
         elif group.has_channel:
             channel = await self._ensure_channel(group)
             row = channel_row(self._table, channel.id)
@@ -79,39 +89,71 @@ class GroupChannels:
                 await row.mark(_LISTED)
 
     async def follow_member(self, group: str, user: str, *, is_member: bool) -> None:
-        if channel := await self.find(group):
+        for channel in await self.all(group):
             if is_member:
                 await self._list(user, channel)
             else:
                 await self._lists.remove_if_listed(user, channel.id)
 
-    async def hand_over(self, group: str, heir: str) -> None:
-        """Turn a deleted group's channel into a private channel of the new owner, or of its members."""
-        channel = await self.find(group)
-        if channel is None:
+    async def check_transfer(self, group: str, heir: str) -> None:
+        """Raise BadChannel if nobody would see a group's messages, because the heir's channel is off."""
+        receiver = await find_group(self._table, heir)
+        if receiver is None or receiver.has_channel or not await self.find(heir):
             return
-        members: tuple[str, ...] = (heir,)
-        managers = members
-        if receiver := await find_group(self._table, heir):
-            members, managers = receiver.members, receiver.managers
-        await self._detach(channel.id, managers)
-        access = await open_channel(self._table, SYSTEM, channel.id)
-        for user in members:
-            # The user can be in too many channels, or deleted.
-            with suppress(BadChannel, NoSuchAccount):
-                await self._channels.add(access, [user])
-        for user in await group_members(self._table, group):
-            if user not in members:
-                await self._channels.drop_member(access.channel, user)
-        await self._channels.release(BY_GROUP[group], channel.id)
+        if await self.has_messages(group):
+            raise BadChannel(
+                tr(
+                    "The channel of {heir} is turned off, so its members could not read the channel of"
+                    " {name}. Turn it on, or choose another new owner.",
+                    heir=heir,
+                    name=group,
+                )
+            )
+
+    async def hand_over(self, group: str, heir: str) -> None:
+        """Turn a deleted group's channels into private channels of a user, or into those of another group."""
+        receiver = await find_group(self._table, heir)
+        members = receiver.members if receiver else (heir,)
+        for channel in await self.all(group):
+            if receiver:
+                await self._give_to_group(channel, receiver)
+            else:
+                await self._give_to_user(channel, heir)
+            for user in await group_members(self._table, group):
+                if user not in members:
+                    await self._channels.drop_member(channel, user)
+            await self._channels.release(BY_GROUP[group], channel.id)
+            await self._channels.release(RECEIVED[group, channel.id], channel.id)
+
+    async def _give_to_user(self, channel: Channel, user: str) -> None:
+        await self._set_owner(channel, "", (user,))
+        # The user can be in too many channels, or deleted.
+        with suppress(BadChannel, NoSuchAccount):
+            await self._channels.add(await open_channel(self._table, SYSTEM, channel.id), [user])
+
+    async def _give_to_group(self, channel: Channel, group: Group) -> None:
+        """Make a channel that of a group without one, or else a further channel of the group."""
+        directory = DIRECTORY.open(self._table)
+        await self._set_owner(channel, group.name, ())
+        own_id = await directory.update(BY_GROUP[group.name], lambda present: present or channel.id)
+        if own_id != channel.id:
+            await directory.put(RECEIVED[group.name, channel.id], channel.id)
+        elif not group.has_channel:
+            await self._groups.update(group.name, has_channel=True)
+        for user in await group_members(self._table, group.name):
+            await self._list(user, channel)
 
     @retry_on_conflict
-    async def _detach(self, channel_id: str, managers: tuple[str, ...]) -> None:
-        row = channel_row(self._table, channel_id)
+    async def _set_owner(self, channel: Channel, group: str, managers: tuple[str, ...]) -> None:
+        row = channel_row(self._table, channel.id)
         info = await row.read(INFO)
-        if info.value is not None and info.value.group:
-            detached = replace(info.value, group="", managers=managers)
-            await row.mutate([*info.replace(detached), REMOVALS.add(1)])
+        if info.value is not None and info.value.group != group:
+            transferred = replace(info.value, group=group, managers=managers)
+            await row.mutate([*info.replace(transferred), REMOVALS.add(1)])
+
+    async def _ids(self, group: str) -> list[str]:
+        received = await DIRECTORY.open(self._table).values(RECEIVED.under(group))
+        return [each for each in dict.fromkeys((await self._find_id(group), *received)) if each]
 
     async def _ensure_channel(self, group: Group) -> Channel:
         """Return a group's channel, creating it under the group's name or, if taken, NAME-2 and so on."""

@@ -257,6 +257,12 @@ DIRECTORY: Final = RowKind(
 )
 BY_NAME: Final = DIRECTORY.columns("name/NAME", TEXT, "the id of a channel")
 BY_GROUP: Final = DIRECTORY.columns("group/GROUP", TEXT, "the id of a group's channel")
+RECEIVED: Final = DIRECTORY.columns(
+    "received/GROUP/ID",
+    TEXT,
+    "the id of a further channel, which was transferred to the group",
+    key=(TEXT, TEXT),
+)
 _BY_PEOPLE: Final = DIRECTORY.columns(
     "direct/HASH", TEXT, "the id of a direct conversation, by its members' names", key=digest()
 )

@@ -49,6 +49,7 @@ from penncloud.services.chat.model import (
     DIRECTORY,
     INFO,
     MEMBERS,
+    RECEIVED,
     TRASHED,
     BadChannel,
     Channel,
@@ -257,7 +258,10 @@ class ChannelTrash(TrashBin):
             raise CannotRestore(
                 tr("The group of #{channel} has been deleted.", channel=channel.name)
             )
-        if await DIRECTORY.open(table).get(BY_GROUP[group.name], channel.id) != channel.id:
+        own, received = await DIRECTORY.open(table).get_many(
+            [BY_GROUP[group.name], RECEIVED[group.name, channel.id]]
+        )
+        if own not in (None, channel.id) and not received:
             raise CannotRestore(
                 tr(
                     "The group {group} has a new channel. Turn it off and delete it first.",
