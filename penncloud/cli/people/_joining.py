@@ -49,6 +49,12 @@ def add_import_command(actions: Any) -> None:
         action="store_true",
         help="create new links for people who have no password yet",
     )
+    parser.add_argument(
+        "--change-addresses",
+        action="store_true",
+        help="correct the addresses of people who have no password yet; whoever has the new address gets"
+        " the account",
+    )
     guests = parser.add_mutually_exclusive_group()
     guests.add_argument(
         "--keep-guests",
@@ -79,6 +85,7 @@ def _import(arguments: argparse.Namespace) -> int:
         arguments.invite_again,
         admits_guests=arguments.admit_guests,
         keeps_guests=arguments.keep_guests,
+        changes_addresses=arguments.change_addresses,
     )
 
     async def run(cloud: Cloud) -> int:

@@ -645,6 +645,7 @@ class Accounts:
         creator: Actor,
         *,
         sent_to: str = "",
+        is_mailed: bool = False,
     ) -> None:
         """Store a password reset token that the caller has generated. See `create_reset_token`."""
         account, now = await self._changeable(name), self._environment.now()
@@ -654,9 +655,26 @@ class Accounts:
         authority = await authority_of(self._table, creator, now)
         made_by = "" if creator is SYSTEM else creator
         reset = ResetLink(
-            _hash_token(token), now + valid_s, made_by, authority, account.has_password
+            token_hash=_hash_token(token),
+            expires=now + valid_s,
+            creator=made_by,
+            authority=authority,
+            revokes=account.has_password,
+            is_mailed=is_mailed,
         )
         await self._row(name).mutate([account.if_unchanged, RESET_LINK.put(reset)])
+
+    async def links_made_by(self, creator: str) -> AsyncIterator[tuple[Account, ResetLink]]:
+        """Yield the reset links of a present or former administrator that are neither expired nor revoked."""
+        revoked = (await revocation_id(self._table, creator)).hex()
+        async for name in self.names():
+            stored, slot = await self._row(name).read_many((ACCOUNT, RESET_LINK))
+            account, link = account_in(name, stored), slot.value
+            if account is None or link is None or link.creator != creator:
+                continue
+            is_revoked = not (link.authority or "").endswith(f" {revoked}")
+            if not is_revoked and self._environment.now() < link.expires:
+                yield account, link
 
     async def has_valid_reset_token(self, name: str) -> bool:
         found = await self._find_reset(name)

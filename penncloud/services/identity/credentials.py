@@ -56,6 +56,7 @@ class ResetLink(Stored, frozen=True, omit_defaults=True):
     creator: str = ""  # an administrator, or the user of a command
     authority: str | None = ""  # the creator's `authority_of` at that time
     revokes: bool = False  # Only the previous release reads it. Without it, forwarding stays there.
+    is_mailed: bool = False  # in an invitation
 
 
 class KnownClient(Stored, frozen=True, array_like=True):

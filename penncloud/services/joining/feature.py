@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 
+from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.common import Common
@@ -12,6 +13,7 @@ from penncloud.services.joining.guests import END_GUEST, GuestAdministration
 from penncloud.services.joining.imports import Imports
 from penncloud.services.joining.plans import INVITED_ADDRESSES, InvitedAddresses
 from penncloud.services.joining.recovery import Recovery
+from penncloud.services.joining.renewals import RENEWAL, Renewals
 from penncloud.services.joining.sign_ups import SignUps
 from penncloud.services.mail.feature import MailFeature
 
@@ -33,12 +35,20 @@ class JoiningFeature(Feature):
         common.ways_in.listeners.append(self.recovery.warn)
         self.first_steps = FirstSteps(common)
         self.guests = GuestAdministration(common, self.imports)
+        self._renewals = Renewals(common, self.imports)
 
     def offers(self) -> Sequence[object]:
         return (self.first_steps,)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        return {END_GUEST: self.guests.finish}
+        return {END_GUEST: self.guests.finish, RENEWAL: self._renewals.run}
+
+    async def end_administration(self, user: str) -> Mapping[str, int]:
+        await self._renewals.request(user)
+        return {}
+
+    async def consequences(self, action: Action) -> Sequence[Consequence]:
+        return [] if action.is_group else [x async for x in self._renewals.consequences(action)]
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if address := await self.addresses.address_of(owner):

@@ -20,7 +20,7 @@ from penncloud.platform.i18n import Number, speaking, tr, translate, trn
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.mail_causes import MailCause
-from penncloud.services.base.rights import SYSTEM
+from penncloud.services.base.rights import SYSTEM, Actor
 from penncloud.services.common import Common
 from penncloud.services.formats.csv_tables import write_rows
 from penncloud.services.identity.administration import UserDetails, reset_link
@@ -80,6 +80,7 @@ class ImportOptions:
     is_request: bool = False
     admits_guests: bool = False
     keeps_guests: bool = False
+    changes_addresses: bool = False
 
 
 @frozen
@@ -102,6 +103,7 @@ class Imports:
             invites_again=options.invites_again,
             admits_guests=options.admits_guests,
             keeps_guests=options.keeps_guests,
+            changes_addresses=options.changes_addresses,
         )
         groups = await planner.groups(options.groups)
         people = [
@@ -196,7 +198,7 @@ class Imports:
                 for each in members:
                     each.fail(error)
 
-    async def invite(self, actor: str, person: ImportedPerson, cloud_url: str) -> None:
+    async def invite(self, actor: Actor, person: ImportedPerson, cloud_url: str) -> None:
         """Give a person a `link` for choosing the first password."""
         name, token = person.username, self._common.environment.entropy(24).hex()
         link = reset_link(cloud_url, name, token)
@@ -215,7 +217,9 @@ class Imports:
                     "If the link has expired, ask for a new one at {url}", url=f"{cloud_url}/forgot"
                 ),
             )
-            writer = actor if await self._common.accounts.exists(actor) else ""
+            writer = ""
+            if actor is not SYSTEM and await self._common.accounts.exists(actor):
+                writer = actor
             locale = await self._common.locales.of(name, inviter=writer)
             with speaking(locale):
                 subject = translate(
@@ -224,7 +228,9 @@ class Imports:
                 text = "\n\n".join(map(translate, paragraphs)) + "\n"
             cause = MailCause((writer,) if writer else (), "/admin/users", writer, locale)
             await self._mail.notices.send(person.email, subject, text, cause=cause)
-        await self._common.accounts.put_reset_token(name, token, VALID_S, actor)
+        await self._common.accounts.put_reset_token(
+            name, token, VALID_S, actor, is_mailed=person.mailed
+        )
         person.link = link
 
 

@@ -111,7 +111,8 @@ class Planner:
 
     With `invites_again`, everybody who has not chosen a password gets a new link. Without `admits_guests`,
     the guests of another service are skipped. The reasons for decisions are added to the notes of the list.
-    With `keeps_guests`, those guests become guests here instead.
+    With `keeps_guests`, those guests become guests here instead. Only with `changes_addresses` can a row move
+    an invitation to another address.
     """
 
     def __init__(
@@ -122,6 +123,7 @@ class Planner:
         invites_again: bool,
         admits_guests: bool,
         keeps_guests: bool,
+        changes_addresses: bool,
     ) -> None:
         self._common = common
         self._addresses = InvitedAddresses(common.table)
@@ -129,6 +131,7 @@ class Planner:
         self._listed_names = {each.username for each in listed.people}
         self._admits_guests = admits_guests
         self._keeps_guests = keeps_guests
+        self._changes_addresses = changes_addresses
         self._guests: set[str] = set()  # their addresses
         self._notes = listed.notes
         self._people = listed.people
@@ -171,7 +174,7 @@ class Planner:
                 listed.username
             ) or await self._name_for(listed.address)
             person.full_name = full_name
-            await self._compare(person)
+            await self._compare(person, groups)
             await self._apply_standing(person, listed.standing)
         except (AccountLeaving, BadName, BadProfile, NameTaken) as error:
             person.fail(error)
@@ -267,7 +270,7 @@ class Planner:
         if ImportedStatus.NO_MAIL in standing and person.invited:
             note(tr("unsubscribed or not reachable, so the link is not sent by mail"))
 
-    async def _compare(self, person: ImportedPerson) -> None:
+    async def _compare(self, person: ImportedPerson, groups: Sequence[str]) -> None:
         """Reduce `person` to the changes that their account still needs.
 
         Raises AccountLeaving, BadName, NameTaken.
@@ -295,6 +298,7 @@ class Planner:
         elif account.is_leaving:
             raise AccountLeaving(tr("the account {name} is being deleted", name=name))
         else:
+            await self._check_same_person(person, account, groups)
             if person.full_name and (own := (await self._common.people.get(name)).full_name):
                 if not _may_be_same(own, person.full_name):
                     self._notes.add(
@@ -309,6 +313,35 @@ class Planner:
             person.invited = await self._needs_invitation(account, person.email)
             if person.invited:
                 person.email = person.email or account.recovery_address
+
+    async def _check_same_person(
+        self, person: ImportedPerson, account: Account, groups: Sequence[str]
+    ) -> None:
+        """Raise NameTaken if a row would change an account that was invited at another address."""
+        if not person.email or comparable(person.email) == comparable(account.recovery_address):
+            return
+        name = self._common.renamed.username(account.name)
+        if account.is_invited and self._changes_addresses:
+            note = tr("the account with its mail and groups goes to the person at the new address")
+            self._notes.add(person.line, note)
+        elif account.is_invited:
+            raise NameTaken(
+                tr(
+                    "{name} was not invited at this address. For another person, choose another username."
+                    " To correct the address, allow new addresses for invited people (--change-addresses)",
+                    name=name,
+                )
+            )
+        elif any(account.name not in self._members[each] for each in groups):
+            invited_at = await self._addresses.address_of(account.name)
+            if invited_at and comparable(invited_at) != comparable(person.email):
+                raise NameTaken(
+                    tr(
+                        "{name} was not invited at this address. For another person, choose another"
+                        " username. For the same person, leave the address out",
+                        name=name,
+                    )
+                )
 
     async def _needs_invitation(self, account: Account, address: str) -> bool:
         if not account.is_invited or account.disabled:

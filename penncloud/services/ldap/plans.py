@@ -278,6 +278,7 @@ class _Planner:
             raise NameTaken(tr("{name} is an administrator here, and stays local", name=name))
         else:
             self._check_may_link(name)
+            _check_invited_as(account, person)
             self._step(
                 "link", name, person.dn, partial(self._links.link_account, ACTOR, account, person)
             )
@@ -485,3 +486,18 @@ def _valid_name(text: str) -> str:
         return check_full_name(text)
     except BadProfile:
         return ""
+
+
+def _check_invited_as(account: Account, person: LdapPerson) -> None:
+    """Raise NameTaken if an account waits for somebody at an address that the directory's entry lacks."""
+    addresses = {each.casefold() for each in person.addresses}
+    invited_at = account.recovery_address if account.is_invited else ""
+    if invited_at and invited_at.casefold() not in addresses:
+        raise NameTaken(
+            tr(
+                "{name} was invited at {address}, which this entry does not have. If it is the same person,"
+                " use “penncloud ldap link”",
+                name=account.name,
+                address=invited_at,
+            )
+        )

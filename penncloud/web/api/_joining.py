@@ -33,6 +33,9 @@ class UserImport(Body, frozen=True):
     Everybody also joins the `groups`. With `invite_again`, those who have no password yet get a new link.
     The rows that the table marks as guests are skipped. With `keep_guests`, they become guests here, and if
     `skip_guests` is false, they get full accounts.
+
+    A row that names an invited user with another address is refused. With `change_addresses`, the invitation
+    goes to that address, whose owner then gets the account.
     """
 
     text: str = ""
@@ -43,6 +46,7 @@ class UserImport(Body, frozen=True):
     dry_run: bool = False
     skip_guests: bool = True
     keep_guests: bool = False
+    change_addresses: bool = False
 
 
 class SettingsChange(Body, frozen=True):
@@ -93,6 +97,7 @@ async def import_users(call: Call, body: UserImport) -> ImportReport:
         is_request=True,
         admits_guests=not body.skip_guests,
         keeps_guests=body.keep_guests,
+        changes_addresses=body.change_addresses,
     )
     if body.dry_run:
         return await imports.preview(source, options)

@@ -110,6 +110,9 @@ class LoginTests(DirectoryCase):
     async def test_no_local_password_bypasses_the_directory(self):
         await self.accounts.create_invited("ada", "ada@else.test")
         token = await self.accounts.create_reset_token("ada", SYSTEM)
+        self.assertIn("was invited at", (await self.sync(links_existing=True))["left-out"])
+        self.assertIsNone(await self.log_in("ada"))
+        self.ada["mail"] = "Ada@else.test"
         await self.sync(links_existing=True)
         new = "a local password"
         with self.assertRaises(InvalidLink):

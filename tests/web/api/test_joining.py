@@ -2,17 +2,22 @@
 
 import base64
 import html
+import quopri
 import re
 
 from twisted.internet.defer import succeed
 
 from penncloud.platform.config import Cluster, Http
+from penncloud.services.base.consequences import Action
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.configuration import ConfigurationReport
 from penncloud.services.cluster.feature import ClusterFeature
+from penncloud.services.identity.accounts import NameTaken
 from penncloud.services.identity.cloud_settings import KEPT_S
 from penncloud.services.joining import imports
+from penncloud.services.joining.feature import JoiningFeature
+from tests.harness.jobs import run_due_jobs
 from tests.harness.memory_table import WRITES
 from tests.web.api.case import DAY_S
 from tests.web.api.joining_case import JoiningCase
@@ -94,13 +99,71 @@ class ImportTests(JoiningCase):
     async def test_links_without_mail_and_new_links(self):
         [first] = await self.run_import("username,email\nkim,kmi@uni.example", send_mail=False)
         self.assertEqual(await self.mails(), {})
-        [corrected] = await self.run_import("username,email\nkim,kim@uni.example")
+        [corrected] = await self.run_import(
+            "username,email\nkim,kim@uni.example", change_addresses=True
+        )
         self.assertEqual(list(await self.mails()), ["kim@uni.example"])
         [again] = await self.run_import("kim", invite_again=True)
         statuses = [await self.accept(each["link"]) for each in (first, corrected, again)]
         self.assertEqual(statuses, [410, 410, 303])
         text = "username,email\nkim,thief@uni.example"
         self.assertEqual(await self.actions(text, invite_again=True), [("unchanged", "kim")])
+
+    async def test_namesake_gets_neither_the_account_nor_its_groups(self):
+        head = "username,email,groups\n"
+        [first] = await self.run_import(head + "alex,treasurer@mail.example,board")
+        other = head + "alex,intern@other.example,interns"
+        for options in ({"dry_run": True}, {}, {"invite_again": True}):
+            self.assertEqual(await self.actions(other, **options), [("error", "alex")])
+        self.assertEqual(list(await self.mails()), ["treasurer@mail.example"])
+        self.assertEqual(await self.accept(first["link"]), 303)
+        self.assertEqual(await self.actions(other, change_addresses=True), [("error", "alex")])
+        self.assertEqual(await self.cloud.groups.of("alex"), ["board"])
+        self.assertEqual(await self.actions(head + "alex,,lab"), [("update", "alex")])
+
+    async def test_other_ways_do_not_take_a_pending_account(self):
+        await self.run_import("username,email\nalex,treasurer@mail.example")
+        self.assertEqual(await self.actions("alex@other.example"), [("create", "alex2")])
+        await self.cloud.settings.change("admin", guests="users")
+        guests = self.cloud.feature(JoiningFeature).guests
+        await guests.add("admin", "intern@other.example")
+        with self.assertRaises(NameTaken):
+            await guests.promote("admin", "intern@other.example", "alex", "")
+        with self.assertRaises(NameTaken):
+            await self.cloud.user_admin.create_user("admin", "alex", "my own horse")
+
+    async def invite_as_ada(self):
+        await self.cloud.accounts.set_administrator("ada", True)
+        run = self.cloud.feature(JoiningFeature).imports.run
+        await run("ada", "lee@uni.example", imports.ImportOptions(sends_mail=False), "")
+        [kim] = (await run("ada", "kim@uni.example", imports.ImportOptions(), "")).people
+        return kim.link
+
+    async def mailed_links(self):
+        await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        mail = self.cloud.mail
+        items = await mail.queue_list.following("", 100)
+        texts = [quopri.decodestring(await mail.bodies.read_all(x.message_id, 9999)) for x in items]
+        return {re.search(r"/reset\S+", each.decode())[0] for each in texts}
+
+    async def test_invitations_of_a_disabled_administrator_are_named_and_sent_again(self):
+        old = await self.invite_as_ada()
+        preview = await self.cloud.previews.of(Action("disable", "ada"), actor="admin")
+        self.assertCountEqual(
+            [(x.effect, x.subject) for x in preview.consequences if x.kind == "invitation"],
+            [("change", "kim"), ("loss", "lee")],
+        )
+        await self.admin.call("PATCH", "/users/ada", {"enabled": False})
+        await self.mailed_links()
+        self.now += 3600
+        [new] = await self.mailed_links() - {old}
+        self.assertEqual([await self.accept(each) for each in (old, new)], [410, 303])
+
+    async def test_revoked_invitations_are_not_sent_again(self):
+        old = await self.invite_as_ada()
+        await self.cloud.user_admin.revoke("admin", "ada")
+        await self.admin.call("PATCH", "/users/ada", {"enabled": False})
+        self.assertEqual(await self.mailed_links(), {old})
 
     async def test_interrupted_import_is_completed_by_the_next(self):
         await self.admin.call("GET", "/users")
