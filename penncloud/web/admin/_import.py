@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import re
+from functools import partial
 from typing import Final
 
 from attrs import frozen
@@ -17,6 +18,7 @@ from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.imports import ImportOptions, ImportReport
 from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
 from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core import single_use
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.forms import parse_multipart
 from penncloud.web.core.request import WebRequest
@@ -33,6 +35,7 @@ class _Entered:
     invites_again: bool = False
     admits_guests: bool = False
     keeps_guests: bool = False
+    changes_addresses: bool = False
 
     @property
     def options(self) -> ImportOptions:
@@ -46,6 +49,7 @@ class _Entered:
             is_request=True,
             admits_guests=self.admits_guests,
             keeps_guests=self.keeps_guests,
+            changes_addresses=self.changes_addresses,
         )
 
     @property
@@ -78,6 +82,7 @@ class ImportPages(AdminPages):
                 invites_again="again" in texts,
                 admits_guests=texts.get("guests") == "on",
                 keeps_guests=texts.get("guests") == "keep",
+                changes_addresses="change_addresses" in texts,
             )
 
         imports = self._cloud.feature(JoiningFeature).imports
@@ -90,11 +95,20 @@ class ImportPages(AdminPages):
             if texts.get("previewed") != entered.digest:
                 report = await imports.preview(file or entered.text, entered.options)
                 return await self._report_page(request, entered, report, is_done=False)
-            report = await imports.run(
-                request.login.name, entered.text, entered.options, self._context.config.lb_url
-            )
+            run = partial(self._run, request, entered)
+            if form_id := texts.get(single_use.FIELD):
+                page: bytes = await single_use.respond_single_use(
+                    self._context, request, form_id, run
+                )
+                return page
+            return await run()
         except (BadList, NotATable, BadName, NameTaken) as error:
             return self._page(request, "import", sentence(error), entered=entered, report=None)
+
+    async def _run(self, request: WebRequest, entered: _Entered) -> bytes:
+        report = await self._cloud.feature(JoiningFeature).imports.run(
+            request.login.name, entered.text, entered.options, self._context.config.lb_url
+        )
         return await self._report_page(request, entered, report, is_done=True)
 
     async def _report_page(

@@ -57,6 +57,7 @@ from penncloud.web.core.languages import locale_of, translate_message
 from penncloud.web.core.offline import is_from_outbox, respond_once
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.security import SAFE_METHODS
+from penncloud.web.core.single_use import FIELD, respond_single_use
 from penncloud.web.core.time_zones import reader_zone, time_zone
 from penncloud.web.core.werkzeug_internals import omit_url_builders, remember_last_match
 
@@ -213,6 +214,8 @@ class Application(Klein):
                 call = execute(endpoint, request, *args, **kwargs)
                 if is_from_outbox(request):
                     call = partial(respond_once, self._context.table, request, call)
+                elif form_id := _single_use_id(route, request):
+                    call = partial(respond_single_use, self._context, request, form_id, call)
                 result: Any = call()
                 if isinstance(result, Awaitable):
                     result = await result
@@ -531,6 +534,13 @@ def see_other(request: WebRequest, path: str) -> bytes:
     request.setResponseCode(303)
     request.setHeader(b"location", path.encode())
     return b""
+
+
+def _single_use_id(route: Route, request: WebRequest) -> str:
+    if request.method != b"POST" or route.access not in ("user", "admin") or route.streamed:
+        return ""
+    # Other routes must not pay for parsing a body that they do not read as a form.
+    return request.form().text(FIELD, "") if FIELD.encode() in request.data else ""
 
 
 def _slot_name(request: WebRequest) -> str:

@@ -169,6 +169,7 @@ class WebContext:
             )
         }
         self._templates[ENGLISH].globals["static_version"] = self.static_version
+        self._templates[ENGLISH].globals["random_id"] = lambda: self.environment.entropy(16).hex()
         icons: Any = self.templates.get_template("icons.html").module
         self.navigation = Navigation(icons.shapes, self.gates)
         self.offline = OfflineSources(self.gates)
