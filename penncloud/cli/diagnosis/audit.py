@@ -37,7 +37,7 @@ def _run(arguments: argparse.Namespace) -> int:
                 sys.stdout.buffer.write(piece)
         else:
             entries = (await cloud.audit.page("", _SHOWN, arguments.kind)).entries
-            header = ("TIME (UTC)", "USER", "ACTION", "TARGET", "OUTCOME")
+            header = ("TIME (UTC)", "USER", "ACTION", "TARGET", "OUTCOME", "DETAILS")
             print(
                 format_table(header, [each.naming(cloud.renamed.with_key).row for each in entries])
             )

@@ -23,7 +23,7 @@ from penncloud.cli._command import (
 from penncloud.cli._preview import add_dry_run_option
 from penncloud.cli.people._leaving import add_delete_options, delete_group, show_preview
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.text.sizes import parse_quota, quota_text, size_text
+from penncloud.platform.text.sizes import parse_quota, quota_with_unit, size_text
 from penncloud.services.base.consequences import Action
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.administration import public_group
@@ -139,7 +139,7 @@ def _show(arguments: argparse.Namespace) -> int:
             print(f"{field}: {' '.join(map(cloud.renamed.username, getattr(group, field))) or '-'}")
         for option, (field, _) in _SWITCHES.items():
             print(f"{option.removeprefix('--')}: {'yes' if getattr(group, field) else 'no'}")
-        quota = size_text(group.quota) if group.quota else quota_text(group.quota)
+        quota = quota_with_unit(group.quota)
         print(f"quota: {quota}\nused: {size_text(used_bytes)}")
 
     return with_cloud(arguments, show)

@@ -15,6 +15,7 @@ _NO_LIMIT: Final = frozenset({"none", "unlimited", "no limit", "infinite", "∞"
 _NONE: Final = trc("typed as a quota", "none")
 _UNLIMITED: Final = trc("typed as a quota", "unlimited")
 _DEFAULT: Final = trc("typed as a quota", "default")
+_MB: Final = 1_000_000
 _PREFIXES: Final = ("kilo kibi", "mega mebi", "giga gibi", "tera tebi", "peta pebi")
 _SIZE: Final = re.compile(r"\+?([\d.,][\d.,_' ]*+(?:e[+-]?\d+)?) ?([a-z]*)")
 # Whole numbers with separators between thousands, and a fraction after another separator.
@@ -99,10 +100,17 @@ def parse_quota(text: str) -> int | None:
 
 
 def quota_text(quota: int | None) -> str:
-    """Format a quota so that `parse_quota` can read it back."""
+    """Format a quota so that `parse_quota` can read it back: in GB, or with its unit if it is below 1 MB."""
     if not quota:
         return "default" if quota is None else "none"
+    if quota < _MB:
+        return f"{quota} B" if quota % 1000 else f"{quota // 1000} kB"
     return f"{quota / GB:.15g}"
+
+
+def quota_with_unit(quota: int | None) -> str:
+    """Format a quota for people to read."""
+    return size_text(quota) if quota else quota_text(quota)
 
 
 def quota_message(quota: int | None) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from datetime import datetime
 from functools import partial
-from typing import Final
+from typing import Any, Final
 from urllib.parse import urlencode
 
 import msgspec
@@ -18,6 +18,7 @@ from attrs import evolve, frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
+from penncloud.platform.text.sizes import quota_with_unit
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.consequences import MailChoice
 from penncloud.services.base.edits import NO_BASE, Base
@@ -45,7 +46,12 @@ from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.revocation import Revocations, Revoked
 from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.services.identity.people import People
-from penncloud.services.identity.profiles import Person, ProfileChange, check_full_name
+from penncloud.services.identity.profiles import (
+    PROFILE_TEXTS,
+    Person,
+    ProfileChange,
+    check_typed_name,
+)
 from penncloud.services.identity.quotas import Quotas, Usage
 from penncloud.services.identity.rows import USER_ROWS, Group
 from penncloud.store.table import Table
@@ -240,7 +246,7 @@ class UserAdministration:
 
     async def create_user(self, actor: str, name: str, password: str, full_name: str = "") -> None:
         """Create an account. Raises BadProfile."""
-        full_name = check_full_name(full_name)
+        full_name = check_typed_name(full_name)
         await self._accounts.create(name, password, reserved_names=True, client=actor)
         await self._audit.record(actor, "create account", name)
         if full_name:
@@ -253,9 +259,12 @@ class UserAdministration:
 
         Users' changes to their own profiles are not audited, because the log is kept for ever.
         """
+        if actor == name:
+            return await self._people.change(name, change, base)
+        old = await self._people.get(name)
         person = await self._people.change(name, change, base)
-        if actor != name:
-            await self._audit.record(actor, "change profile", name)
+        changed = [x for x in (*PROFILE_TEXTS, "photo") if getattr(old, x) != getattr(person, x)]
+        await self._audit.record(actor, "change profile", name, ", ".join(changed))
         return person
 
     async def set_password(self, actor: str, name: str, password: str) -> Revoked:
@@ -320,8 +329,8 @@ class UserAdministration:
     async def set_quota(
         self, actor: str, name: str, quota: int | None, base: Base = NO_BASE
     ) -> None:
-        await self._accounts.set_quota(name, quota, base)
-        await self._audit.record(actor, "change quota", name)
+        account = await self._accounts.set_quota(name, quota, base)
+        await self._audit.record(actor, "change quota", name, quota_with_unit(account.quota))
 
     async def turn_off_two_factor(self, actor: str, name: str) -> None:
         """Remove another user's second factors. Raises OwnAccount, NoSuchAccount."""
@@ -344,7 +353,7 @@ class UserAdministration:
         password = await self._ways_in.add(
             self._authenticator.app_passwords, name, NewAppPassword(label), SYSTEM
         )
-        await self._audit.record(actor, "create app password", name)
+        await self._audit.record(actor, "create app password", name, label)
         return password
 
     async def create_reset_link(
@@ -377,6 +386,15 @@ class UserAdministration:
         await self._check_still_logged_in(requester)
         return _link(cloud_url, "signup", invitation=token)
 
+    async def revoke_invitation(self, actor: str, invitation_id: str) -> None:
+        """End a link that `invite` has returned, if it is still valid."""
+        for each in await self._invitations.all():
+            if each.id == invitation_id:
+                await self._invitations.revoke(each.id)
+                await self._audit.record(
+                    actor, "revoke invitation", each.note, f"of {each.creator}"
+                )
+
     async def _check_still_logged_in(self, requester: Requester) -> None:
         """Raise AccessChanged if the actor's login has ended, so that no new link is returned to them."""
         if requester is not SYSTEM:
@@ -385,14 +403,16 @@ class UserAdministration:
     async def set_groups(
         self, actor: str, user: str, groups: Collection[str], base: Base = NO_BASE
     ) -> None:
+        old = await self._groups.of(user)
         await self._groups.set_groups(user, groups, base)
-        await self._audit.record(actor, "change groups", user)
+        details = _difference(old, await self._groups.of(user))
+        await self._audit.record(actor, "change groups", user, details)
 
     async def create_group(
         self, actor: str, name: str, description: str = "", members: Collection[str] = ()
     ) -> Group:
         group = await self._groups.create(name, description, members)
-        await self._audit.record(actor, "create group", name)
+        await self._audit.record(actor, "create group", name, _difference((), group.members))
         return group
 
     async def update_group(
@@ -411,12 +431,17 @@ class UserAdministration:
         group = await self._groups.update(name, base, **changes)
         before, after = (msgspec.structs.asdict(public_group(each)) for each in (old, group))
         if changed := [key for key in after if before[key] != after[key]]:
-            await self._audit.record(actor, f"change {', '.join(changed)} of group", name)
+            details = "; ".join(
+                f"{key}: {_setting(key, before[key], after[key])}" for key in changed
+            )
+            await self._audit.record(actor, f"change {', '.join(changed)} of group", name, details)
         return group
 
     async def set_members(self, actor: str, name: str, users: Collection[str]) -> Group:
+        old = await self._groups.get(name)
         group = await self._groups.set_members(name, users)
-        await self._audit.record(actor, "save group", name)
+        details = _difference((*old.members, *old.outside), (*group.members, *group.outside))
+        await self._audit.record(actor, "save group", name, details)
         return group
 
     async def add_members(
@@ -483,6 +508,23 @@ class OwnGroups:
         if self._user not in group.managers:
             raise NotAllowed(tr("Only the managers of {name} can change its members.", name=name))
         return group
+
+
+def _difference(old: Collection[str], new: Collection[str]) -> str:
+    """Describe the change of a list of names for the audit log."""
+    changes = {"added": set(new) - set(old), "removed": set(old) - set(new)}
+    return ", ".join(
+        f"{verb} {' '.join(sorted(names))}" for verb, names in changes.items() if names
+    )
+
+
+def _setting(key: str, old: Any, new: Any) -> str:
+    """Describe the new value of a field of `UserGroup` for the audit log."""
+    if key == "quota_bytes":
+        return quota_with_unit(new)
+    if isinstance(new, bool):
+        return "on" if new else "off"
+    return _difference(old, new) if isinstance(new, tuple) else str(new)
 
 
 def mail_after_disabling(account: Account) -> MailChoice:

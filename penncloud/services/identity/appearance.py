@@ -53,6 +53,8 @@ STANDARD: Final = Appearance()
 def parse_name(typed: str) -> str:
     """Return the cloud's name as a single line. An empty name means the default. Raises BadAppearance."""
     name = "".join(x for x in " ".join(typed.split()) if unicodedata.category(x) != "Cc")
+    if typed and not name.strip():
+        raise BadAppearance(tr("a name cannot consist only of spaces"))
     if len(name) > MAX_NAME_CHARACTERS:
         raise BadAppearance(
             tr("the name can have up to {limit} characters", limit=MAX_NAME_CHARACTERS)

@@ -12,7 +12,7 @@ import msgspec
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
 from penncloud.platform.stored import Stored, keep_unknown
-from penncloud.platform.text.sizes import quota_text, size_text
+from penncloud.platform.text.sizes import quota_with_unit
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base, values_of
@@ -395,8 +395,7 @@ class CloudSettings:
 
 
 def _describe(old: Settings, settings: Settings) -> str:
-    quota = settings.default_quota_bytes
-    size = size_text(quota) if quota else quota_text(quota)
+    size = quota_with_unit(settings.default_quota_bytes)
     text = f"sign-up: {settings.sign_up or 'default'}, quota: {size}"
     if settings.meeting_service != old.meeting_service:
         text += f", meeting service: {settings.meeting_service or 'none'}"

@@ -138,7 +138,15 @@ def check_full_name(text: str) -> str:
     # It could look like the address of somebody else.
     if "@" in unicodedata.normalize("NFKC", name):
         raise BadProfile(tr("the name cannot contain “@”"))
-    return name if name.strip("\u200c\u200d ") else ""
+    return "" if _BLANK.fullmatch(name) else name
+
+
+def check_typed_name(text: str) -> str:
+    """Like `check_full_name`, but refuse a text that shows nothing, instead of taking it as empty."""
+    name = check_full_name(text)
+    if text and not name:
+        raise BadProfile(tr("a name cannot consist only of spaces"))
+    return name
 
 
 def find_zone(name: str) -> tzinfo | None:
@@ -221,7 +229,7 @@ class Person(Stored, frozen=True, omit_defaults=True):
 
     name: str = ""
     full_name: Annotated[
-        str, ProfileText(tr("Full name"), check_full_name, 'such as "Ada Lovelace"')
+        str, ProfileText(tr("Full name"), check_typed_name, 'such as "Ada Lovelace"')
     ] = ""
     photo: str = ""  # id, which changes with the photo
     # Without one, pages use that of the browser.

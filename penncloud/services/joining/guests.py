@@ -29,7 +29,7 @@ from penncloud.services.identity.profiles import (
     PROFILE_TEXTS,
     DeletedPerson,
     ProfileChange,
-    check_full_name,
+    check_typed_name,
     former_member,
 )
 from penncloud.services.identity.rows import GUEST, GUEST_INDEX_ROW, GUEST_NAMES, USER_ROWS, Guest
@@ -98,7 +98,7 @@ class GuestAdministration:
 
     async def add(self, actor: str, address: str, full_name: str = "") -> GuestInfo:
         """Add a guest with whom all users can share. Raises CannotInvite, BadProfile."""
-        guest = await self._common.guests.invite(SYSTEM, address, check_full_name(full_name))
+        guest = await self._common.guests.invite(SYSTEM, address, check_typed_name(full_name))
         await self._common.audit.record(actor, "add guest", guest.address)
         return await self._describe(guest)
 

@@ -175,7 +175,7 @@ class Imports:
         elif person.invited:
             # This also ends the earlier link, which may have gone to a wrong address.
             await common.accounts.set_recovery_address(name, person.email)
-            await common.audit.record(actor, "invite again", name)
+            await common.audit.record(actor, "invite again", name, person.email)
         if person.invited or person.disabled:
             await InvitedAddresses(common.table).set(name, person.email)
         if person.full_name:

@@ -434,7 +434,9 @@ class Deletions:
             environment.now(), actor, action, target, id=environment.entropy(4).hex()
         )
         deletion = Deletion(entry, name, heir, is_group=is_group, releases_name=is_address)
-        if not erase_now and not is_address:
+        if erase_now:
+            deletion = replace(deletion, entry=replace(entry, details="erase now"))
+        elif not is_address:
             deletion = replace(deletion, erase_at=entry.at + KEPT_S)
         if account is not None:
             deletion = replace(deletion, account_created=account.created)

@@ -144,7 +144,9 @@ class UserPages(AdminPages):
         return await self.new(request, link=link)
 
     async def revoke(self, request: WebRequest) -> bytes:
-        await self._cloud.invitations.revoke(request.form().text("id"))
+        await self._cloud.user_admin.revoke_invitation(
+            request.login.name, request.form().text("id")
+        )
         return see_other(request, "/admin/add-user?done=revoked")
 
     async def user(

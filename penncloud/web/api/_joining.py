@@ -64,13 +64,17 @@ class SettingsChange(Body, frozen=True):
 
 
 class AuditRecord(msgspec.Struct):
-    """An entry of the audit log. For a sign-up or login, `target` is the client's network address."""
+    """An entry of the audit log. For a sign-up or login, `target` is the client's network address.
+
+    `details` has the values that an action has set, and can be empty.
+    """
 
     time: datetime
     actor: str
     action: str
     target: str
     outcome: str
+    details: str
 
 
 @api.route(
@@ -139,7 +143,14 @@ async def list_audit_log(call: Call, paging: Paging, kind: AuditKind = "all") ->
     page = await call.cloud.audit.page(paging.after, paging.limit, kind)
     return Page(
         [
-            AuditRecord(utc_time(each.at), each.actor, each.action, each.target, each.outcome)
+            AuditRecord(
+                time=utc_time(each.at),
+                actor=each.actor,
+                action=each.action,
+                target=each.target,
+                outcome=each.outcome,
+                details=each.details or "",
+            )
             for each in page.entries
         ],
         page.older,

@@ -16,6 +16,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from penncloud.platform.stored import Stored
@@ -34,7 +35,10 @@ _BATCH_BYTES: Final = 64_000
 
 
 class AuditEntry(Stored, frozen=True):
-    """One action in the audit log. `at` is its start time in Unix seconds."""
+    """One action in the audit log. `at` is its start time in Unix seconds.
+
+    `details` has the values that the action has set. They are never secrets.
+    """
 
     at: float
     actor: str
@@ -42,6 +46,7 @@ class AuditEntry(Stored, frozen=True):
     target: str
     outcome: str = "started"
     id: str = ""
+    details: str | UnsetType = UNSET
 
     @property
     def position(self) -> str:
@@ -51,7 +56,7 @@ class AuditEntry(Stored, frozen=True):
     def row(self) -> tuple[str, ...]:
         """The entry as a table row: the time in UTC, then the other fields."""
         time = f"{datetime.fromtimestamp(self.at, UTC):%Y-%m-%d %H:%M:%S}"
-        return time, self.actor, self.action, self.target, self.outcome
+        return time, self.actor, self.action, self.target, self.outcome, self.details or ""
 
     def naming(self, label_of: Callable[[str], str]) -> AuditEntry:
         """Return the entry with other labels for its actor and its target."""

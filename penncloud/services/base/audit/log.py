@@ -61,12 +61,14 @@ class AuditLog:
         self._writer = AuditWriter(ACTIONS_ROW.open(table), environment.reactor)
         self._numbers = count()
 
-    async def start(self, actor: str, action: str, target: str) -> AuditEntry:
+    async def start(self, actor: str, action: str, target: str, details: str = "") -> AuditEntry:
         """Record that an action starts. Pass the returned entry to `finish`."""
         # The number keeps the order of this process's entries within a millisecond.
         entry_id = f"{next(self._numbers):08x}{self.environment.entropy(4).hex()}"
         action, target = action[:MAX_TEXT_CHARS], target[:MAX_TEXT_CHARS]
         entry = AuditEntry(self.environment.now(), actor, action, target, id=entry_id)
+        if details:
+            entry = msgspec.structs.replace(entry, details=details[:MAX_TEXT_CHARS])
         await self._write(entry)
         return entry
 
@@ -74,9 +76,9 @@ class AuditLog:
         """Record how an action ended."""
         await self._write(msgspec.structs.replace(entry, outcome=outcome[:MAX_TEXT_CHARS]))
 
-    async def record(self, actor: str, action: str, target: str) -> None:
+    async def record(self, actor: str, action: str, target: str, details: str = "") -> None:
         """Record an action that is already done."""
-        await self.finish(await self.start(actor, action, target), "done")
+        await self.finish(await self.start(actor, action, target, details), "done")
 
     async def page(
         self, older: str = "", limit: int = 50, kind: AuditKind = "actions"
@@ -100,7 +102,7 @@ class AuditLog:
     ) -> AsyncGenerator[bytes, None]:
         """Yield the whole log as CSV, newest entry first. Raises Unavailable."""
         page = await self.page("", _EXPORTED_AT_ONCE, kind)
-        yield write_rows([("time (UTC)", "user", "action", "target", "outcome")])
+        yield write_rows([("time (UTC)", "user", "action", "target", "outcome", "details")])
         while True:
             yield write_rows((each.naming(label_of).row for each in page.entries), is_start=False)
             if not page.older:
@@ -118,10 +120,11 @@ class AuditLog:
 
     async def _write(self, entry: AuditEntry) -> None:
         self._log.info(
-            "audit: {actor}: {action} {target}: {outcome}",
+            "audit: {actor}: {action} {target}: {outcome}{details}",
             actor=entry.actor,
             action=entry.action,
             target=entry.target,
             outcome=entry.outcome,
+            details=f" ({entry.details})" if entry.details else "",
         )
         await self._writer.write(entry)

@@ -163,6 +163,7 @@ class Revocations:
         new = await self._accounts.change_password(
             account, password, client=name, revocation=Revocation(keys)
         )
+        await self._record_own_password(new)
         # The password has changed, so the request cannot be repeated. The job does the rest.
         with suppress(Unavailable):
             await self._complete(name, old, new, ended)
@@ -179,10 +180,15 @@ class Revocations:
         prepared = await self.revocable(old) if is_welcome else []
         kept = frozenset(each.key for each in prepared if each.kind not in _SECRETS)
         new = await self._accounts.reset_password(name, token, password, client=client, kept=kept)
+        await self._record_own_password(new, "with a link")
         # The link is used up, so the request cannot be repeated. The job does the rest.
         with suppress(Unavailable):
             await (self.finish(name) if is_welcome else self._complete(name, old, new, ended))
         return new
+
+    async def _record_own_password(self, account: Account, details: str = "") -> None:
+        if account.is_admin:
+            await self._audit.record(account.name, "change password", account.name, details)
 
     async def is_unused(self, account: Account) -> bool:
         """Return whether an invited user has neither chosen a password nor logged in."""
