@@ -372,6 +372,8 @@ def _checked(settings: dict[str, Any]) -> dict[str, Any]:
         raise BadCollection(
             tr("an address book name can have up to {limit} characters", limit=MAX_TITLE_CHARS)
         )
+    if settings.get("title", "").isspace():
+        raise BadCollection(tr("a name cannot consist only of spaces"))
     if "title" in settings:
         settings["title"] = "".join(filter(str.isprintable, " ".join(settings["title"].split())))
     return settings

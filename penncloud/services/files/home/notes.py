@@ -21,6 +21,7 @@ from penncloud.services.files.tree.entries import (
     NameTaken,
     NoSuchEntry,
     ReadOnly,
+    clean_new_name,
     if_exists,
     numbered_name,
 )
@@ -103,7 +104,9 @@ class Notes:
     ) -> SavedNote:
         home = self._home
         entry, old = await home.find(folder_id, name), StoredText()
-        if entry is not None and entry.is_read_only:
+        if entry is None:
+            name = clean_new_name(name)
+        elif entry.is_read_only:
             raise ReadOnly
         is_unchanged = entry is not None and entry.etag == etag
         try:

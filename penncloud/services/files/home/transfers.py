@@ -30,6 +30,7 @@ from penncloud.services.files.tree.entries import (
     SharedEntry,
     Use,
     clean_name,
+    clean_new_name,
     if_exists,
 )
 from penncloud.services.files.tree.temporary_names import (
@@ -92,7 +93,7 @@ class Transfers:
         """Move entries. Between the folders of different owners, they are copied and then deleted."""
         target = (await self._places.place(target_id)).require(Edit)
         if new_name is not None:
-            new_name = clean_name(new_name)
+            new_name = clean_new_name(new_name)
         copiers: list[Copier] = []
 
         async def move(source: Place[Edit], same_folder: Sequence[Item]) -> BatchResult:
@@ -122,7 +123,7 @@ class Transfers:
         self, item: Item, target_id: str, new_name: str | None = None, *, overwrite: bool = False
     ) -> Entry:
         """Copy a file or folder, see `Copier.copy`."""
-        name = clean_name(item.name if new_name is None else new_name)
+        name = clean_name(item.name) if new_name is None else clean_new_name(new_name)
         target = (await self._places.place(target_id)).require(Edit)
         source, original = await self._places.locate(item)
         _, entry = await source.tree.find_item(original)

@@ -399,13 +399,20 @@ def clean_name(text: str) -> str:
     return name
 
 
+def clean_new_name(text: str) -> str:
+    """Like `clean_name`, for a name that somebody gives. Existing entries can have a name of only spaces."""
+    if text.isspace():
+        raise BadName(tr("a name cannot consist only of spaces"))
+    return clean_name(text)
+
+
 def storable_name(text: str) -> str:
     """Return a similar name that `clean_name` accepts. A shortened one keeps its extension."""
     name = _DIRECTION_OVERRIDES.sub("", _CONTROLS.sub("_", text.replace("/", "_")))
     name = unicodedata.normalize("NFC", name)
     if len(name.encode()) > MAX_NAME_BYTES:
         return numbered_name(name, hashlib.sha256(name.encode()).hexdigest()[:6])
-    return f"_{name}" if name in {"", ".", ".."} else name
+    return f"_{name}" if name.strip() == "" or name in {".", ".."} else name
 
 
 def numbered_name(name: str, number: int | str, kind: Kind = "file") -> str:

@@ -46,6 +46,7 @@ from penncloud.services.files.tree.entries import (
     TooDeep,
     TooManyProperties,
     clean_name,
+    clean_new_name,
 )
 from penncloud.services.files.tree.folder_sizes import (
     add_to_sizes,
@@ -113,7 +114,7 @@ class Editor:
         Raises BadName, NameTaken, NoSuchEntry, TooDeep.
         """
         tree = self._tree
-        name = clean_name(name)
+        name = clean_name(name) if original else clean_new_name(name)
         tree_version = await tree.version()
         folder = await tree.folder(folder_id)
         if folder.depth >= MAX_DEPTH:
