@@ -72,7 +72,8 @@ class MailAdministration:
         if is_new and address in map(str, await self._aliases.all()):
             raise BadAlias(tr("there is already an alias {address}", address=address))
         await self._aliases.put(address, targets, domains, base)
-        await self._audit.record(actor, f"{'create' if is_new else 'save'} alias", address)
+        stored = " ".join(await self._aliases.find(address))
+        await self._audit.record(actor, f"{'create' if is_new else 'save'} alias", address, stored)
 
     async def delete_alias(self, actor: str, address: str) -> None:
         """Delete an alias and record that in the audit log. Raises BadAlias."""

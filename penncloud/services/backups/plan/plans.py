@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.platform.stored import keep_unknown
+from penncloud.platform.stored import keep_unknown, known_fields
 from penncloud.services.backups.plan.edits import PlanEdit
 from penncloud.services.backups.plan.key_folders import key_folder, outer_target
 from penncloud.services.backups.plan.plan import (
@@ -225,7 +225,8 @@ class BackupPlans(BackupSetup):
             return _Cells(stored, state)
 
         stored = _required((await self._change_and_run(change)).stored)
-        await self._common.audit.record(actor, "plan backups", stored.plan.target)
+        settings = ", ".join(f"{key}: {each}" for key, each in known_fields(stored.plan).items())
+        await self._common.audit.record(actor, "plan backups", stored.plan.target, settings)
         return fresh if stored.fingerprint == fresh.fingerprint else None
 
     async def exchange(self, old: StoredPlan, new: StoredPlan) -> None:

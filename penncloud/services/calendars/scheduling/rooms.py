@@ -125,7 +125,7 @@ class Rooms:
             await self._calendars.update(
                 view, title=title, description=description, properties=properties
             )
-        await self._common.audit.record(actor, "set room", name)
+        await self._record(actor, name)
         return self._room(view.collection)
 
     async def edit(self, actor: str, name: str, typed: Mapping[str, str], base: Base) -> None:
@@ -137,7 +137,11 @@ class Rooms:
             return SettingsChange(merged.get("title"), merged.get("description"), properties)
 
         await self._calendars.edit(await self.calendar(name), merge)
-        await self._common.audit.record(actor, "set room", name)
+        await self._record(actor, name)
+
+    async def _record(self, actor: str, name: str) -> None:
+        room = self._room((await self.calendar(name)).collection)
+        await self._common.audit.record(actor, "set room", name, f"{room.kind}: {room.title}")
 
     async def delete(self, actor: str, name: str, *, with_bookings: bool = False) -> None:
         """Delete a room permanently. Raises NoSuchCollection, and RoomHasBookings unless `with_bookings`."""
