@@ -66,7 +66,7 @@ export const chosenFiles = (input) => [...input.files].map((file) => ({ file, pa
 
 /**
  * Call `onDrop` for every drop, with a promise of [{ file, path }], and the id of the folder below the pointer, if any. `path` has
- * the names of the file's parent folders. For a folder, `file` is null and `path` includes its own name.
+ * the names of the file's parent folders. An empty folder is { name, path }, and what cannot be read { name, path, isUnreadable }.
  */
 export function acceptDrops(hint, onDrop) {
   let depth = 0; // The page gets dragenter and dragleave for each element, also for nested ones.
@@ -114,17 +114,17 @@ export function acceptDrops(hint, onDrop) {
 async function collect(entries, path = []) {
   const found = [];
   for (const entry of entries) {
-    if (entry.isFile) {
-      const file = await new Promise((resolve, reject) => entry.file(resolve, reject));
-      found.push({ file, path });
-    } else {
-      const inside = await children(entry);
-      const names = [...path, entry.name];
-      found.push({ file: null, path: names });
-      found.push(...(await collect(inside, names)));
-    }
+    found.push(await contents(entry, path).catch(() => [{ name: entry.name, path, isUnreadable: true }]));
   }
-  return found;
+  return found.flat();
+}
+
+async function contents(entry, path) {
+  if (entry.isFile) {
+    return [{ file: await new Promise((resolve, reject) => entry.file(resolve, reject)), path }];
+  }
+  const inside = await children(entry);
+  return inside.length ? collect(inside, [...path, entry.name]) : [{ name: entry.name, path }];
 }
 
 /** Return all entries of a folder. Browsers return them in batches. */

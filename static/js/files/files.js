@@ -300,41 +300,12 @@ for (const button of root.querySelectorAll("[data-tool]")) {
 
 for (const input of root.querySelectorAll("[data-file-input], [data-folder-input]")) {
   input.addEventListener("change", () => {
-    attempt(() => upload(chosenFiles(input), listing.folder));
+    attempt(() => uploads.add(chosenFiles(input), listing.folder));
     input.value = "";
   });
 }
 
-acceptDrops(root.querySelector("[data-drop-hint]"), (dropped, folder = listing.folder) => attempt(async () => upload(await dropped, folder)));
-
-/** Upload [{ file, path }] to a folder, and create the folders of the paths. */
-async function upload(files, folder) {
-  const ids = new Map(); // by path
-  for (const { file, path } of files) {
-    let parent = folder;
-    for (const [depth, name] of path.entries()) {
-      const key = path.slice(0, depth + 1).join("/");
-      if (!ids.has(key)) {
-        ids.set(key, await ensureFolder(parent, name));
-        refreshSoon();
-      }
-      parent = ids.get(key);
-    }
-    if (file) {
-      uploads.add(file, parent);
-    }
-  }
-}
-
-/** Return the id of a folder, which is created if it does not exist. */
-async function ensureFolder(parent, name) {
-  await whenAnswered([parent, ...keysOf(parent, [{ name }])]);
-  const { entry } = await getJson(`/file/entry?${new URLSearchParams({ folder: parent, name })}`);
-  if (entry?.kind === "folder") {
-    return entry.id;
-  }
-  return showWarningOf(await postJson("/file/folder", { folder: parent, name })).entry.id;
-}
+acceptDrops(root.querySelector("[data-drop-hint]"), (dropped, folder = listing.folder) => attempt(async () => uploads.add(await dropped, folder)));
 
 // Navigation
 

@@ -12,6 +12,7 @@ import { choose } from "./dialogs.js";
 import { showWarningOf } from "./name-warning.js";
 import { discardFile, isResumable, storeFile } from "./storing.js";
 import { keysOf, noteChange, replacementsOf, whenAnswered } from "./unanswered.js";
+import { UploadFolders } from "./upload-folders.js";
 
 const MAX_CONCURRENT = 2;
 // Pauses before an upload is repeated: about an hour in all.
@@ -21,14 +22,19 @@ const MAX_ROWS = 100;
 // A click leads to "beforeunload" within this time, unless it starts a download or stays on the page.
 const LEAVING_MS = 1000;
 // What the next page needs of an upload.
-const MOVED = ["id", "file", "folder", "name", "state", "sent", "text", "begunWith", "answer"];
+const MOVED = ["id", "file", "folder", "path", "name", "place", "isUnreadable", "state", "sent", "text", "begunWith", "answer"];
 
 class Upload {
-  constructor(file, folder, name) {
+  /** It goes to the folder at `path` below `folder`. Without a `file`, it is an empty folder. */
+  constructor({ file, name = file.name, path, isUnreadable }, folder, folders) {
     this.id = newId(); // It stays the same when the upload is repeated.
     this.file = file;
     this.folder = folder;
+    this.path = path;
     this.name = name;
+    this.place = [folder, ...path, name].join("/").toUpperCase();
+    this.isUnreadable = isUnreadable;
+    this.folders = folders;
     this.state = "waiting"; // sending, paused, done, failed, cancelled
     this.sent = 0;
     this.mostSent = 0; // in all attempts
@@ -89,9 +95,10 @@ export class Uploads extends EventTarget {
 
   /** Continue the uploads of the previous page. */
   adopt(uploads) {
+    const folders = new UploadFolders();
     for (const moved of uploads) {
       const state = moved.state === "sending" ? "waiting" : moved.state;
-      this.queue.push(Object.assign(new Upload(), moved, { state }));
+      this.queue.push(Object.assign(new Upload({ path: [], ...moved }, moved.folder, folders), moved, { state }));
     }
     this.draw();
     this.next();
@@ -101,12 +108,17 @@ export class Uploads extends EventTarget {
     return this.queue.some((upload) => upload.state === "waiting" || upload.state === "sending");
   }
 
-  /** Add a file to the queue. `folder` is an id. */
-  add(file, folder, name = file.name) {
-    const upload = new Upload(file, folder, name);
-    this.queue.push(upload);
-    if (file.size > this.limit) {
-      this.fail(upload, tr("Larger than {size}", { size: sizeText(this.limit) }));
+  /** Add what `acceptDrops` or `chosenFiles` has found to the queue. `folder` is an id. */
+  add(found, folder) {
+    const folders = new UploadFolders();
+    for (const each of found) {
+      const upload = new Upload(each, folder, folders);
+      this.queue.push(upload);
+      if (upload.isUnreadable) {
+        this.fail(upload, tr("Cannot be read on this device"));
+      } else if (upload.file?.size > this.limit) {
+        this.fail(upload, tr("Larger than {size}", { size: sizeText(this.limit) }));
+      }
     }
     this.draw();
     this.next();
@@ -141,7 +153,7 @@ export class Uploads extends EventTarget {
     const sending = this.queue.filter((upload) => upload.state === "sending");
     for (const upload of this.queue) {
       // Of two with the same name in any case, the second has to find the first one stored.
-      const isRival = (other) => other.folder === upload.folder && other.name.toUpperCase() === upload.name.toUpperCase();
+      const isRival = (other) => other.place === upload.place;
       if (upload.state === "waiting" && sending.length < MAX_CONCURRENT && !sending.some(isRival)) {
         upload.state = "sending";
         sending.push(upload);
@@ -160,6 +172,9 @@ export class Uploads extends EventTarget {
       await persisting((renew) => this.attempt(upload, signal, renew), { signal, pausesS: PAUSES_S, onWait: (error) => this.showWaiting(upload, error) });
       upload.state = "done";
       upload.text = trc("an upload", "Done");
+      if (!upload.file) {
+        this.cancel(upload); // Only files are counted.
+      }
       this.dispatchEvent(new Event("stored"));
     } catch (error) {
       if (!signal.aborted) {
@@ -171,6 +186,15 @@ export class Uploads extends EventTarget {
   }
 
   async attempt(upload, signal, renew) {
+    if (!upload.file) {
+      await upload.folders.idOf(upload.folder, [...upload.path, upload.name]);
+      return;
+    }
+    if (upload.path.length) {
+      upload.folder = await upload.folders.idOf(upload.folder, upload.path);
+      upload.path = [];
+      this.dispatchEvent(new Event("stored"));
+    }
     const ended = Promise.withResolvers();
     try {
       const options = upload.begunWith ?? await this.resolveConflict(upload, ended.promise);
@@ -189,7 +213,7 @@ export class Uploads extends EventTarget {
   async showWaiting(upload, error) {
     upload.text = [tr("Retrying…"), error.answer?.error].filter(Boolean).join(" ");
     this.drawRow(upload);
-    await upload.file.slice(0, 1).arrayBuffer().catch(() => {
+    await upload.file?.slice(0, 1).arrayBuffer().catch(() => {
       throw new Error(tr("Changed or deleted on this device"));
     });
   }
@@ -342,9 +366,9 @@ export class Uploads extends EventTarget {
     row.dataset.state = upload.state;
     row.querySelector(".upload-state").textContent = upload.text || (upload.state === "waiting" ? tr("Waiting") : "");
     const bar = row.querySelector("progress");
-    bar.max = upload.file.size || 1;
+    bar.max = upload.file?.size || 1;
     bar.value = upload.state === "done" ? bar.max : upload.sent;
-    row.querySelector("[data-retry]").hidden = upload.state !== "failed";
+    row.querySelector("[data-retry]").hidden = upload.state !== "failed" || Boolean(upload.isUnreadable);
     row.querySelector("[data-pause]").hidden = upload.state !== "sending" || !upload.begunWith;
     row.querySelector("[data-resume]").hidden = upload.state !== "paused";
     row.querySelector("[data-cancel]").hidden = upload.state === "done";

@@ -47,6 +47,47 @@ test("an upload that waits shows the server's reason", async (t) => {
   await tab.shows(".upload-state", ["Retrying… The scanner is away."]);
 });
 
+/** Choose a folder whose files have these paths. */
+function uploadFolder(tab, ...paths) {
+  const files = paths.map((path) => Object.assign(new tab.window.File([path], path.split("/").at(-1)), { webkitRelativePath: path }));
+  tab.chooseFiles(tab.document.querySelector("[data-folder-input]"), ...files);
+}
+
+test("a folder upload goes on after the response for a new folder is lost", async (t) => {
+  const user = await signUp(t);
+  const tab = await user.open("/files/");
+  let attempts = 0;
+  tab.route(/\/file\/folder$/, (_, send) => (++attempts === 2 ? send().then(() => Promise.reject(new TypeError("Failed to fetch"))) : send()));
+  uploadFolder(tab, "Trip/a.txt", "Trip/May/b.txt", "Trip/May/c.txt", "Trip/June/d.txt");
+  await tab.says("4 files uploaded");
+  assert.equal(await user.request("/files/Trip/May/c.txt"), "Trip/May/c.txt");
+});
+
+test("a folder that cannot be created fails only its own files, which can be retried", async (t) => {
+  const user = await signUp(t);
+  await user.call("MKCOL", "/dav/Trip");
+  await user.call("PUT", "/dav/Trip/May", "a file");
+  const tab = await user.open("/files/");
+  uploadFolder(tab, "Trip/May/a.txt", "Trip/June/b.txt");
+  await tab.says("1 uploaded, 1 failed");
+  await user.call("DELETE", "/dav/Trip/May");
+  await tab.click("Retry a.txt");
+  await tab.says("2 files uploaded");
+  assert.equal(await user.request("/files/Trip/May/a.txt"), "Trip/May/a.txt");
+});
+
+test("a dropped folder keeps its empty folders, and names what cannot be read", async (t) => {
+  const tab = await (await signUp(t)).open("/files/");
+  const file = (name) => ({ name, isFile: true, file: (resolve) => resolve(new tab.window.File(["x"], name)) });
+  const folder = (name, ...entries) => ({ name, createReader: () => ({ readEntries: (resolve) => resolve(entries.splice(0)) }) });
+  const locked = { name: "locked.txt", isFile: true, file: (_, reject) => reject(new Error("denied")) };
+  const items = [locked, folder("Empty"), folder("Trip", file("a.txt"))].map((entry) => ({ webkitGetAsEntry: () => entry }));
+  tab.window.dispatchEvent(Object.assign(new tab.window.Event("drop"), { dataTransfer: { types: ["Files"], items, files: [] } }));
+  await tab.says("1 uploaded, 1 failed");
+  await tab.shows(".upload-name", ["locked.txt"]);
+  await tab.shows(NAMES, ["Empty", "Trip"]);
+});
+
 /** Return a user, and a tab of another user with the folder "Plans" of the first. */
 async function sharePlans(t) {
   const [owner, recipient] = [await signUp(t), await signUp(t)];
