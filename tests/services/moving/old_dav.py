@@ -11,6 +11,7 @@ from penncloud.services.moving.dav.multistatus import NAMESPACES
 
 DAV = "/nc/remote.php/dav"
 FILES, CALENDARS, BOOKS = f"{DAV}/files/u1", f"{DAV}/calendars/u1", f"{DAV}/addressbooks/users/u1"
+USER = "/nc/ocs/v2.php/cloud/user"
 SHARES = "/nc/ocs/v2.php/apps/files_sharing/api/v1/shares"
 _PRINCIPAL = f"{DAV}/principals/users/u1"
 

@@ -28,6 +28,7 @@ from tests.services.moving.old_dav import (
     DAV,
     FILES,
     SHARES,
+    USER,
     multistatus,
     tag,
 )
@@ -300,6 +301,13 @@ class ShareTests(DavCase):
         self.assertEqual(found["bob"], (True, ("change", "delete"), 1893456000))
         self.assertEqual(found["lab"], (False, ("download",), None))
         self.assertEqual(self.do(self.cloud.files.home("bob").lookup(["Docs"])).owner, "ada")
+
+    def test_share_expires_at_midnight_in_the_zone_of_its_owner(self):
+        self.share("u2", expiration="2030-01-01 00:00:00")
+        self.do(self.cloud.people.update("ada", time_zone="America/New_York"))
+        self.assertEqual(self.grants()["bob"].terms.expires, 1893456000 + 5 * 3600)
+        self.old.answers[USER] = [(200, {}, b'{"ocs": {"data": {"timezone": "Asia/Tokyo"}}}')]
+        self.assertEqual(self.grants()["bob"].terms.expires, 1893456000 - 9 * 3600)
 
     def test_nobody_else_gets_a_right(self):
         self.names["office"] = "lab"

@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import datetime, timedelta, tzinfo
 from typing import Any, Final
 from urllib.parse import unquote_plus
 
 import msgspec
 
 from penncloud.platform.i18n import tr
+from penncloud.services.files.shares.links import expiry_for
 from penncloud.services.files.shares.share_options import Options
 from penncloud.services.files.tree.entries import EDITS, Use
 from penncloud.services.formats.sources import Skipped, Unreadable
 from penncloud.services.identity.grants import Terms
+from penncloud.services.identity.profiles import find_zone
 from penncloud.services.moving.dav.multistatus import Resource
 from penncloud.services.moving.moved_shares import GROUP, OldShare
 
 # With `reshares`, the list also has what others have passed on of the user's files.
 SHARES_PATH: Final = "/ocs/v2.php/apps/files_sharing/api/v1/shares?format=json&reshares=true"
+USER_PATH: Final = "/ocs/v2.php/cloud/user?format=json"
 SHARES_HEADERS: Final = {"ocs-apirequest": "true"}
 _USER, _GROUP, _LINK = 0, 1, 3
 _READ: Final = 1
@@ -47,13 +50,24 @@ class _Answer(msgspec.Struct):
     ocs: _Data
 
 
-def file_shares(answer: bytes, user_id: str) -> Iterator[OldShare | Skipped]:
-    """Yield the shares of a user's own files from the response for `SHARES_PATH`. Raises Unreadable."""
+def user_zone(answer: bytes) -> tzinfo | None:
+    """Return the time zone from the response for `USER_PATH`. Older servers name none."""
+    try:
+        return find_zone(msgspec.json.decode(answer)["ocs"]["data"]["timezone"])
+    except (msgspec.DecodeError, LookupError, TypeError, RecursionError):
+        return None
+
+
+def file_shares(answer: bytes, user_id: str, zone: tzinfo) -> Iterator[OldShare | Skipped]:
+    """Yield the shares of a user's own files from the response for `SHARES_PATH`. Raises Unreadable.
+
+    The server gives their expiry in the user's time zone, without naming it.
+    """
     try:
         for each in msgspec.json.decode(answer, type=_Answer, strict=False).ocs.data:
             if str(each.uid_file_owner) == user_id:
-                yield _file_share(each)
-    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+                yield _file_share(each, zone)
+    except (msgspec.DecodeError, ValueError, OverflowError, RecursionError) as error:
         raise Unreadable(tr("the list of shares cannot be read")) from error
 
 
@@ -71,7 +85,7 @@ def collection_shares(collection: Resource, key: str) -> Iterator[OldShare | Ski
             yield Skipped(title, _OTHER_RECIPIENT, is_failure=False)
 
 
-def _file_share(share: _Share) -> OldShare | Skipped:
+def _file_share(share: _Share, zone: tzinfo) -> OldShare | Skipped:
     path, is_folder = (share.path or "").strip("/"), share.item_type == "folder"
     if share.share_type == _LINK:
         return Skipped(
@@ -85,15 +99,20 @@ def _file_share(share: _Share) -> OldShare | Skipped:
         hides_download=_hides_download(share),
         note=share.note or "",
     )
-    end = datetime.fromisoformat(share.expiration) if share.expiration else None
+    expires = _expiry(share.expiration, zone) if share.expiration else None
     return OldShare(
         "folder" if is_folder else "file",
         tuple(path.split("/")),
         path,
         f"{GROUP if share.share_type == _GROUP else ''}{share.share_with}",
         can_edit=bool(edits) if is_folder else "change" in edits,
-        terms=options.change_terms(Terms(end.replace(tzinfo=UTC).timestamp() if end else None)),
+        terms=options.change_terms(Terms(expires)),
     )
+
+
+def _expiry(expiration: str, zone: tzinfo) -> float:
+    last_second = datetime.fromisoformat(expiration) - timedelta(seconds=1)
+    return expiry_for(last_second.date(), zone)
 
 
 def _hides_download(share: _Share) -> bool:

@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from datetime import tzinfo
 from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
@@ -28,8 +29,10 @@ from penncloud.services.moving.dav.multistatus import Resource, names_in, too_la
 from penncloud.services.moving.dav.nextcloud_shares import (
     SHARES_HEADERS,
     SHARES_PATH,
+    USER_PATH,
     collection_shares,
     file_shares,
+    user_zone,
 )
 from penncloud.services.moving.destination import Destination
 from penncloud.services.moving.failures import failure
@@ -264,7 +267,8 @@ class DavOrigin:
         are_all = not any(skipped.is_failure for _, skipped in account.left_out)
         try:
             answer = await self._client.get(account.nextcloud_url + SHARES_PATH, SHARES_HEADERS)
-            async for share in paced(self._environment, file_shares(answer, account.user_id)):
+            zone = await self._zone(account, destination)
+            async for share in paced(self._environment, file_shares(answer, account.user_id, zone)):
                 found.append(share)
         except Unreadable as error:
             # Missing: sharing is switched off there.
@@ -277,6 +281,14 @@ class DavOrigin:
         shares = (each for each in found if isinstance(each, OldShare))
         moved = CheckedShares if destination.is_check else MovedShares
         await moved(destination, source, self._names).copy(shares, are_all=are_all)
+
+    async def _zone(self, account: Account, destination: Destination) -> tzinfo:
+        """Return the user's time zone on the old server, or else the one here."""
+        with suppress(Unreadable):
+            answer = await self._client.get(account.nextcloud_url + USER_PATH, SHARES_HEADERS)
+            if zone := user_zone(answer):
+                return zone
+        return (await destination.common.people.get(destination.owner)).zone
 
 
 def _objects_in(listing: Listing) -> list[Resource]:
