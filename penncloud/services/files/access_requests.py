@@ -20,7 +20,6 @@ from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.home.addresses import Address, heirs_of
 from penncloud.services.files.service import Files
-from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.audience_index import find_moved
 from penncloud.services.files.tree.entries import if_exists
 from penncloud.services.files.tree.rows import FILES
@@ -63,8 +62,7 @@ class AccessRequests:
             return
         folder, entry = found
         if shared := await self._shared_with(user, address.owner, [*folder.ids, entry.id]):
-            await unmount(self._files.as_owner(user), shared)
-            await self._files.shares(address.owner).mount_for_member(shared, user)
+            await self._files.shares(address.owner).mount_for_member(shared, user, restores=True)
             return
         day = int(self._common.environment.now() // REQUEST_LIMIT.window_s)
         person = (await self._common.people.get(user)).label

@@ -11,7 +11,7 @@ from penncloud.services.base.concurrency import KeyedLock, exclude_other_workers
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.service import Files
-from penncloud.services.files.shares.links import Link, NoSuchLink
+from penncloud.services.files.shares.links import PASSWORD_PLACEHOLDER, Link, NoSuchLink
 
 # Wrong passwords for one link from one address or IPv6 network.
 _PASSWORD_LIMIT: Final = Limit("link-password", events=10, window_s=600)
@@ -34,6 +34,8 @@ class LinkPasswords:
 
     async def verify(self, link: Link, password: str, address: str) -> bool:
         """Return whether a visitor has sent the password of a link. Raises TooManyAttempts."""
+        if password == PASSWORD_PLACEHOLDER:
+            return False
         visitor = f"{link.token} {client_key(address)}"
         await self._throttle.check(_PASSWORD_LIMIT, visitor)
         digest = hmac.digest(

@@ -26,6 +26,7 @@ from penncloud.services.files.home.teams import Team
 from penncloud.services.files.notifications import notify_of_share
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.links import (
+    PASSWORD_PLACEHOLDER,
     Link,
     NoSuchLink,
     expiry_for,
@@ -310,6 +311,7 @@ class Sharing:
         zone: tzinfo | None = None,
         allows_past: bool = False,
         is_command: bool = False,
+        is_change: bool = False,
         conditions: Sequence[SubOperation] = (),
     ) -> None:
         """Share an entry with all these users and groups, or none if one is refused. Notify new recipients.
@@ -317,6 +319,7 @@ class Sharing:
         For `last_day`, see `create_link`. Without it, a share keeps its expiry, unless that has passed.
         `allows_past`: a day in the past ends the share, instead of being refused.
         An outside address becomes a guest, who always gets a mail. `is_command`: an administrator invites.
+        A recipient who has removed the share gets it again, unless this `is_change` of its settings.
         For `conditions`, see `Shares.if_unchanged`.
         """
         if len(names) > MAX_USERS_AT_ONCE:
@@ -348,7 +351,7 @@ class Sharing:
         told = {user}
         for name, users in zip(names, members.values(), strict=True):
             is_group = users is not None
-            is_new = await origin.shares.share(
+            new = await origin.shares.share(
                 stored,
                 name,
                 can_edit=can_edit,
@@ -356,9 +359,10 @@ class Sharing:
                 maker=user if origin.team else "",
                 terms=terms[name],
                 conditions=conditions,
+                restores=not is_change,
             )
-            if is_new and not terms[name].has_expired(now):
-                recipients = sorted(({name} if users is None else set(users)) - told)
+            if new and not terms[name].has_expired(now):
+                recipients = sorted(set(new) - told)
                 await notify_of_share(self._common, user, recipients, stored)
                 if is_guest(name):
                     url = Address(origin.owner, stored.id).url
@@ -510,6 +514,8 @@ class Sharing:
         return end
 
     async def _hash(self, user: str, password: str) -> str:
+        if password == PASSWORD_PLACEHOLDER:
+            raise CannotShare(tr("choose another password than “{password}”", password=password))
         passwords = self._common.accounts.passwords
         return await passwords.hash(password, client=user) if password else ""
 

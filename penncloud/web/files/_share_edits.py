@@ -131,6 +131,7 @@ class ShareEdit:
             last_day=merged["last_day"],
             options=options,
             zone=self._zone,
+            is_change=True,
             conditions=conditions,
         )
         return self._next_base(typed)

@@ -43,6 +43,7 @@ from penncloud.web.core.edits import read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import local_path
 from penncloud.web.core.time_zones import assume_zone_of, time_zone
 from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._downloads import send_file
@@ -311,7 +312,7 @@ class LinkPages(FilePages):
         if not is_correct:
             return await self._password_page(request, opened, tr("Incorrect password."))
         await set_unlocked(self._cloud, request, opened.link)
-        return see_other(request, f"/s/{token}")
+        return see_other(request, _wanted_url(request, opened))
 
     async def upload(self, request: WebRequest, token: str) -> bytes:
         """Add the files of a form to the folder of a link that accepts them."""
@@ -332,7 +333,13 @@ class LinkPages(FilePages):
         self, request: WebRequest, opened: OpenLink[Read], problem: str = ""
     ) -> bytes:
         return await self._page(
-            request, opened, "password", opened.entry, problem=problem, problem_status=200
+            request,
+            opened,
+            "password",
+            opened.entry,
+            next=_wanted_url(request, opened),
+            problem=problem,
+            problem_status=200,
         )
 
     async def _file_page(
@@ -441,6 +448,16 @@ def _has_office_editor(parts: Parts, entry: Entry) -> bool:
 def _is_text(entry: Entry) -> bool:
     """Return whether a file is text, judging by its name, and small enough for the editor."""
     return category(entry.name, entry.is_folder) == "text" and entry.size <= MAX_NOTE_BYTES
+
+
+def _wanted_url(request: WebRequest, opened: OpenLink[Read]) -> str:
+    """Return the page of a public link at which a visitor was asked for its password."""
+    if request.method == b"POST":
+        url = request.form().text("next", "")
+    else:
+        url = request.uri.decode(errors="replace")
+    root = _url(opened)
+    return url if local_path(url).startswith(root) else root
 
 
 def _url(opened: OpenLink[Read], names: Sequence[str] = ()) -> str:

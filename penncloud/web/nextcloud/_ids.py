@@ -10,6 +10,7 @@ from typing import Final
 
 from penncloud.services.files.home.searches import find_id_prefix
 from penncloud.services.files.service import Files
+from penncloud.services.files.tree.cells import FILE_ID_END
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry, stored_id
 from penncloud.web.core.forms import parse_number
 
@@ -30,8 +31,13 @@ def id_prefix(number: int) -> str:
 
 
 def client_id(entry: Entry, user: str) -> str:
-    """Return the file id string that clients store. They parse the number at its beginning."""
-    return str(file_number(entry, user)).zfill(8) + "penncloud"
+    """Return the file id string that clients store. They parse the number at its beginning.
+
+    The iOS app takes the number of an upload from before "oc". Folders and older files keep their ids
+    without it: after a change of ids, the iOS and macOS apps would download their files again.
+    """
+    separator = "oc" if entry.id.endswith(FILE_ID_END) else ""
+    return f"{file_number(entry, user):08}{separator}penncloud"
 
 
 async def find_number(files: Files, user: str, text: str) -> tuple[Folder, Entry]:

@@ -110,16 +110,18 @@ class ServerInfo(Pages):
                 },
                 # All devices get both versions of a file that was changed on two at the same time.
                 "uploadConflictFiles": True,
-                "files_sharing": self._sharing(),
+                "files_sharing": self._sharing(request),
                 "notify_push": push_capability(request),
                 "theming": self._theming(request),
             },
         }
 
-    def _sharing(self) -> dict[str, Any]:
+    def _sharing(self, request: WebRequest) -> dict[str, Any]:
+        is_desktop = "mirall/" in (request.getHeader("user-agent") or "")
         return {
             "api_enabled": True,
-            "default_permissions": 15,
+            # The phone apps propose these for a new link. For the desktop app, they are the maximum.
+            "default_permissions": 15 if is_desktop else 1,
             "resharing": False,
             "group_sharing": True,
             "group": {"enabled": True, "expire_date": {"enabled": False}},

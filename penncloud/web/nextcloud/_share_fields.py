@@ -10,7 +10,7 @@ import msgspec
 from attrs import define, field
 from msgspec import UNSET, UnsetType
 
-from penncloud.services.files.shares.links import Link
+from penncloud.services.files.shares.links import PASSWORD_PLACEHOLDER, Link
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
 from penncloud.services.files.shares.shares import Share
 from penncloud.services.files.tree.entries import Entry, Use
@@ -44,7 +44,10 @@ class ShareFields:
 
         They are for `Sharing.share`. Raises WebError.
         """
-        bits = self._permissions() or (0 if old else sum(_BITS.values()))
+        if (permissions := self._permissions()) is None:
+            bits = 0 if old else sum(_BITS.values())
+        else:
+            bits = permissions | _READ
         edits = [use for use, bit in _BITS.items() if bits & bit]
         if not self._entry.is_folder:
             edits = list(_BITS) if bits & _CHANGE else []
@@ -76,7 +79,8 @@ class ShareFields:
 
         They are for `Sharing.create_link`, or with `old` for `change_link`.
         """
-        sent, wants_uploads = self._permissions(), self._flag("publicUpload")
+        permissions, wants_uploads = self._permissions(), self._flag("publicUpload")
+        sent = permissions or 0
         if sent & _DELETE:
             if sent & _ADD and sent & _READ:
                 raise WebError(
@@ -92,7 +96,7 @@ class ShareFields:
             self.warnings.append("Only folders can receive files.")
         elif wants_uploads:
             bits |= _ADD
-        elif wants_uploads is False and not sent:
+        elif (wants_uploads is False or permissions == 0) and not sent:
             if bits & _READ:
                 bits = _READ
             else:
@@ -104,6 +108,8 @@ class ShareFields:
             bool(old and old.hides_download), self._flag("hideDownload"), self._attributes_hide()
         )
         last_day, password = self._last_day(), self._text("password")
+        if old and password == PASSWORD_PLACEHOLDER:  # The iOS app sends it back with each change.
+            password = UNSET
         return {
             "can_upload": bits & (_READ | _ADD) == _ADD,
             "last_day": None if old is None and last_day is UNSET else last_day,
@@ -141,7 +147,9 @@ class ShareFields:
             self.warnings.append("Only the attribute “download” has an effect.")
         return any((x.enabled if x.value is None else x.value) in (False, "false") for x in known)
 
-    def _permissions(self) -> int:
+    def _permissions(self) -> int | None:
+        if not self._form.text("permissions", ""):
+            return None
         return self._form.integer("permissions", 0, 0, 31)
 
     def _text(self, name: str) -> str | UnsetType:

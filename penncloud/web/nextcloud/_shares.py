@@ -10,7 +10,12 @@ from urllib.parse import quote
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place
 from penncloud.services.files.public_forms import names_in, path_text
-from penncloud.services.files.shares.links import Link, last_day_of, with_limits
+from penncloud.services.files.shares.links import (
+    PASSWORD_PLACEHOLDER,
+    Link,
+    last_day_of,
+    with_limits,
+)
 from penncloud.services.files.shares.shares import CannotShare, Share
 from penncloud.services.files.sharing import ManagedShare, NotYours, id_of_share
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Folder, NoSuchEntry
@@ -36,6 +41,9 @@ from penncloud.web.nextcloud._share_fields import (
 _URL: Final = "/apps/files_sharing/api/v1"
 _SUGGESTED: Final = 50
 _MAX_SUGGESTED: Final = 200
+# The Android app shows no suggestions if one of the first five lists is missing.
+_SHAREE_KINDS: Final = ("users", "groups", "remotes", "remote_groups", "emails", "circles")
+_MAX_JAVA_INT: Final = 2**31 - 1
 _ERRORS: Final[ErrorStatuses] = {NoSuchEntry: 404, FilesError: 403}
 
 
@@ -112,10 +120,11 @@ class ShareRoutes(Pages):
             given = await sharing.change_link(user, access.token, **sent.of_link(access))
         else:
             try:
-                await sharing.share(user, entry, [access.user], **sent.of_share(access))
+                settings = sent.of_share(access)
+                await sharing.share(user, entry, [access.user], is_change=True, **settings)
             except CannotShare as error:
                 # Scripts rely on the success of every request without permissions.
-                if form.integer("permissions", 0, 0, 31):
+                if form.text("permissions", ""):
                     raise
                 sent.warnings.append(f"Nothing was changed: {error}.")
             given = await sharing.find_share(user, given.id)
@@ -150,10 +159,13 @@ class ShareRoutes(Pages):
         return await self._cloud.sharing.given(await self._cloud.sharing.origins(user))
 
     async def _find(self, request: WebRequest, number: str) -> ManagedShare[Share | Link]:
-        for given in await self._all(request.login.name):
-            if str(_share_number(given.access)) == number:
-                return given
-        raise WebError(404, "This share does not exist.")
+        given = await self._all(request.login.name)
+        found = [each for each in given if number in _share_ids(each.access)]
+        if not found:
+            raise WebError(404, "This share does not exist.")
+        if len(found) > 1:
+            raise WebError(409, "Two shares have this id. Change this one in the browser.")
+        return found[0]
 
     async def _lookup(self, user: str, path: str) -> Entry:
         try:
@@ -193,7 +205,7 @@ class ShareRoutes(Pages):
             _describe_entry(entry, Folder(ROOT, ()), people[entry.owner])
             | _describe_received(places[entry.id])
             | {
-                "id": str(file_number(entry, user)),
+                "id": _short_id(file_number(entry, user)),
                 "share_type": WITH_USER,
                 "share_with": user,
                 "share_with_displayname": people[user].label,
@@ -213,7 +225,7 @@ def _describe(
     """Describe one share of an entry in Nextcloud's format."""
     # Also in a team folder, because clients let only the owner of a share change it.
     described = _describe_entry(entry, folder, people[request.login.name])
-    described |= {"id": str(_share_number(share)), "stime": int(share.created)}
+    described |= {"id": _share_ids(share)[0], "stime": int(share.created)}
     described |= describe_limits(share.last_day, hides_download=share.hides_download)
     texts = share.terms if isinstance(share, Share) else share
     described |= {"note": texts.note, "label": texts.label}
@@ -229,8 +241,8 @@ def _describe(
     return described | {
         "share_type": BY_LINK,
         # Clients see here that there is a password.
-        "share_with": "***" if share.password_hash else None,
-        "password": "***" if share.password_hash else None,
+        "share_with": PASSWORD_PLACEHOLDER if share.password_hash else None,
+        "password": PASSWORD_PLACEHOLDER if share.password_hash else None,
         "permissions": link_permissions(share),
         "token": share.token,
         "url": f"{request.base_url_for_others}/s/{quote(share.token)}",
@@ -275,7 +287,7 @@ def _describe_entry(entry: Entry, folder: Folder, person: Person) -> dict[str, A
 
 
 def _sharees(people: Sequence[Person]) -> dict[str, Any]:
-    found: dict[str, Any] = {"users": [], "groups": [], "remotes": [], "emails": [], "circles": []}
+    found: dict[str, Any] = {kind: [] for kind in _SHAREE_KINDS}
     for each in people:
         kind = WITH_GROUP if each.is_group else WITH_USER
         sharee = {"label": each.label, "value": {"shareType": kind, "shareWith": each.name}}
@@ -285,7 +297,13 @@ def _sharees(people: Sequence[Person]) -> dict[str, Any]:
     return found
 
 
-def _share_number(share: Share | Link) -> int:
-    """Return the id of a share, which has to be a number."""
+def _share_ids(share: Share | Link) -> tuple[str, str]:
+    """Return the id of a share, and the longer one that a client may have stored from an older release."""
     key = f"{share.entry_id} {share.user}" if isinstance(share, Share) else share.token
-    return int(hashlib.sha256(key.encode()).hexdigest()[:15], 16)
+    number = int(hashlib.sha256(key.encode()).hexdigest()[:15], 16)
+    return _short_id(number), str(number)
+
+
+def _short_id(number: int) -> str:
+    """Return an id for a share. The Android app cannot read a list of shares that has a larger one."""
+    return str(number % _MAX_JAVA_INT + 1)

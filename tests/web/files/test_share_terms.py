@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 import zipfile
 
 from hypothesis import given, settings
@@ -220,6 +221,55 @@ class DownloadTests(TermsCase):
             self.assertNotRegex(page, "Press|Download")
             self.assertEqual((await visitor.get(f"{url}{path}?download=1")).status, 403)
         self.assertNotIn("Download", (await visitor.get(f"{url}/b.png?preview=1")).text)
+
+
+class SharingAgainTests(TermsCase):
+    async def test_share_comes_back_from_the_trash_with_a_notification(self):
+        await self.share(shareWith="sam")
+        await self.dav("sam", 204, "DELETE", "docs")
+        await self.share(shareWith="sam")
+        await self.dav("sam", 200, "GET", "docs/a.txt")
+        self.assertEqual((await self.cloud.files.home("sam").trashed()).entries, ())
+        self.assertEqual((await self.words("sam", "/mail")).count("ann shared “docs”"), 2)
+
+    async def test_new_share_brings_back_what_was_shared_with_a_group(self):
+        await self.share(shareType=1, shareWith="lab")
+        await self.dav("bob", 204, "DELETE", "docs")
+        await self.share()
+        await self.dav("bob", 200, "GET", "docs/a.txt")
+
+    async def test_of_a_group_only_those_are_told_who_had_removed_it(self):
+        await self.share(shareType=1, shareWith="lab")
+        await self.dav("bob", 204, "DELETE", "docs")
+        await self.share(shareType=1, shareWith="lab")
+        for name, count in (("bob", 2), ("rita", 1)):
+            self.assertEqual((await self.words(name, "/mail")).count("ann shared “docs”"), count)
+
+    async def test_change_of_settings_leaves_it_in_the_trash(self):
+        share = await self.share(shareWith="sam")
+        await self.dav("sam", 204, "DELETE", "docs")
+        await self.change(share, note="For Monday")
+        self.assertEqual(await self.names("sam"), [])
+
+
+class PasswordTests(TermsCase):
+    async def test_password_leads_to_the_page_that_asked_for_it(self):
+        root = f"/s/{(await self.share(shareType=3, password='secret'))['token']}"
+        for url in (f"{root}/sub", f"{root}/a.txt?preview=1"):
+            visitor = self.frontend.browser()
+            page = await visitor.get(url)
+            for password in ("wrong", "secret"):
+                target = re.search(r'name="next" value="([^"]*)"', page.text)[1]
+                page = await visitor.post(f"{root}/unlock", {"password": password, "next": target})
+            self.assertEqual(page.header("location"), url)
+
+    async def test_password_leads_to_no_page_outside_the_link(self):
+        root = f"/s/{(await self.share(shareType=3, password='secret'))['token']}"
+        visitor = self.frontend.browser()
+        await visitor.get(root)
+        for target in ("//example.org", "/logout"):
+            page = await visitor.post(f"{root}/unlock", {"password": "secret", "next": target})
+            self.assertEqual(page.header("location"), root)
 
 
 class MoveTests(TermsCase):

@@ -15,8 +15,7 @@ from penncloud.services.base.records import MARK, name_of
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.shares.shares import unmount
-from penncloud.services.files.tree.cells import MOUNTS, NODES, TREE, put_new_folder
+from penncloud.services.files.tree.cells import NODES, TREE, put_new_folder
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
@@ -54,12 +53,8 @@ async def follow_member(trees: Trees, group: str, user: str, *, is_member: bool)
     """Add a group's team folder to a user's root on joining, or remove it on leaving, if it exists."""
     shares, folder_id = trees.shares(group), team_folder_id(group)
     if is_member:
-        own = trees.as_owner(user)
-        is_mounted = await own.row.get(MOUNTS[folder_id])
-        if is_mounted and not await if_exists(own.find_id(folder_id)):
-            # The user has had a share of it, and has put that into the trash.
-            await unmount(own, folder_id)
-        await shares.mount_for_member(folder_id, user)
+        # The user may have had a share of it, and have put that into the trash.
+        await shares.mount_for_member(folder_id, user, restores=True)
     else:
         grants = await trees.grants.given(FILES, group)
         made = {each.item for each in grants if user in map(name_of, each.makers)}

@@ -46,6 +46,10 @@ from penncloud.store.table import Table
 
 INDEX_LINKS: Final = Migration(9, "Indexes the public links of all owners.")
 
+# Stands for a link's password in Nextcloud's apps. It opens no link, because older releases have stored it
+# as the password when an app sent it back.
+PASSWORD_PLACEHOLDER: Final = "***"
+
 _DAY_S: Final = 86_400
 _FIRST_DAY: Final = date(1970, 1, 1)
 # A link ends at most this long before or after midnight UTC. So its time gives its last day without a zone.

@@ -168,10 +168,12 @@ class Shares(Generic[Checked]):
         maker: str = "",
         terms: Terms = NO_TERMS,
         conditions: Sequence[SubOperation] = (),
-    ) -> bool:
+        restores: bool = False,
+    ) -> Sequence[str]:
         """Share a file or folder with a user or group, or change its right.
 
-        Return whether the share is new. For `maker`, see `Grant`. Raises CannotShare, NoSuchEntry, NameTaken.
+        Return all recipients of a new share. With `restores`, an existing share is new to those who have
+        removed it from their files. For `maker`, see `Grant`. Raises CannotShare, NoSuchEntry, NameTaken.
         """
         if entry.owner or entry.id == ROOT:
             raise CannotShare(tr("only your own files and folders can be shared"))
@@ -192,13 +194,21 @@ class Shares(Generic[Checked]):
             )
         except CannotGrant as error:
             raise CannotShare(message_of(error)) from error
-        if is_group:
-            await self.mount_for_group(entry.id, name)
-        else:
-            await self._mount(entry, self._tree_of(name))
+        users = await group_members(self._table, name) if is_group else [name]
+        mounted = []
+
+        async def mount(user: str) -> None:
+            if is_group:
+                is_added = await self.mount_for_member(entry.id, user, restores=is_new or restores)
+            else:
+                is_added = await self._mount(entry, self._tree_of(user), is_new or restores)
+            if is_added and restores:
+                mounted.append(user)
+
+        await _for_each(users, mount)
         if not is_new and (not can_edit or "change" in terms.denied):
             await self.remove_ended_locks()
-        return is_new
+        return users if is_new else mounted
 
     async def unshare(self: Shares[Manage], entry_id: str, name: str) -> None:
         """End a share, and remove the file or folder from the root of users who have no other access."""
@@ -263,12 +273,19 @@ class Shares(Generic[Checked]):
     async def mount_for_group(self: Shares[Manage], entry_id: str, group: str) -> None:
         await _for_each(await group_members(self._table, group), self.mount_for_member, entry_id)
 
-    async def mount_for_member(self: Shares[Manage], entry_id: str, user: str) -> None:
-        """Add a file or folder that is shared with a group to the root folder of one member."""
+    async def mount_for_member(
+        self: Shares[Manage], entry_id: str, user: str, *, restores: bool = False
+    ) -> bool:
+        """Add a file or folder that is shared with a group to the root folder of one member.
+
+        `restores`: also if the member has put it into the trash. Return whether it was added.
+        """
         if user != self._owner:
             # A member whose root has no free name must not keep the others from getting it.
             with suppress(NoSuchEntry, NameTaken):
-                await self._mount(await self._tree.outline(entry_id), self._tree_of(user))
+                entry = await self._tree.outline(entry_id)
+                return await self._mount(entry, self._tree_of(user), restores)
+        return False
 
     async def mount_for_audience(self: Shares[Manage], target_id: str, user: str) -> bool:
         """Add to a user's root the shares that give access to an item through an audience, like a channel.
@@ -281,13 +298,8 @@ class Shares(Generic[Checked]):
         entry_ids = [*found[0].ids, target_id]
         accesses = await self._grants.accesses(FILES, {self._owner: entry_ids}, user)
         shared = [key[1] for key, each in accesses.items() if any(x.audience for x in each.grants)]
-        recipient = self._tree_of(user)
         for entry_id in shared:
-            owner = await recipient.row.get(MOUNTS[entry_id])
-            # It can be in the user's trash, or name the owner before an inheritance.
-            if owner and (owner != self._owner or not await if_exists(recipient.find_id(entry_id))):
-                await unmount(recipient, entry_id)
-            await self.mount_for_member(entry_id, user)
+            await self.mount_for_member(entry_id, user, restores=True)
         return bool(shared)
 
     async def unmount_if_ended(self: Shares[Manage], entry_id: str, user: str) -> None:
@@ -503,11 +515,19 @@ class Shares(Generic[Checked]):
         return current
 
     @retry_on_conflict
-    async def _mount(self, entry: Entry, recipient: Tree[Edit]) -> None:
+    async def _mount(self, entry: Entry, recipient: Tree[Edit], restores: bool) -> bool:
         column = MOUNTS[entry.id]
-        mount = await recipient.row.get(column)
-        if mount is not None:
-            return
+        owner = await recipient.row.get(column)
+        # It can name the owner before an inheritance, or be in the user's trash.
+        if (
+            owner
+            and restores
+            and (owner != self._owner or not await if_exists(recipient.find_id(entry.id)))
+        ):
+            await unmount(recipient, entry.id)
+            owner = await recipient.row.get(column)
+        if owner is not None:
+            return False
         name = await recipient.distinct_name(ROOT, entry.name, entry.kind)
         mounted = Entry(entry.id, name, entry.kind, entry.modified, folder=ROOT, owner=self._owner)
         operations = [
@@ -518,6 +538,7 @@ class Shares(Generic[Checked]):
             *add_to_sizes((await recipient.folder(ROOT), 0), now=self._environment.now()),
         ]
         await recipient.writable_row().mutate(operations)
+        return True
 
     async def _users(self, name: str, audience: str = "") -> Sequence[str]:
         """Return the users who receive a share: the named user, or the members of the group or audience."""
@@ -568,7 +589,7 @@ class Shares(Generic[Checked]):
 
 
 async def _for_each(
-    users: Iterable[str], change: Callable[..., Coroutine[Any, Any, None]], *arguments: str
+    users: Iterable[str], change: Callable[..., Coroutine[Any, Any, Any]], *arguments: str
 ) -> None:
     """Call `change(*arguments, user)` for all users, a few at a time."""
     pool = TaskPool(_USERS_AT_ONCE)

@@ -121,10 +121,17 @@ ASIDE: Final = FILE_ROWS.columns(
     key=(TEXT, TEXT),
 )
 
+# Tells the id of a file from those of older releases, which have another form in Nextcloud's apps.
+FILE_ID_END: Final = "f11e1d"
+
 
 def new_id(environment: Environment) -> str:
-    """Return an id for a file, a folder or an upload."""
+    """Return an id for a folder, an upload or a part of a document."""
     return environment.entropy(12).hex()
+
+
+def new_file_id(environment: Environment) -> str:
+    return new_id(environment)[: -len(FILE_ID_END)] + FILE_ID_END
 
 
 def is_id(text: str) -> bool:

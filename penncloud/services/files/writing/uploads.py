@@ -39,6 +39,7 @@ from penncloud.services.files.tree.aside import SAVING_S, SetAsideFile, find_asi
 from penncloud.services.files.tree.cells import (
     TREE,
     if_name_unchanged,
+    new_file_id,
     new_id,
     put_entry,
 )
@@ -350,7 +351,7 @@ class Uploads:
         created = now if replaced is None else replaced.created
         properties = {} if replaced is None else replaced.properties
         entry = Entry(
-            id=new_id(self._tree.environment) if replaced is None else replaced.id,
+            id=new_file_id(self._tree.environment) if replaced is None else replaced.id,
             name=name,
             kind="file",
             modified=now if file.modified is None else file.modified,

@@ -95,7 +95,8 @@ class Tag:
         if prefix is not None:
             tag, declaration = f"{prefix}:{local}", ""
         elif namespace:
-            tag, declaration = f"x:{local}", f' xmlns:x="{escape(namespace)}"'
+            # Nextcloud's iOS app finds `share-permissions` only by the prefix that sabre/dav gives it.
+            tag, declaration = f"x1:{local}", f' xmlns:x1="{escape(namespace)}"'
         else:
             tag, declaration = local, ""
         return Tag(f"<{tag}{declaration}>", f"</{tag}>", f"<{tag}{declaration}/>")
