@@ -7,6 +7,7 @@ import time
 from playwright.sync_api import Page, expect
 from pyotp import TOTP
 
+from tests.journeys.browser import Visitor
 from tests.journeys.journey import PASSWORD, Journey
 
 _VIRTUAL_AUTHENTICATOR = {
@@ -21,7 +22,7 @@ _VIRTUAL_AUTHENTICATOR = {
 
 class TwoFactorJourney(Journey):
     def test_app_and_passkey(self) -> None:
-        """A user adds an authenticator app and a passkey, and logs in with each of them."""
+        """A user adds an authenticator app and a passkey, and logs in with them through changes of the account."""
         visitor = self.new_user("tove")
         page = visitor.page
         devices = visitor.context.new_cdp_session(page)
@@ -40,7 +41,10 @@ class TwoFactorJourney(Journey):
         page.get_by_role("button", name="Continue").click()
         expect(page.get_by_role("heading", name="Recovery codes")).to_be_visible()
         self.check_page(visitor)
-        page.get_by_role("link", name="I have saved the codes").click()
+        page.reload()
+        expect(page.get_by_role("heading", name="Already done")).to_be_visible()
+        self.check_page(visitor)
+        page.get_by_role("link", name="Back").click()
         page.get_by_role("button", name="Create passkey").click()
         expect(page.get_by_role("status").filter(has_text="Passkey created")).to_be_visible()
         self.check_page(visitor)
@@ -72,6 +76,35 @@ class TwoFactorJourney(Journey):
         self._enter_password(page)
         page.get_by_role("button", name="passkey").click()
         expect(page.get_by_role("heading", name="Hello, tove")).to_be_visible()
+
+        # The passkey follows a new username, and does not work while the account is disabled.
+        console = self.administrator().page
+        console.goto(self.origin(visitor) + "/admin/renames/tove")
+        console.get_by_label("New username").fill("tova")
+        console.get_by_role("button", name="Continue").click()
+        console.get_by_role("button", name="Rename").click()
+        expect(console.get_by_role("heading", name="tova")).to_be_visible()
+        self._use_passkey(visitor)
+        expect(page.get_by_role("heading", name="Hello, tova")).to_be_visible()
+
+        page.goto(self.origin(visitor) + "/healthz")
+        console.goto(self.origin(visitor) + "/admin/users/tova/disable")
+        console.get_by_role("button", name="Disable account").click()
+        expect(console.get_by_text("Disabled", exact=True)).to_be_visible()
+        with visitor.ignoring("403"):
+            self._use_passkey(visitor)
+            expect(page.get_by_text("This account is disabled")).to_be_visible()
+        console.goto(self.origin(visitor) + "/admin/users/tova?section=access")
+        console.get_by_role("switch", name="Account is enabled").click()
+        expect(console.get_by_text("Disabled", exact=True)).to_have_count(0)
+        self._use_passkey(visitor)
+        expect(page.get_by_role("heading", name="Hello, tova")).to_be_visible()
+
+    def _use_passkey(self, visitor: Visitor) -> None:
+        visitor.page.goto(self.origin(visitor) + "/healthz")
+        visitor.context.clear_cookies()
+        visitor.page.goto(self.origin(visitor) + "/login")
+        visitor.page.get_by_role("button", name="Log in with a passkey").click()
 
     def _enter_password(self, page: Page) -> None:
         page.get_by_label("Username").fill("tove")

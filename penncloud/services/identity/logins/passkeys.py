@@ -257,7 +257,7 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
         account = await find_unrevoked(self._table, name) if name else None
         known = (await self._two_factor.get(name)).passkeys if account else ()
         passkey = next((each for each in known if each.id == credential.id), None)
-        if account is None or account.disabled or passkey is None:
+        if account is None or passkey is None:
             raise InvalidPasskey(tr("This passkey does not belong to an account. Was it deleted?"))
         try:
             verified = verify_authentication_response(
@@ -271,6 +271,8 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
             )
         except (WebAuthnException, ValueError) as error:
             raise InvalidPasskey(tr("The passkey was not accepted. Please try again.")) from error
+        if account.disabled:
+            raise InvalidPasskey(tr("This account is disabled. Please ask an administrator."))
         if passkey.needs_password and pending_user != name:
             raise InvalidPasskey(
                 tr(
