@@ -243,19 +243,41 @@ def _checked(new: Fields, old: Fields) -> Fields:
         birthday=iso_date(new.birthday),
         groups=tuple(groups.values()),
     )
-    is_composed = old.full_name in (
-        old.composed_name,
-        family_name_first(old),
-        f"{old.first_name} {old.last_name}".strip(),
-    )
     has_new_parts = new.composed_name not in ("", old.composed_name)
-    if is_composed and has_new_parts and new.full_name == old.full_name:
-        new = msgspec.structs.replace(new, full_name="")  # It follows its parts.
+    if has_new_parts and new.full_name == old.full_name:
+        new = msgspec.structs.replace(new, full_name=_following_name(old, new))
     if not new.full_name and (name := ordered_name(new)) != new.composed_name:
         new = msgspec.structs.replace(new, full_name=name)
     if not new.full_name and not new.composed_name:
         raise BadObject(tr("enter a name, an organization, an email address or a phone number"))
     return new
+
+
+def _following_name(old: Fields, new: Fields) -> str:
+    """Return the display name for new parts of a name, or "" for the usual one.
+
+    A display name that is not made of its parts stays.
+    """
+    plain = f"{old.first_name} {old.last_name}".strip()
+    if old.full_name in (old.composed_name, family_name_first(old), plain):
+        return ""
+    for before, after in zip(_names_with_comma(old), _names_with_comma(new), strict=True):
+        if before == old.full_name:
+            return after
+    return old.full_name
+
+
+def _names_with_comma(fields: Fields) -> list[str]:
+    """Return the forms of "Last, First" that Outlook, Thunderbird and directories write."""
+    first, middle = fields.first_name, fields.middle_name
+    forms = (
+        (first, middle),
+        (first,),
+        (first, middle, fields.suffix),
+        (fields.prefix, first, middle, fields.suffix),
+    )
+    given_names = (" ".join(filter(None, parts)) for parts in forms)
+    return [", ".join(filter(None, (fields.last_name, given))) for given in given_names]
 
 
 def _text(typed: str) -> str:
