@@ -5,7 +5,7 @@ The client keeps the steps. They need no protection, because they do only what t
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -61,9 +61,12 @@ async def undo(
     alarms: AlarmsOfOthers,
     user: str,
     steps: Sequence[Step],
+    *,
+    guarded: Callable[[CalendarView[Edit]], CalendarView[Edit]] = lambda view: view,
 ) -> str:
     """Execute undo steps. Return the ETag of the restored object, or "".
 
+    guarded: returns a view that refuses to restore an event to a time that is no longer available.
     Raises ObjectChanged before the first step if it can, and what `CalendarView.put` raises.
     """
     found, etag = [], ""
@@ -86,10 +89,10 @@ async def undo(
             if not await scheduling.own_answer(view, item, content.main):
                 content = after_cancellation(content)
         if present is None:
-            await alarms.restore(view.require(Edit), step.name, content)
+            await alarms.restore(guarded(view.require(Edit)), step.name, content)
             await _remove_from_trash(calendars, view, step.name, content.uid)
         else:
-            await view.require(Edit).put(step.name, content, step.etag)
+            await guarded(view.require(Edit)).put(step.name, content, step.etag)
         # The reply of a room has changed it since.
         etag = next((each.etag for each in await view.get_many([step.name])), "")
     return etag

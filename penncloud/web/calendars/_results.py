@@ -10,6 +10,7 @@ import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
+from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.subtasks import MAX_SUBTASKS
 from penncloud.services.calendars.undo import Step, undo
@@ -83,6 +84,7 @@ def mount(app: Application, context: WebContext) -> None:
         if not 0 < len(steps) <= 2 * (MAX_SUBTASKS + 1):
             raise WebError(400, tr("There is nothing to undo."))
         cloud, alarms = context.cloud, context.cloud.feature(CalendarsFeature).alarms
-        etag = await undo(cloud.calendars, cloud.scheduling, alarms, request.login.name, steps)
+        user, guarded = request.login.name, cloud.feature(BookingFeature).bookings.guarding_slots
+        etag = await undo(cloud.calendars, cloud.scheduling, alarms, user, steps, guarded=guarded)
         url = request.form().text("next", "")
         return done(request, tr("Undone"), None, etag=etag, url=url and local_path(url))

@@ -10,7 +10,10 @@ from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.maintenance import KEPT_S
 from penncloud.services.calendars.booking.rows import BookingSettings
 from penncloud.services.calendars.booking.slots import SlotTaken
+from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.undo import steps_back, undo
+from penncloud.services.calendars.view import ObjectChanged
 from penncloud.services.cooperation import NoticeSender, PlannedEvent, Planner
 from tests.services.calendars.invitations import YEAR, TrashCase, vevent
 
@@ -27,12 +30,12 @@ class BookingChangeTests(TrashCase):
         self.booking = self.cloud.feature(BookingFeature)
         self.pages, self.bookings = self.booking.pages, self.booking.bookings
 
-    async def ask(self, page, address="kim@far.example"):
+    async def ask(self, page, address="kim@far.example", start_s=NINE):
         """Request a slot, and return the secret that is mailed, if any."""
         opened = await self.pages.open_link(page.owner, page.secret)
         with mock.patch.object(Bookings, "_mail_link", mock.AsyncMock()) as mail_link:
             await self.bookings.request(
-                opened, NINE, name="Kim", address=address, time_zone="UTC", client="10.0.0.1"
+                opened, start_s, name="Kim", address=address, time_zone="UTC", client="10.0.0.1"
             )
         return mail_link.call_args.args[-1] if mail_link.called else ""
 
@@ -42,6 +45,34 @@ class BookingChangeTests(TrashCase):
     async def hours_of(self, room):
         booked = await (await self.scheduling.rooms.calendar(room)).occurrences(*YEAR)
         return [each.occurrence.start.hour for each in booked]
+
+    async def test_undo_does_not_book_a_slot_twice(self):
+        page, view = (
+            await self.pages.create("ada", "default", SETTINGS),
+            await self.calendars.open("ada"),
+        )
+        editor, guarded = self.feature.editor, self.bookings.guarding_slots
+
+        async def take_back(steps):
+            alarms = self.feature.alarms
+            await undo(self.calendars, self.scheduling, alarms, "ada", steps, guarded=guarded)
+
+        await self.book(await self.ask(page), NINE)
+        [first] = [each async for each in view.items()]
+        later = EventFields(start=datetime.fromtimestamp(TEN, UTC))
+        move = await steps_back(view, first, moved := await editor.update(view, first.name, later))
+        await self.book(await self.ask(page, "lee@far.example"), NINE)
+        with self.assertRaisesRegex(ObjectChanged, "booked this time"):
+            await take_back(move)
+        await editor.delete(view, first.name)
+        deletion = await steps_back(view, moved, None)
+        secret = await self.ask(page, "max@far.example", TEN)
+        await self.book(secret, TEN)
+        with self.assertRaisesRegex(ObjectChanged, "booked this time"):
+            await take_back(deletion)
+        await self.book(secret, ELEVEN)
+        await take_back(deletion)
+        self.assertEqual(await self.times("ada"), [(8, 9), (8, 10), (8, 11)])
 
     async def test_one_person_gets_the_link_wherever_the_mailbox_is(self):
         page, mail = await self.pages.create("ada", "default", SETTINGS), self.cloud.mail

@@ -27,7 +27,7 @@ from penncloud.platform.i18n import Listed, reader_locale, tr, translate
 from penncloud.platform.i18n.locales import language_tag
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.records import Identity, Row, name_of
-from penncloud.services.base.rights import Manage
+from penncloud.services.base.rights import Edit, Level, Manage
 from penncloud.services.base.throttle import Limit
 from penncloud.services.calendars.booking.maintenance import KEPT_S, BookingMaintenance, find_event
 from penncloud.services.calendars.booking.pages import (
@@ -74,6 +74,7 @@ from penncloud.services.calendars.view import (
     Change,
     Item,
     NoSuchObject,
+    ObjectChanged,
     Scheduler,
 )
 from penncloud.services.common import Common
@@ -275,6 +276,23 @@ class Bookings(ReplyListener):
             await self._guarded(view, guard).delete(item.name)
         with suppress(Unavailable):
             await self._maintenance.notify(view.owner)
+
+    def guarding_slots(self, view: CalendarView[Edit]) -> CalendarView[Edit]:
+        """Return a view that raises ObjectChanged instead of putting a booking at the time of another."""
+        return self._guarded(view, self._take_slot_back)
+
+    async def _take_slot_back(self, change: Change) -> None:
+        if change.new is None or not change.new.uid.startswith(UID_PREFIX):
+            return
+        occurrence = change.new.find("")
+        before = change.old.content.find("") if change.old else None
+        if occurrence is None or (before and before.span() == occurrence.span()):
+            return
+        owner = change.view.owner
+        last = await self._row(owner).read(LAST_BOOKING)
+        if await self._slots.is_booked(owner, occurrence.span(), change.new.uid):
+            raise ObjectChanged(tr("somebody else has booked this time in the meantime"))
+        change.operations += last.replace(self._common.environment.entropy(8).hex())
 
     async def count_changeable(self, owner: str, hosts: Container[str] | None) -> int:
         """Count the bookings that visitors can still cancel. `hosts` selects those of some users."""
@@ -493,8 +511,8 @@ class Bookings(ReplyListener):
         )
 
     def _guarded(
-        self, view: CalendarView[Manage], guard: Callable[[Change], Awaitable[None]]
-    ) -> CalendarView[Manage]:
+        self, view: CalendarView[Level], guard: Callable[[Change], Awaitable[None]]
+    ) -> CalendarView[Level]:
         return evolve(view, scheduler=_GuardedScheduler(self._feature.scheduling, guard))
 
     def _row(self, owner: str) -> Row:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from datetime import UTC, tzinfo
 from typing import Final
 from zoneinfo import ZoneInfo
 
@@ -87,13 +88,7 @@ class Slots:
             is_for_person=True,
         )
         # A booking counts even in a calendar that does not make its owner busy.
-        booked = [
-            each
-            for view in owned
-            if view.can_write and view.collection.count
-            for each in await view.occurrences(*span, zone)
-            if _is_booking(each) and each.item.uid != without_uid
-        ]
+        booked = await _bookings(owned, span, zone, without_uid)
         busy = [(x.start_s, x.end_s) for x in found] + [(x.start_s, x.end_s) for x in booked]
         if page.settings.room:
             claims = await self._claims.get(CLAIMS[page.settings.room], [])
@@ -105,6 +100,10 @@ class Slots:
         """Raise SlotTaken unless a free slot begins at this time."""
         if not await self.free(page, start_s, start_s + 1, without_uid):
             raise SlotTaken
+
+    async def is_booked(self, owner: str, span: _Span, without_uid: str) -> bool:
+        """Return whether a booking with an owner overlaps a time."""
+        return bool(await _bookings(await self._calendars.owned_by(owner), span, UTC, without_uid))
 
     @retry_on_conflict
     async def claim_room(self, page: BookingPage, start_s: int, uid: str, attempt: str) -> None:
@@ -165,6 +164,18 @@ class Slots:
     @property
     def _claims(self) -> Row:
         return CLAIM_ROW.open(self._common.table)
+
+
+async def _bookings(
+    views: Sequence[CalendarView[BusyTimes]], span: _Span, zone: tzinfo, without_uid: str
+) -> list[ShownOccurrence]:
+    return [
+        each
+        for view in views
+        if view.can_write and view.collection.count
+        for each in await view.occurrences(*span, zone)
+        if _is_booking(each) and each.item.uid != without_uid
+    ]
 
 
 def _is_booking(shown: ShownOccurrence) -> bool:
