@@ -142,7 +142,9 @@ def _shares(arguments: argparse.Namespace) -> int:
             (
                 x.address or x.name,
                 "group" if x.is_group else "guest" if x.address else "user",
-                x.right + (" (paused)" if x.is_paused else ""),
+                x.right
+                + (" (paused)" if x.is_paused else "")
+                + (f" (in effect: {x.effective_right})" if x.effective_right else ""),
             )
             for x in shares
         ]

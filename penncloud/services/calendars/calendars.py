@@ -213,7 +213,7 @@ class Calendars:
             collection = await self.collections.get(owner, name)
         except NoSuchCollection:
             return []  # The error is the same as for a user without access.
-        return [view] if (view := await self._shared(user, collection)) else []
+        return [view] if (view := await self.seen_by(user, collection)) else []
 
     async def create(
         self,
@@ -360,14 +360,18 @@ class Calendars:
         granted = {(grant.owner, grant.item.partition(":")[0]) for grant in grants}
         owners = sorted((joined | {owner for owner, _ in granted}) - {user})
         views = await gather(
-            self._shared(user, each)
+            self.seen_by(user, each)
             for found in await gather(map(self.collections.all, owners))
             for each in found
             if each.owner in joined or (each.owner, each.id) in granted
         )
         return [view for view in views if view is not None]
 
-    async def _shared(self, user: str, collection: Collection) -> CalendarView[BusyTimes] | None:
+    async def seen_by(self, user: str, collection: Collection) -> CalendarView[BusyTimes] | None:
+        """Return another owner's calendar with a user's right, or None if the user has no access.
+
+        This decides every access to a shared calendar, and what the lists of shares say about it.
+        """
         grants, owner = self._common.grants, collection.owner
         right, group = await both(
             grants.right(FEATURE, owner, collection.id, user), find_group(self._common.table, owner)

@@ -21,11 +21,11 @@ from msgspec import UNSET, UnsetType
 
 from penncloud.platform.i18n import tr, translate
 from penncloud.platform.stored import Stored, decode_json
-from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import UNKNOWN, Identity, name_of
-from penncloud.services.base.rights import SYSTEM, Manage, NotAllowed
+from penncloud.services.base.rights import SYSTEM, Manage, NotAllowed, Right
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item, link_position
 from penncloud.services.calendars.cells import LINK_ROW, LINKS
 from penncloud.services.calendars.ical.calendar_files import join_objects
@@ -51,12 +51,14 @@ from penncloud.services.identity.rows import Group, is_guest
 from penncloud.store.table import SubOperation, Table
 
 ShareRight = Literal["busy", "read", "write"]
+EffectiveRight = Literal["none", "busy", "read", "write"]
 LinkRight = Literal["busy", "read"]
 LINK_PATH: Final = "/public/calendars/"
 LINK_MAKER: Final = "link-maker"  # a key of `Collection.properties`: `Maker` as JSON
 LINK_PAUSED: Final = "link-paused"  # another: the secret of the link, while that is paused
 # Another: the Unix time and the user of the link's last widening or resuming.
 LINK_OPENED: Final = "link-opened"
+_AT_ONCE: Final = 16
 _TEXTS: Final = {
     "busy": tr("You can see its free/busy information."),
     "read": tr("You can see its events."),
@@ -78,7 +80,11 @@ class Maker(Stored, frozen=True):
 
 
 class Share(msgspec.Struct, frozen=True):
-    """A calendar share with a user, group or guest (who has an `address`). `busy` shows only free/busy."""
+    """A calendar share with a user, group or guest (who has an `address`). `busy` shows only free/busy.
+
+    `effective_right` is present if the person has another right than `right`, such as through a group. It is
+    left out while the calendar is shared with a group whose members you cannot see.
+    """
 
     is_named_by_key = True
 
@@ -87,6 +93,7 @@ class Share(msgspec.Struct, frozen=True):
     is_group: bool
     address: str | UnsetType = UNSET
     is_paused: bool = False
+    effective_right: EffectiveRight | UnsetType = UNSET
 
 
 class PublicLink(msgspec.Struct, frozen=True):
@@ -108,6 +115,43 @@ class CalendarSharing:
     _calendars: Calendars
 
     async def shares(self, view: CalendarView[BusyTimes]) -> list[Share]:
+        stored = await self._stored_shares(view)
+        people = [each.name for each in stored if not each.is_group]
+        rights = await self._effective_rights(view, stored, people)
+        shares = []
+        for each in stored:
+            expected: EffectiveRight = "none" if each.is_paused else each.right
+            right = rights.get(each.name, expected)
+            is_other = right != expected
+            shares.append(
+                msgspec.structs.replace(each, effective_right=right) if is_other else each
+            )
+        return shares
+
+    async def right_of(self, view: CalendarView[BusyTimes], user: str) -> EffectiveRight | None:
+        """Return a person's right through all shares and groups, or None if the manager may not know it."""
+        rights = await self._effective_rights(view, await self._stored_shares(view), [user])
+        return rights.get(user)
+
+    async def _effective_rights(
+        self, view: CalendarView[BusyTimes], shares: Sequence[Share], users: Sequence[str]
+    ) -> dict[str, EffectiveRight]:
+        """Return the rights of people, unless they would tell the manager who is in a foreign group."""
+
+        async def right_of(user: str) -> EffectiveRight:
+            seen = await self._calendars.seen_by(user, view.collection)
+            if seen is None:
+                return "none"
+            if seen.right >= Right.EDIT:
+                return "write"
+            return "read" if seen.can_read else "busy"
+
+        names = [each.name for each in shares if each.is_group and not each.is_paused]
+        if any(view.user not in each.members for each in await self._common.groups.find_all(names)):
+            return {}
+        return dict(zip(users, await gather_limited(_AT_ONCE, map(right_of, users)), strict=True))
+
+    async def _stored_shares(self, view: CalendarView[BusyTimes]) -> list[Share]:
         details, busy = _grant_items(view.require(Manage))
         grants, found = await self._common.grants.given(FEATURE, view.owner), dict[str, Share]()
         for item in (busy, details):
@@ -136,7 +180,7 @@ class CalendarSharing:
         For `conditions`, see `Grants.give`.
         """
         items = _grant_items(view.require(Manage))
-        common, known = self._common, {each.name for each in await self.shares(view)}
+        common, known = self._common, {each.name for each in await self._stored_shares(view)}
         if not names:
             raise CannotGrant(tr("enter a person or group"))
         for name in filterfalse(is_outsider, names):
@@ -176,7 +220,8 @@ class CalendarSharing:
         """Change the right of a share, and return whether it exists. Raises CannotGrant and EditConflict."""
         items = _grant_items(view.require(Manage))
         conditions = await self._common.grants.if_unchanged(FEATURE, view.owner, items, name)
-        stored = next((each.right for each in await self.shares(view) if each.name == name), None)
+        shares = await self._stored_shares(view)
+        stored = next((each.right for each in shares if each.name == name), None)
         merged = base.merge({"right": right}, {"right": stored})["right"]
         if merged == right:
             await self.share(view, [name], right, conditions=conditions)

@@ -26,9 +26,12 @@ from penncloud.web.core.request import WebRequest
 _DONE: Final = {
     "shared": tr("Calendar shared."),
     "removed": tr("Sharing stopped."),
+    "in-group": tr("The share was removed, but this person still has access through a group."),
+    "maybe-in-group": tr("The share was removed. Members of the groups below still have access."),
     "linked": tr("Link saved."),
     "revoked": tr("The link no longer works."),
 }
+_AFTER_REMOVAL: Final = {"none": "removed", None: "maybe-in-group"}
 _REFUSALS: Final = (
     Refusal(404, "no_such_calendar", NoSuchCollection),
     Refusal(403, "not_allowed", NotAllowed),
@@ -39,6 +42,12 @@ _RIGHTS: Final = {
     "busy": tr("See only free/busy"),
     "read": tr("See events"),
     "write": tr("See and edit events"),
+}
+_EFFECTIVE: Final = {
+    "none": tr("This share gives no access at present."),
+    "busy": tr("Sees free/busy information through a group."),
+    "read": tr("Sees events through a group."),
+    "write": tr("Sees and edits events through a group."),
 }
 _LABELS: Final = {"right": Shown(tr("Access"), lambda right: _RIGHTS[right])}
 
@@ -134,6 +143,7 @@ def mount_sharing(app: Application, context: WebContext) -> None:
             calendar=view,
             url=calendar_path(view),
             shares=shares,
+            effective_texts=_EFFECTIVE,
             people=await cloud.people.get_many([view.owner, *(each.name for each in shares)]),
             link=await sharing.link(view),
             base_of=lambda given: Base.of({"right": given and given.right}),
@@ -144,8 +154,9 @@ def mount_sharing(app: Application, context: WebContext) -> None:
     async def share(request: WebRequest, key: str) -> bytes:
         view, form = await cloud.calendars.open(request.login.name, key), request.form()
         if removed := form.text("remove", ""):
-            await sharing.unshare(view, cloud.renamed.key(removed))
-            return see_other(request, f"{calendar_path(view)}/sharing?done=removed")
+            await sharing.unshare(view, name := cloud.renamed.key(removed))
+            outcome = _AFTER_REMOVAL.get(await sharing.right_of(view, name), "in-group")
+            return see_other(request, f"{calendar_path(view)}/sharing?done={outcome}")
         try:
             names = context.cloud.renamed.parse_list(form.text("names"))
             right = read_choice(form.text("right"), get_args(ShareRight), _UNKNOWN_RIGHT)
