@@ -166,7 +166,7 @@ class EventPages(Pages):
             offers_notes=can_add_notes(view, item) and not await notes.find(item),
             link=lasting_path(item.uid, opened.key),
             elsewhere=occurrence and _elsewhere(occurrence.start, zone),
-            repetition=repetition_text(item.content.series),
+            repetition=repetition_text(item.content.series, occurrence, zone),
             repeats=bool(opened.key),
             reminders=alarms_of(event),
             choice=None if request.login.is_guest else offered_choice(view, item),

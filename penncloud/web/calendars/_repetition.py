@@ -5,7 +5,7 @@ from __future__ import annotations
 import unicodedata
 from calendar import monthrange
 from collections.abc import Sequence
-from datetime import date
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from typing import Final
 
 import msgspec
@@ -21,8 +21,8 @@ from penncloud.services.calendars.ical.rules import (
     parse_rule,
     rule_text,
 )
-from penncloud.services.calendars.ical.series import Series
-from penncloud.services.calendars.ical.times import Time, time_text
+from penncloud.services.calendars.ical.series import Occurrence, Series
+from penncloud.services.calendars.ical.times import Time, later, time_text, wall_clock, zone_of
 from penncloud.services.collections.collections import BadObject
 from penncloud.web.calendars._dates import date_text, weekday_name
 from penncloud.web.core.forms import parse_number
@@ -120,17 +120,45 @@ def repetition_of(series: Series, shown: date) -> Repetition:
                 plain,
                 days=() if days == (WEEKDAYS[shown.weekday()],) else days,
                 ends="after" if rule.count else "on" if rule.until else "never",
-                until=rule.until.date().isoformat() if rule.until else "",
+                until=str(_last_day(rule) or ""),
                 count=str(rule.count or plain.count),
             )
     return Repetition(KEPT)
 
 
-def repetition_text(series: Series) -> str:
-    """Return a text such as "Every 2 weeks on Monday and Friday, 10 times", or "" if nothing repeats."""
+def repetition_text(series: Series, shown: Occurrence | None = None, zone: tzinfo = UTC) -> str:
+    """Return a text such as "Every 2 weeks on Monday and Friday, 10 times", or "" if nothing repeats.
+
+    Its days are those of a reader who sees the occurrence `shown` in `zone`, or else it names their zone.
+    """
     if not series.rules:
         return tr("Part of a series") if series.repeats else ""
-    return _rule_in_words(series.rules[0]) if len(series.rules) == 1 else _OTHER_RULE
+    if len(series.rules) > 1:
+        return _OTHER_RULE
+    rule = series.rules[0]
+    if shown is None or not (days := days_ahead(shown.original, zone)):
+        return _rule_in_words(rule)
+    if rule.frequency in ("DAILY", "WEEKLY") and not rule.numbers:
+        weekdays = frozenset((position, (day + days) % 7) for position, day in rule.weekdays)
+        until = rule.until and wall_clock(later(rule.until, timedelta(days=days)))
+        return _rule_in_words(evolve(rule, weekdays=weekdays, until=until))
+    name = str(zone_of(shown.original)).replace("_", " ")
+    return Listed.of((_rule_in_words(rule), f"({name})"), " ")
+
+
+def days_ahead(start: Time, zone: tzinfo) -> int:
+    """Return by how many days the date of a time is later in `zone` than in its own zone."""
+    if not isinstance(start, datetime) or start.tzinfo is None:
+        return 0
+    return (start.astimezone(zone).date() - start.date()).days
+
+
+def _last_day(rule: Rule) -> date | None:
+    """Return the last day that UNTIL permits. It can be just before the time of an occurrence."""
+    if rule.until is None:
+        return None
+    is_too_early = rule.frequency in _UNITS and rule.until.time() < rule.start.time()
+    return wall_clock(later(rule.until, timedelta(days=-is_too_early))).date()
 
 
 def _rule_in_words(rule: Rule) -> str:
@@ -141,8 +169,8 @@ def _rule_in_words(rule: Rule) -> str:
         text = trn(
             "{every_week}, {count} time", "{every_week}, {count} times", rule.count, every_week=text
         )
-    if rule.until:
-        text = tr("{every_week}, until {date}", every_week=text, date=date_text(rule.until))
+    if last_day := _last_day(rule):
+        text = tr("{every_week}, until {date}", every_week=text, date=date_text(last_day))
     return text
 
 

@@ -207,7 +207,7 @@ class TaskPages(Pages):
             parent=parent and lists.row(Task.of(view, parent), zone),
             link=self._link(link_of(content.main)),
             further_reminders=len(reminder_times(content, zone)[1:]),
-            repetition=repetition_text(content.series),
+            repetition=repetition_text(content.series, content.find(""), zone),
         )
 
     def _link(self, url: str) -> str:

@@ -31,7 +31,7 @@ from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, zone_of
 from penncloud.services.identity.profiles import BadProfile, check_time_zone, find_zone
 from penncloud.web.calendars._dates import date_text
-from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_of
+from penncloud.web.calendars._repetition import KEPT, Repetition, days_ahead, repetition_of
 from penncloud.web.core.edits import Shown
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form, parse_number
@@ -198,6 +198,9 @@ class Typed(msgspec.Struct, frozen=True):
     @classmethod
     def of(cls, key: str, content: CalendarObject, occurrence: Occurrence, reader: tzinfo) -> Typed:
         """Return the form values for an occurrence, without attendees and rooms."""
+        # The weekdays of the form are those of the rule, so its date has to be that of the rule, too.
+        if content.series.rules and days_ahead(occurrence.start, reader):
+            reader = UTC if str(zone_of(occurrence.start)) == "UTC" else reader
         event, when = occurrence.component, When.of(occurrence.start, occurrence.end, reader)
         meeting = meeting_of(event)
         texts = place_of(event), event.text("DESCRIPTION").strip()
