@@ -14,8 +14,7 @@ from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.scheduling.participants import participants
-from penncloud.services.calendars.scheduling.reception import INVITED
-from penncloud.services.calendars.view import ORGANIZER, SOURCE, Item
+from penncloud.services.calendars.view import INVITED, ORGANIZER, SOURCE, Item
 from penncloud.services.common import Common
 from penncloud.services.formats.times import day_message, utc_time
 from penncloud.services.identity.consequences import ShareConsequences, link_consequences

@@ -24,11 +24,12 @@ from penncloud.services.calendars.ical.series_changes import as_override, follow
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, document_urls
 from penncloud.services.calendars.revival import RestorePreparer
 from penncloud.services.calendars.scheduling.participants import attendees
-from penncloud.services.calendars.scheduling.reception import INVITED, TAG
+from penncloud.services.calendars.scheduling.reception import TAG
 from penncloud.services.calendars.view import (
     ANNOUNCED,
     AUTHOR,
     FIRST_UID,
+    INVITED,
     OCCURRENCES,
     WITH_FOLLOWING,
     CalendarView,

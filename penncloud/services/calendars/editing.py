@@ -49,6 +49,7 @@ from penncloud.services.calendars.ical.times import (
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
 from penncloud.services.calendars.view import (
     FIRST_UID,
+    INVITED,
     ORGANIZER,
     BusyTimes,
     CalendarView,
@@ -56,6 +57,7 @@ from penncloud.services.calendars.view import (
     NoSuchObject,
     ObjectChanged,
     name_for,
+    retry_on_change,
 )
 from penncloud.services.collections.collections import etag_of, new_uid
 from penncloud.services.common import Common
@@ -87,7 +89,7 @@ class Editor:
 
     The methods raise what `CalendarView.put` raises, and NoSuchObject. Common arguments:
     key: the `Occurrence.key` of the occurrence that the user has opened; "" for the first.
-    etag: the ETag of the object as the user has seen it.
+    etag: the ETag of the object as the user has seen it. Without it, the present version is changed.
     """
 
     _common: Common
@@ -128,33 +130,21 @@ class Editor:
         Raises RoomTaken if a booked room is not free at the new times, unless `release_rooms`.
         """
         view = opened.require(Edit)
-        item, occurrence = await _open(view, name, key, etag)
-        content = item.content
-        view.check_guest(content)
-        if content.kind != "VEVENT":
-            raise BadEvent(tr("tasks and journal entries are edited in apps"))
-        if occurrence is None:
-            raise NoSuchObject(tr("the event does not exist"))
-        scope, earlier = _effective(content, occurrence, scope), None
-        if not release_rooms:
-            await self._check_rooms(view.user, content, occurrence, fields, scope)
-        if scope == "following":
-            earlier = self._stamped(content, series_changes.before(content, occurrence))
-            content = self._with_new_uid(content, series_changes.following(content, occurrence))
-            if fields.rule is not UNSET and _is_same_rule(fields.rule, item.content):
-                fields = structs.replace(fields, rule=UNSET)
-            occurrence = content.find(key) or occurrence
-        new = await self._changed(view, content, occurrence, fields, is_single=scope == "this")
         destination = target.require(Edit) if target and target.key != view.key else None
-        if destination:
-            _check_move(view, destination, new)
-        if earlier is not None:
-            item = await _split(view, item, earlier, new)
-        elif new is not content:
-            item = await view.put(name, new, item.etag)
+        update = self._update if etag is not None else retry_on_change(self._update)
+        item = await update(
+            view,
+            name,
+            fields,
+            key=key,
+            scope=scope,
+            etag=etag,
+            destination=destination,
+            release_rooms=release_rooms,
+        )
         if destination is None:
             return item
-        moved = await _move(view, item, destination, self._alarms)
+        moved = await _move(view, item.name, destination, self._alarms)
         if audience := item.notes.get(AUDIENCE_KEY):
             await self._common.offered(SharedDocuments).audience_changed(audience_name(audience))
         return moved
@@ -172,6 +162,52 @@ class Editor:
         if scope == "all":
             await view.delete(name, etag)
             return
+        delete = self._delete_part if etag is not None else retry_on_change(self._delete_part)
+        await delete(view, name, key, scope, etag)
+
+    async def _update(
+        self,
+        view: CalendarView[Edit],
+        name: str,
+        fields: EventFields,
+        *,
+        key: str,
+        scope: Scope,
+        etag: str | None,
+        destination: CalendarView[Edit] | None,
+        release_rooms: bool,
+    ) -> Item:
+        """Change an event in its present calendar, if `destination` will take the result."""
+        item, occurrence = await _open(view, name, key, etag)
+        content = item.content
+        view.check_guest(content)
+        if content.kind != "VEVENT":
+            raise BadEvent(tr("tasks and journal entries are edited in apps"))
+        if occurrence is None:
+            raise NoSuchObject(tr("the event does not exist"))
+        scope, earlier = _effective(content, occurrence, scope), None
+        if scope == "following" and INVITED in item.notes:
+            raise BadEvent(
+                tr("only the organizer can split a series; change this event or all events")
+            )
+        if not release_rooms:
+            await self._check_rooms(view.user, content, occurrence, fields, scope)
+        if scope == "following":
+            earlier = self._stamped(content, series_changes.before(content, occurrence))
+            content = self._with_new_uid(content, series_changes.following(content, occurrence))
+            if fields.rule is not UNSET and _is_same_rule(fields.rule, item.content):
+                fields = structs.replace(fields, rule=UNSET)
+            occurrence = content.find(key) or occurrence
+        new = await self._changed(view, content, occurrence, fields, is_single=scope == "this")
+        if destination:
+            _check_move(view, destination, new)
+        if earlier is not None:
+            return await _split(view, item, earlier, new)
+        return item if new is content else await view.put(name, new, item.etag)
+
+    async def _delete_part(
+        self, view: CalendarView[Edit], name: str, key: str, scope: Scope, etag: str | None
+    ) -> None:
         item, occurrence = await _open(view, name, key, etag)
         content, left = item.content, []
         if occurrence is not None and content.series.repeats:
@@ -484,10 +520,12 @@ def _check_move(
         )
 
 
+@retry_on_change
 async def _move(
-    view: CalendarView[Edit], item: Item, target: CalendarView[Edit], alarms: AlarmsOfOthers
+    view: CalendarView[Edit], name: str, target: CalendarView[Edit], alarms: AlarmsOfOthers
 ) -> Item:
     """Move an object to another calendar by copying and deleting it, without notifying attendees."""
+    item = await view.get(name)
     copy = await _copy(item, target, is_same_owner=target.owner == view.owner)
     if target.owner == view.owner:
         copy = await _inherit(target, copy.name, await view.stored().data_of(item.name), {})

@@ -29,10 +29,10 @@ from penncloud.services.calendars.notes_index import (
     owner_of,
 )
 from penncloud.services.calendars.scheduling.notes_rights import NotesRights
-from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import title_of
 from penncloud.services.calendars.view import (
     AUTHOR,
+    INVITED,
     SEPARATOR,
     BusyTimes,
     CalendarView,

@@ -58,6 +58,7 @@ from penncloud.services.calendars.leaving import (
     remove_stale_invitations,
     send_pending,
 )
+from penncloud.services.calendars.legacy import hide_copies_of_private_meetings
 from penncloud.services.calendars.link_administration import CalendarLinks
 from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.planner import CalendarPlanner
@@ -265,6 +266,12 @@ class CalendarsFeature(Feature):
         return (ROOMS,)
 
     async def _clean_up(self, owner: str) -> float | None:
+        await hide_copies_of_private_meetings(
+            self._common,
+            self.calendars.collections,
+            owner,
+            self.scheduling.reception.pass_on_privacy,
+        )
         await self._purging.request(owner)
         await self._bin.remove_moved(owner)
         times = await self.alarms.clean_up(owner), await self.calendars.clean_up(owner)

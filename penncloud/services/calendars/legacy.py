@@ -1,7 +1,8 @@
-"""Handles what earlier releases have stored: incomplete indexes, rules of tasks, and birthdays of groups."""
+"""Handles what earlier releases have stored: indexes, private meetings, rules of tasks, groups' birthdays."""
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import UTC
 from math import inf
@@ -9,8 +10,10 @@ from typing import Final
 
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import BYTES
+from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.records import BYTES, TEXT
 from penncloud.services.base.rights import Read
+from penncloud.services.calendars.cells import PERSONAL_ROWS
 from penncloud.services.calendars.ical import series_changes
 from penncloud.services.calendars.ical.components import PRODUCT
 from penncloud.services.calendars.ical.objects import CalendarObject
@@ -27,7 +30,14 @@ from penncloud.services.calendars.time_index import (
     index_entries,
     task_entries,
 )
-from penncloud.services.calendars.view import FROM_CONTACTS, SOURCE, CalendarView, Item
+from penncloud.services.calendars.view import (
+    AUTHOR,
+    FROM_CONTACTS,
+    ORGANIZER,
+    SOURCE,
+    CalendarView,
+    Item,
+)
 from penncloud.services.collections.collections import (
     BadObject,
     Collection,
@@ -36,9 +46,40 @@ from penncloud.services.collections.collections import (
     batches,
 )
 from penncloud.services.collections.store import Collections
+from penncloud.services.common import Common
 from penncloud.services.identity.rows import Group
 
 _OBJECTS_AT_ONCE: Final = 20
+_PRIVACY_CHECKED: Final = PERSONAL_ROWS.column(
+    "privacy-checked",
+    TEXT,
+    "the copies of the owner's private meetings were checked `before` or `after` the finalization",
+)
+
+
+async def hide_copies_of_private_meetings(
+    common: Common,
+    collections: Collections,
+    owner: str,
+    pass_on_privacy: Callable[[str, CalendarObject], Awaitable[None]],
+) -> None:
+    """Pass on the privacy of meetings to the attendees, which version 0.8 does only with another change.
+
+    That version can run until the upgrade is finalized, so an owner is checked once before, and once after.
+    """
+    calendars = [each for each in await collections.all(owner) if each.count]
+    if not calendars:
+        return
+    row = PERSONAL_ROWS.open(common.table, owner)
+    stage = "after" if await common.migrations.is_finalized(NEW_FORMATS) else "before"
+    if await row.get(_PRIVACY_CHECKED) == stage:
+        return
+    for calendar in calendars:
+        async for stored in collections.contents(calendar).all_objects():
+            if AUTHOR in stored.notes and ORGANIZER in stored.notes:
+                with suppress(BadObject):
+                    await pass_on_privacy(stored.notes[AUTHOR], CalendarObject(stored.data))
+    await row.put(_PRIVACY_CHECKED, stage)
 
 
 async def complete_indexes(collections: Collections, owner: str) -> None:

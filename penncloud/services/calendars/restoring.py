@@ -13,12 +13,11 @@ from penncloud.services.calendars.feeds import BadSubscription
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.kept_shares import kept_shares
 from penncloud.services.calendars.revival import RestorePreparer
-from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import title_of
 from penncloud.services.calendars.sharing import without_link
 from penncloud.services.calendars.subscriptions import Subscriptions
 from penncloud.services.calendars.trash import LINK_ENDED
-from penncloud.services.calendars.view import LINK, ORGANIZER
+from penncloud.services.calendars.view import INVITED, LINK, ORGANIZER
 from penncloud.services.collections.collections import BadCollection, Collection, StoredObject
 from penncloud.services.collections.restoring import CollectionRestore, FromTrash
 from penncloud.services.collections.trash import Trashed

@@ -20,11 +20,11 @@ from penncloud.services.calendars.ical.todo_details import assignees_of, with_fo
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY
 from penncloud.services.calendars.scheduling.outgoing import invited
 from penncloud.services.calendars.scheduling.participants import UNANSWERED, set_attendees
-from penncloud.services.calendars.scheduling.reception import INVITED, TAG
+from penncloud.services.calendars.scheduling.reception import TAG
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
 from penncloud.services.calendars.scheduling.versions import draft_of, organizer_of
 from penncloud.services.calendars.undo import after_cancellation
-from penncloud.services.calendars.view import AUTHOR, ORGANIZER, CalendarView
+from penncloud.services.calendars.view import AUTHOR, INVITED, ORGANIZER, CalendarView
 from penncloud.services.collections.collections import BadObject, Put, StoredObject
 from penncloud.services.common import Common
 

@@ -14,12 +14,20 @@ server stores beside it. A calendar with a `SOURCE`, such as a subscription, is 
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from contextlib import suppress
 from datetime import UTC, tzinfo
-from functools import cached_property
+from functools import cached_property, wraps
 from math import inf
-from typing import Any, Final, Generic, Protocol, TypeAlias, TypeVar, cast
+from typing import Any, Final, Generic, ParamSpec, Protocol, TypeAlias, TypeVar, cast
 from urllib.parse import quote
 
 from attrs import define, evolve, field, frozen
@@ -105,6 +113,7 @@ MAX_OCCURRENCES: Final = 20_000
 # Keys of `Item.notes`.
 ALIASES: Final = "aliases"  # with spaces: the addresses under which the owner replies to it
 AUTHOR: Final = "author"  # who has made an object private
+INVITED: Final = "invited"  # an attendee's copy, from `mail` or from the `cloud`
 ORGANIZER: Final = "organizer"  # the address under which all who can change it send its messages
 FIRST_UID: Final = "first-uid"  # that of the series from which it was split off
 UNTOUCHED: Final = "untouched"  # the time at which mail has added it, until the user changes it
@@ -130,6 +139,8 @@ BIRTHDAYS_TITLE: Final = tr("Birthdays")
 # In a type, tells that no more than the right to see busy times has been checked.
 BusyTimes: TypeAlias = object
 _Checked_co = TypeVar("_Checked_co", bound=BusyTimes, covariant=True)
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
 BIRTHDAY_OF: Final = "Birthday of "  # The titles that the cloud writes are stored in English.
 BUSY: Final = trc("has no time", "Busy")
 
@@ -196,6 +207,25 @@ class Scheduler(Protocol):
 
     async def forget(self, view: CalendarView[Manage]) -> None:
         """Prepare the deletion of a whole calendar."""
+
+
+def retry_on_change(
+    function: Callable[_P, Coroutine[Any, Any, _T]],
+) -> Callable[_P, Coroutine[Any, Any, _T]]:
+    """Decorate a function that reads an object and writes it with that ETag, to repeat it on ObjectChanged.
+
+    Replies change a meeting at any time, which must not fail a request that names no ETag.
+    """
+
+    @wraps(function)
+    @retry_on_conflict
+    async def retrying(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+        try:
+            return await function(*args, **kwargs)
+        except ObjectChanged as error:
+            raise Conflict(0, None) from error
+
+    return retrying
 
 
 def calendar_path(view: CalendarView[BusyTimes]) -> str:

@@ -28,10 +28,10 @@ from penncloud.services.calendars.scheduling.participants import (
     answer_of,
     find_attendee,
 )
-from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
 from penncloud.services.calendars.tasks import Task
 from penncloud.services.calendars.view import (
+    INVITED,
     BusyTimes,
     CalendarView,
     Item,

@@ -115,6 +115,19 @@ class EditingTests(CalendarCase):
         self.update(berlin(4, 6), "all", title="a", start=berlin(4, 8, 15))
         self.assertEqual(self.shown(), ["03-18 15 a", "03-25 15 b", "04-08 15 a"])
 
+    def test_a_new_end_for_all_moves_no_start(self):
+        self.name = "a.ics"
+        dates = "RRULE:FREQ=WEEKLY;COUNT=2", "RDATE;TZID=Europe/Berlin:20260401T170000"
+        self.do(
+            self.view.put(
+                "a.ics", event("DTSTART;TZID=Europe/Berlin:20260316T090000", "SUMMARY:a", *dates)
+            )
+        )
+        self.update(berlin(3, 23), "this", start=berlin(3, 24, 11), end=berlin(3, 24, 12))
+        item = self.update(berlin(3, 23), "all", end=berlin(3, 24, 13))
+        self.assertEqual(self.shown(), ["03-16 09 a", "03-24 11 a", "04-01 17 a"])
+        self.assertEqual(item.content.find("").end, berlin(3, 16, 11))
+
     def test_monthly_series_moves_to_another_weekday(self):
         self.create("FREQ=MONTHLY;BYDAY=2TU;UNTIL=20260512", berlin(3, 10))
         self.delete(berlin(4, 14), "this")

@@ -40,6 +40,11 @@ class UnsupportedComponent(NotOneObject):
     """The data has no event, task or journal entry, or one that this calendar does not take."""
 
 
+def is_private(component: Component) -> bool:
+    """Return whether a component is private. An unknown CLASS counts as that (RFC 5545, 3.8.1.3)."""
+    return component.word("CLASS") not in ("", "PUBLIC")
+
+
 class CalendarObject:
     """A parsed event, task or journal entry, with the bytes from which it was read.
 
@@ -82,8 +87,8 @@ class CalendarObject:
 
     @property
     def is_private(self) -> bool:
-        """Whether any occurrence is private. An unknown CLASS counts as private (RFC 5545, 3.8.1.3)."""
-        return any(each.word("CLASS") not in ("", "PUBLIC") for each in self.components)
+        """Whether any occurrence is private."""
+        return any(map(is_private, self.components))
 
     def check(self) -> None:
         """Raise BadObject unless the object is valid for storing in a calendar."""

@@ -7,7 +7,7 @@ identifies an occurrence by its original start, see `series`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, time, timedelta
 from itertools import takewhile
 from math import inf
 
@@ -143,6 +143,7 @@ def moved(
 ) -> list[Component]:
     """Move the whole series so that `occurrence` gets `start` and `end`. `rule` None keeps the rule.
 
+    The other occurrences get only what has changed for this one: the day, the time of day, or the length.
     With the same rule, the third occurrence stays the third, with its override or exclusion. With another
     rule, these stay on their days, and overrides of days without an occurrence are dropped.
     """
@@ -154,17 +155,25 @@ def moved(
         set_times(master, start, end)
         set_rule(master, rule or "", start)
         return [master]
-    shown = occurrence.start if first.is_all_day else series.aligned(occurrence.start)
-    days = wall_clock(start).date() - wall_clock(shown).date()
+    has_new_clock = _clock_of(start) != _clock_of(occurrence.start)
+    shown, wanted = occurrence.start, start
+    if has_new_clock and not first.is_all_day:
+        shown = series.aligned(shown)
+        if zone_of(start) is not None and zone_of(start) == zone_of(occurrence.start):
+            wanted = series.aligned(start)
+    days = wall_clock(wanted).date() - wall_clock(shown).date()
     is_moved = (time_property("", start), end) != (
         time_property("", occurrence.start),
         occurrence.end,
     )
-    new_start, length = first.start, first.end - first.start
-    if is_moved:
-        new_start = later(start, wall_clock(first.start).date() - wall_clock(shown).date())
+    new_start, length = later(first.start, days), first.end - first.start
+    if has_new_clock:
+        new_start = later(wanted, wall_clock(first.start).date() - wall_clock(shown).date())
+    has_new_length = end - start != occurrence.end - occurrence.start
+    is_timed = isinstance(new_start, datetime)
+    if is_timed == first.is_all_day or (has_new_length and is_timed == isinstance(start, datetime)):
         length = end - start
-    text = _moved_rule(old_rule, first.start, start, days) if rule is None else rule
+    text = _moved_rule(old_rule, first.start, wanted, days) if rule is None else rule
     if text and (days or rule is not None):
         new_start = _nearest(text, new_start, is_new_rule=rule is not None)
     set_times(master, new_start, later(new_start, length))
@@ -173,17 +182,15 @@ def moved(
     pairs = _pairs(content, text, new_start) if rule is None and text else {}
 
     def translate(old: Time) -> Time:
-        shift = (
-            wall_clock(old).date()
-            - wall_clock(new_start).date()
-            + (days if rule is None else timedelta())
-        )
-        return pairs.get(instant(old)) or later(new_start, shift)
+        shifted = later(old, days if rule is None else timedelta())
+        if has_new_clock:
+            shifted = later(new_start, wall_clock(shifted).date() - wall_clock(new_start).date())
+        return pairs.get(instant(old)) or shifted
 
     map_dates(content, master, translate)
     components, check = [master], rebuilt(content, [master]).series
-    wanted = {check.position(translate(x.original)) for x in series.overrides.values()}
-    given = wanted if rule is None else check.given_among(wanted)
+    positions = {check.position(translate(x.original)) for x in series.overrides.values()}
+    given = positions if rule is None else check.given_among(positions)
     for position, override in series.overrides.items():
         old = override.original
         event, new = override.component.copy(), translate(old)
@@ -196,6 +203,11 @@ def moved(
                 set_times(event, new, later(new, length))
             components.append(event)
     return components
+
+
+def _clock_of(value: Time) -> tuple[time, str] | None:
+    """Return the time of day with the name of its zone, or None for a date."""
+    return (value.time(), str(value.tzinfo)) if isinstance(value, datetime) else None
 
 
 def rebuilt(content: CalendarObject, components: list[Component]) -> CalendarObject:

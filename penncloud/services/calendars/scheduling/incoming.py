@@ -35,6 +35,7 @@ from penncloud.services.calendars.scheduling.participants import (
     without_bookkeeping,
 )
 from penncloud.services.calendars.scheduling.versions import (
+    as_private,
     counterpart,
     draft_of,
     is_cancelled,
@@ -99,8 +100,8 @@ def apply_request(
         news = [each for each in news if _is_newer(each, stored)]
         if not news or (first and news[0] is not first and not _is_same(first, former)):
             return None
-        if first and former and news[0] is first and is_moved(former, first):
-            kept = []
+        if first and former and news[0] is first:
+            kept = [] if is_moved(former, first) else _within_series(kept, stored, draft)
         replaced = {_position(stored, each) for each in news}
         kept = [each for each in kept if _position(stored, each) not in replaced]
     for each in news:
@@ -145,7 +146,10 @@ def apply_cancel(stored: CalendarObject, message: CalendarObject) -> CalendarObj
                 target.set(stamp_property("DTSTAMP", stamp_of(event)))
                 if has_range and each is found and (name := target.get("RECURRENCE-ID")):
                     target.set(name.with_parameters(range="THISANDFUTURE"))
-    return CalendarObject.build(draft.calendar) if has_changed else None
+    if not has_changed:
+        return None
+    cancelled = CalendarObject.build(draft.calendar)
+    return as_private(cancelled) if message.is_private else cancelled
 
 
 def apply_reply(
@@ -189,6 +193,15 @@ def apply_reply(
             if known and is_room(known):
                 write_rooms(target)
     return CalendarObject.build(draft.calendar) if has_changed else None
+
+
+def _within_series(
+    occurrences: list[Occurrence], stored: CalendarObject, updated: CalendarObject
+) -> list[Occurrence]:
+    """Leave out the overrides that an update has removed from the series, such as by an earlier end."""
+    positions = set(stored.series.overrides)
+    ended = stored.series.given_among(positions) - updated.series.given_among(positions)
+    return [each for each in occurrences if _position(stored, each) not in ended]
 
 
 def _check_cost(stored: CalendarObject, message: CalendarObject) -> None:
@@ -267,8 +280,7 @@ def _make_own(
         return
     model = before.component
     event.children += model.named("VALARM")
-    private = ("CLASS",) if model.word("CLASS") not in ("", "PUBLIC") else ()
-    personal = [line for line in model.properties if line.name in _PERSONAL + private]
+    personal = [line for line in model.properties if line.name in _PERSONAL]
     if is_unnamed_and_open(model):  # The busy times must not depend on what only members have got.
         personal = [line for line in personal if line.name != "TRANSP"]
     event.remove(*(line.name for line in personal))

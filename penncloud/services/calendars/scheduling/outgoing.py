@@ -12,24 +12,30 @@ from typing import Final, Literal
 from attrs import evolve, frozen
 
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
+from penncloud.services.calendars.ical.fields import REQUIRED
 from penncloud.services.calendars.ical.locations import place_of, write_place, write_rooms
-from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.objects import CalendarObject, is_private
 from penncloud.services.calendars.ical.series import Occurrence, sequence_of
+from penncloud.services.calendars.ical.series_changes import rebuilt
 from penncloud.services.calendars.ical.times import Time, instant, stamp_property, time_property
+from penncloud.services.calendars.scheduling.absences import Absences, latest_occurrences, removed
 from penncloud.services.calendars.scheduling.participants import (
+    REPLY_STAMP,
     UNANSWERED,
     address_of,
     answer_of,
     attendees,
     find_attendee,
-    is_optional,
     is_served,
     is_uninvited,
     state_of,
     without_bookkeeping,
 )
 from penncloud.services.calendars.scheduling.versions import (
+    PRIVATE,
+    RULES,
     as_component,
+    as_private,
     changed_exclusions,
     counterpart,
     differs,
@@ -41,7 +47,7 @@ from penncloud.services.calendars.scheduling.versions import (
     written,
 )
 
-# `refreshed`: only the list of attendees has changed, and nobody is notified.
+# `refreshed`: only details such as the list of attendees have changed, and nobody is notified.
 News = Literal["invited", "changed", "cancelled", "answered", "refreshed"]
 # If more occurrences change at once, the whole series is sent.
 MAX_SINGLE_MESSAGES: Final = 5
@@ -49,6 +55,11 @@ _MAX_COMPARED_DATES: Final = 100
 _OF_ORGANIZER_ONLY: Final = ("X-MOZ-", "X-APPLE-TRAVEL", "CATEGORIES", "COLOR")
 _IN_REPLY: Final = ("UID", "ORGANIZER", "SEQUENCE", "SUMMARY", "RECURRENCE-ID", "RRULE")
 _TIMES: Final = ("DTSTART", "DTEND", "DURATION")
+# `differs` compares the times by their meaning. Each attendee has their own TRANSP.
+_NOT_COMPARED: Final = (
+    *(*_TIMES, *RULES, "RECURRENCE-ID"),
+    *("TRANSP", "DTSTAMP", "CREATED", "LAST-MODIFIED", "SEQUENCE"),
+)
 
 
 @frozen
@@ -84,19 +95,21 @@ def revise_as_organizer(
                 event.properties[index] = line.with_parameters(**state)
 
 
-def update_taken(old: CalendarObject | None, draft: CalendarObject) -> None:
-    """Copy a series' new title, description and place to the taken occurrences that have none of their own.
+def update_answered(old: CalendarObject | None, draft: CalendarObject) -> None:
+    """Copy a series' new title, description and place to the occurrences that were answered on their own.
 
-    The room's reply has made them overrides, and an app changes only the master.
+    The reply of a room or a person has made them overrides, and an app changes only the master. Their own
+    texts stay.
     """
     if old is None or old.series.master is None or draft.series.master is None:
         return
     former, master = old.series.master, draft.series.master
-    taken = {each.key for some in taken_occurrences(old).values() for each in some}
+    answered = {each.key for some in taken_occurrences(old).values() for each in some}
+    answered |= {x.key for x in old.series.overrides.values() if _has_own_reply(x, former)}
     old_place, new_place = place_of(former), place_of(master, former)
-    for each in written(draft) if taken else ():
+    for each in written(draft) if answered else ():
         before = counterpart(old, each.recurrence_id)
-        if before is None or each.key not in taken:
+        if before is None or each.key not in answered:
             continue
         for name in ("SUMMARY", "DESCRIPTION"):
             is_inherited = (
@@ -107,6 +120,17 @@ def update_taken(old: CalendarObject | None, draft: CalendarObject) -> None:
         places = {place_of(each.component, before.component), place_of(before.component)}
         if places == {old_place} and new_place != old_place:
             write_place(each.component, new_place)
+
+
+def _has_own_reply(override: Occurrence, master: Component) -> bool:
+    """Return whether somebody has replied to an occurrence that the organizer has not moved."""
+    usual = attendees(master)
+    return override.start == override.original and any(
+        line.parameter(REPLY_STAMP)
+        and address in usual
+        and answer_of(line) != answer_of(usual[address])
+        for address, line in attendees(override.component).items()
+    )
 
 
 def locate_in_rooms(
@@ -202,6 +226,9 @@ def messages_to(
     A calendar of this cloud always gets all that the attendee is invited to. Gmail and Outlook expect a
     message for each occurrence that has changed.
     """
+    has_new_privacy = bool(old and new and old.is_private != new.is_private)
+    if old and new and new.is_private:
+        old = as_private(old)  # A canceled copy stays in the attendee's calendar.
     had = [each for each in written(old) if _attends(each, addresses)] if old else []
     has = [each for each in written(new) if _attends(each, addresses)] if new else []
     if new is None or not has:
@@ -214,7 +241,7 @@ def messages_to(
     if former and not master and is_mail:
         return [_cancellation(old, [former], stamp_s), Message("invited", whole, has[0])]
     dates = changed_exclusions(old, new)
-    if _is_news(former, master) or len(dates) > _MAX_COMPARED_DATES:
+    if has_new_privacy or _is_news(former, master) or len(dates) > _MAX_COMPARED_DATES:
         return [Message("changed", whole, has[0])]
     singles = list(_single_messages(addresses, old, new, dates, stamp_s))
     if len(singles) > (MAX_SINGLE_MESSAGES if is_mail else 1):
@@ -223,33 +250,61 @@ def messages_to(
         return singles
     if singles:
         return [Message(singles[0].news, whole, singles[0].about)]
-    is_same = _guests(had) == _guests(has)
+    is_same = _shared_lines(had) == _shared_lines(has)
     return [] if is_same else [Message("refreshed", whole, has[0])]
 
 
 def reply_for(
-    old: CalendarObject | None, new: CalendarObject | None, own: Collection[str], stamp_s: float
+    old: CalendarObject | None,
+    new: CalendarObject | None,
+    own: Collection[str],
+    stamp_s: float,
+    *,
+    absences: tuple[Absences, Absences],
 ) -> Message | None:
-    """Return the reply for a change by an attendee. Deleting declines (3.2.2.3, 3.2.2.4)."""
+    """Return the reply for a change by an attendee. Deleting declines (3.2.2.3, 3.2.2.4).
+
+    absences: those before and after the change.
+    """
     source = new or old
     assert source is not None
-    answers: list[tuple[Occurrence, str]] = []
+    deleted, restored = (removed(old, new), removed(new, old)) if old and new else ([], [])
+    had_long_rest, has_long_rest = (bool(each.long_rests) for each in absences)
+    answered = _newly_answered(old, new, own)
+    if restored or had_long_rest != has_long_rest:
+        # The organizer lets occurrences follow the series only if one reply has answered for both.
+        answered = written(source) + restored
+    is_for_series = any(each.recurrence_id is None for each in answered)
+    if is_for_series and (had_long_rest or has_long_rest):
+        answered += latest_occurrences(source if has_long_rest else old or source)
+    answers = {
+        x.key: (x, _answer(x, own) if new else "DECLINED") for x in answered if _answer(x, own)
+    }
+    if has_long_rest and "" in answers:
+        answers[""] = answers[""][0], "DECLINED"
+    answers |= {x.key: (x, "DECLINED") for x in deleted if _answer(x, own) not in ("", "DECLINED")}
+    if not answers:
+        return None
+    about = next(iter(answers.values()))[0]
+    if old and has_long_rest and not had_long_rest:
+        about = old.find(absences[1].long_rests[0]) or about
+    return Message("answered", reply(source, answers.values(), own, stamp_s), about)
+
+
+def _newly_answered(
+    old: CalendarObject | None, new: CalendarObject | None, own: Collection[str]
+) -> list[Occurrence]:
+    source, found = new or old, list[Occurrence]()
+    assert source is not None
     has_series_changed = False
     for each in written(source):
         before = counterpart(old, each.recurrence_id)
         answer = _answer(each, own) and (_answer(each, own) if new else "DECLINED")
         # The organizer applies an answer for the series to the overrides that the reply leaves out.
         if answer and (has_series_changed or answer != (_answer(before, own) or UNANSWERED)):
-            answers.append((each, answer))
+            found.append(each)
             has_series_changed |= each.recurrence_id is None
-    if old and new:
-        for original in changed_exclusions(old, new)[:_MAX_COMPARED_DATES]:
-            before = old.series.find(original)
-            if before and _answer(before, own) not in ("", "DECLINED"):
-                answers.append((before, "DECLINED"))
-    if not answers:
-        return None
-    return Message("answered", reply(source, answers, own, stamp_s), answers[0][0])
+    return found
 
 
 def reply(
@@ -267,6 +322,17 @@ def reply(
             event.properties.append(line.with_parameters(partstat=answer, rsvp=""))
             events.append(event)
     return _message("REPLY", source, events, stamp_s)
+
+
+def split_for_mail(answer: Message) -> list[Message]:
+    """Return a REPLY for a few occurrences as one for each, which is what Gmail and Outlook expect."""
+    events = answer.content.components
+    if answer.content.series.master or not 1 < len(events) <= MAX_SINGLE_MESSAGES:
+        return [answer]
+    return [
+        Message(answer.news, rebuilt(answer.content, [each.component]), each)
+        for each in written(answer.content)
+    ]
 
 
 def sent_from(answer: Message, attendee: Property) -> Message:
@@ -301,12 +367,21 @@ def _attends(occurrence: Occurrence, addresses: Collection[str]) -> bool:
     return is_listed and not is_cancelled(occurrence.component)
 
 
-def _guests(occurrences: Iterable[Occurrence]) -> set[tuple[str, str, bool]]:
+def _shared_lines(occurrences: Iterable[Occurrence]) -> set[tuple[object, ...]]:
+    """Return all that the attendees' copies take from the organizer, besides the times."""
     return {
-        (each.key, address, is_optional(line))
+        (each.key, *_meaning(line))
         for each in occurrences
-        for address, line in attendees(each.component).items()
+        for line in each.component.properties
+        if not line.name.startswith(_OF_ORGANIZER_ONLY + _NOT_COMPARED)
     }
+
+
+def _meaning(line: Property) -> tuple[str, ...]:
+    if line.name in ("ATTENDEE", "ORGANIZER"):
+        role = line.parameter("ROLE").upper() or REQUIRED
+        return line.name, address_of(line), line.parameter("CN"), role, answer_of(line)
+    return line.name, line.parameters, line.text
 
 
 def _is_news(before: Occurrence | None, after: Occurrence | None) -> bool:
@@ -363,6 +438,9 @@ def _message(
     organizer = organizer_line(source)
     for event in events:
         event.set(event.get("ORGANIZER") or organizer)
+        # One private occurrence makes the series private, also for those who are not invited to it.
+        if method in ("REQUEST", "CANCEL") and source.is_private and not is_private(event):
+            event.set(PRIVATE)
         event.children = [each for each in event.children if each.name != "VALARM"]
         event.properties = [
             without_bookkeeping(line)

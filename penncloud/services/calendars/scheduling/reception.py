@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, Literal
 
-from attrs import evolve, frozen
+from attrs import evolve, field, frozen
 
 from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
 from penncloud.services.base.records import MARK
@@ -20,6 +20,7 @@ from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import DAY_S
 from penncloud.services.calendars.preferences import calendar_for_invitations
+from penncloud.services.calendars.scheduling.absences import Absences, asked_positions
 from penncloud.services.calendars.scheduling.addresses import AT_ONCE, Addresses
 from penncloud.services.calendars.scheduling.cancellations import Cancellations
 from penncloud.services.calendars.scheduling.counters import (
@@ -46,8 +47,9 @@ from penncloud.services.calendars.scheduling.participants import (
     address_of,
     find_attendee,
 )
-from penncloud.services.calendars.scheduling.versions import draft_of, organizer_of
+from penncloud.services.calendars.scheduling.versions import as_private, draft_of, organizer_of
 from penncloud.services.calendars.view import (
+    INVITED,
     ORGANIZER,
     UNTOUCHED,
     BusyTimes,
@@ -63,8 +65,8 @@ from penncloud.services.formats.addresses import comparable
 from penncloud.services.identity.quotas import QuotaExceeded
 
 # Keys of `Item.notes`.
-INVITED: Final = "invited"  # an attendee's copy, from `mail` or from the `cloud`
 INVITED_AS: Final = "invited-as"  # the address that replies, if it is not the first own attendee
+ORGANIZER_PRIVATE: Final = "organizer-private"  # only the organizer has made the copy private
 TAG: Final = "schedule-tag"
 UNPROVEN: Final = "unproven"  # the sender of that mail may be forged
 # Mail adds no more invitations while this many from the last days are untouched.
@@ -108,13 +110,14 @@ class Effect:
     """The effect of a message on a calendar. `result` is None if it changes nothing.
 
     is_foreign: the message is refused, because the event with its UID has another organizer.
-    invited_as: see `INVITED_AS`.
+    invited_as: see `INVITED_AS`. absences: what the attendee has deleted from `result`.
     """
 
     stored: Copy | None
     result: CalendarObject | None = None
     is_foreign: bool = False
     invited_as: str = ""
+    absences: Absences = field(factory=Absences)
 
 
 def schedule_tag(item: Item) -> str:
@@ -126,6 +129,16 @@ def _tag_after_reply(item: Item, result: CalendarObject) -> str:
     # An app that stores its older version would drop a new override.
     has_grown = len(result.components) > len(item.content.components)
     return etag_of(result.data) if has_grown else schedule_tag(item)
+
+
+def _is_private_by_attendee(copy: Copy | None) -> bool:
+    return bool(copy and copy.item.content.is_private and ORGANIZER_PRIVATE not in copy.item.notes)
+
+
+def _note_privacy(notes: dict[str, str], copy: Copy | None, result: CalendarObject) -> None:
+    notes.pop(ORGANIZER_PRIVATE, None)
+    if result.is_private and not _is_private_by_attendee(copy):
+        notes[ORGANIZER_PRIVATE] = ""
 
 
 class Reception(CalendarReceiver):
@@ -207,6 +220,16 @@ class Reception(CalendarReceiver):
                 with suppress(NoSuchObject, NoSuchCollection):
                     await copy.view.delete(copy.item.name, schedules=False, is_final=True)
 
+    async def pass_on_privacy(self, author: str, event: CalendarObject) -> None:
+        """Make the attendees' copies of a meeting private, without a message. `author` has made it so."""
+        local = filter(self._addresses.post.is_local, invited(event))
+        routes = await self._addresses.routes(local, author)
+        for user in sorted({user for each in routes.values() for user in each.users}):
+            copy = await self.find(user, event.uid)
+            is_invitation = copy is not None and INVITED in copy.item.notes
+            if copy and is_invitation and organizer_of(copy.item.content) == organizer_of(event):
+                await _record_privacy(copy)
+
     async def record_answer(
         self, view: CalendarView[Edit], name: str, message: CalendarObject, address: str
     ) -> None:
@@ -250,6 +273,17 @@ class Reception(CalendarReceiver):
             return Effect(copy)
         if method == "CANCEL":
             return Effect(copy, stored and apply_cancel(stored, message))
+        return await self._effect_of_request(user, message, origin, copy, stored)
+
+    async def _effect_of_request(
+        self,
+        user: str,
+        message: CalendarObject,
+        origin: Origin,
+        copy: Copy | None,
+        stored: CalendarObject | None,
+    ) -> Effect:
+        organizer, trust = organizer_of(message), origin.trust
         # In a copy without the user's own line, the only member of a group answers under its address.
         has_own_line = stored is None or find_attendee(stored.main, self._addresses.personal(user))
         host = self._addresses.key_of(organizer) if trust == "local" and has_own_line else ""
@@ -266,9 +300,16 @@ class Reception(CalendarReceiver):
             is_named=origin.is_named,
             elsewhere=[invited_as] if invited_as else [],
         )
-        if result is not None:
-            result.check()
-        return Effect(copy, result, invited_as=invited_as)
+        if result is None:
+            return Effect(copy)
+        absences = Absences()
+        if copy and stored:
+            absences = Absences.read(copy.item.notes, stored).after_update(stored, result)
+            result = absences.applied_to(result, asked_positions(stored, message, own))
+        if _is_private_by_attendee(copy):
+            result = as_private(result)
+        result.check()
+        return Effect(copy, result, invited_as=invited_as, absences=absences)
 
     async def _replying_address(
         self, user: str, message: CalendarObject, own: Sequence[str], origin: Origin
@@ -313,8 +354,10 @@ class Reception(CalendarReceiver):
             notes[TAG] = _tag_after_reply(copy.item, result)
         else:
             notes.pop(UNPROVEN, None)
+            _note_privacy(notes, copy, result)
             notes |= {INVITED: "cloud" if trust == "local" else "mail", TAG: etag_of(result.data)}
         if method_of(message) == "REQUEST":
+            effect.absences.write(notes)
             notes.pop(INVITED_AS, None)
             notes |= {INVITED_AS: effect.invited_as} if effect.invited_as else {}
         if copy is None and trust in ("proven", "unproven"):
@@ -329,7 +372,9 @@ class Reception(CalendarReceiver):
         name = copy.item.name if copy else name_for(result.uid)
         if copy is None and await view.get_many([name]):
             return Effect(None, is_foreign=True)
-        await write_copy(view, name, result, notes, ignores_quota=method_of(message) != "REQUEST")
+        hides = copy is not None and result.is_private and not copy.item.content.is_private
+        ignores_quota = hides or method_of(message) != "REQUEST"
+        await write_copy(view, name, result, notes, ignores_quota=ignores_quota)
         if trust != "confirmed":
             await self.inbox.add(user, message)
         return Effect(Copy(view, await view.get(name)), result)
@@ -399,6 +444,16 @@ async def _record_cancellation(copy: Copy, cancellation: CalendarObject) -> None
         for item in await copy.view.get_many([copy.item.name]):
             if item.uid == copy.item.uid and (result := apply_cancel(item.content, cancellation)):
                 notes = {**item.notes, TAG: etag_of(result.data)}
+                await write_copy(copy.view, item.name, result, notes, ignores_quota=True)
+
+
+@retry_on_conflict
+async def _record_privacy(copy: Copy) -> None:
+    with suppress(BadObject, NoSuchCollection):
+        for item in await copy.view.get_many([copy.item.name]):
+            if item.uid == copy.item.uid and not item.content.is_private:
+                result = as_private(item.content)
+                notes = {**item.notes, ORGANIZER_PRIVATE: "", TAG: etag_of(result.data)}
                 await write_copy(copy.view, item.name, result, notes, ignores_quota=True)
 
 

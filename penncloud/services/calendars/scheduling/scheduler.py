@@ -36,6 +36,7 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import DAY_S, parse_time, time_text
 from penncloud.services.calendars.preferences import default_alarms
 from penncloud.services.calendars.scheduling import outgoing, texts
+from penncloud.services.calendars.scheduling.absences import Absences
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
 from penncloud.services.calendars.scheduling.assignments import note_assignment, tell_assignees
 from penncloud.services.calendars.scheduling.availability import Availability
@@ -68,14 +69,15 @@ from penncloud.services.calendars.scheduling.participants import (
 )
 from penncloud.services.calendars.scheduling.proposals import Proposals
 from penncloud.services.calendars.scheduling.reception import (
-    INVITED,
     INVITED_AS,
+    ORGANIZER_PRIVATE,
     TAG,
     UNPROVEN,
     Reception,
 )
 from penncloud.services.calendars.scheduling.rooms import Rooms
 from penncloud.services.calendars.scheduling.versions import (
+    as_private,
     draft_of,
     organizer_line,
     organizer_of,
@@ -85,6 +87,7 @@ from penncloud.services.calendars.scheduling.versions import (
 from penncloud.services.calendars.view import (
     ALIASES,
     AUTHOR,
+    INVITED,
     ORGANIZER,
     SEPARATOR,
     UNTOUCHED,
@@ -93,6 +96,7 @@ from penncloud.services.calendars.view import (
     Change,
     Item,
     NoSuchObject,
+    retry_on_change,
 )
 from penncloud.services.collections.collections import (
     BadObject,
@@ -134,6 +138,7 @@ class Scheduling:
         self.proposals = Proposals(common.environment, self.addresses, editor)
         self.dispatch = Dispatch(common, calendars, self.addresses, self.reception)
 
+    @retry_on_change
     async def answer(
         self, view: CalendarView[BusyTimes], name: str, answer: Answer, key: str = ""
     ) -> Item:
@@ -169,6 +174,8 @@ class Scheduling:
         return ORGANIZER not in item.notes or await self._organizes(view, item.content, {})
 
     async def prepare(self, change: Change) -> None:
+        if change.new and INVITED in change.notes and ORGANIZER_PRIVATE in change.notes:
+            change.new = as_private(change.new)
         await self._prepare_messages(change)
         await self.notes_rights.prepare(change)
         note_assignment(change, self._common)
@@ -340,7 +347,7 @@ class Scheduling:
         if is_over and old is None:
             return []  # Its answers are history, and stay.
         if draft:
-            outgoing.update_taken(old, draft)
+            outgoing.update_answered(old, draft)
             outgoing.revise_as_organizer(old, draft, own)
             outgoing.locate_in_rooms(old, draft, [x for x, route in routes.items() if route.room])
         after, repeated = outgoing.invited(draft), _to_repeat(old, draft)
@@ -475,11 +482,15 @@ class Scheduling:
         change.notes.pop(ALIASES, None)
         if aliases := own[1 : 1 + _MAX_ALIASES]:
             change.notes[ALIASES] = " ".join(aliases)
+        before = after = Absences.read(change.notes, old)
         if old and draft:
             outgoing.revise_as_attendee(old, draft, own)
+            after = Absences.read(change.notes, draft).after_edit(old, draft, stamp_s)
+            after.write(change.notes)
         line = organizer_line(content)
         is_forced = line.parameter("SCHEDULE-FORCE-SEND").upper() == "REPLY"
-        message = outgoing.reply_for(None if is_forced and draft else old, draft, own, stamp_s)
+        answered = None if is_forced and draft else old
+        message = outgoing.reply_for(answered, draft, own, stamp_s, absences=(before, after))
         # Deleting spam must not tell its sender that the address exists.
         is_spam = draft is None and change.old is not None and UNPROVEN in change.old.notes
         if message is None or not is_served(line) or is_spam or self._is_over(content):
@@ -499,9 +510,12 @@ class Scheduling:
         if invited_as and await self.addresses.belongs_to(view.user, invited_as):
             attendee = find_attendee(message.about.component, [invited_as])
             message = outgoing.sent_from(message, attendee or new_attendee(invited_as))
-        letter = _letter(message)
-        _address_to(letter, address_of(line), route)
-        return [letter]
+        letters = list(
+            map(_letter, outgoing.split_for_mail(message) if route.is_mailed else [message])
+        )
+        for letter in letters:
+            _address_to(letter, address_of(line), route)
+        return letters
 
     def _is_over(self, content: CalendarObject) -> bool:
         """Return whether an event ended over a day ago, so that uploading old calendars sends no mail."""

@@ -6,6 +6,7 @@ The *master* component has the recurrence rule, and an *override* replaces one o
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Final
 
 from penncloud.services.calendars.ical.components import Component, Property
@@ -15,7 +16,7 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import rule_parts
 from penncloud.services.calendars.ical.series import Occurrence, sequence_of
 from penncloud.services.calendars.ical.series_changes import as_override
-from penncloud.services.calendars.ical.times import Time, read_stamp
+from penncloud.services.calendars.ical.times import Time, instant, later, read_stamp, zone_of
 from penncloud.services.calendars.scheduling.participants import (
     address_of,
     answer_of,
@@ -25,7 +26,9 @@ from penncloud.services.calendars.scheduling.participants import (
 )
 
 RULES: Final = ("RRULE", "RDATE", "EXRULE", "EXDATE")
+PRIVATE: Final = Property("CLASS", "PRIVATE")
 _TOLD: Final = ("SUMMARY", "DESCRIPTION", "URL", "ATTACH", "CONFERENCE")
+_WEEKS_OF_YEAR: Final = 53
 
 
 def draft_of(content: CalendarObject) -> CalendarObject:
@@ -51,6 +54,16 @@ def with_organizer(content: CalendarObject, organizer: Property) -> CalendarObje
         if line := find_attendee(event, [former]):
             event.properties.remove(line)
         set_attendees(event, [address_of(organizer)], role="CHAIR", partstat="ACCEPTED", rsvp="")
+    return CalendarObject.build(draft.calendar)
+
+
+def as_private(content: CalendarObject) -> CalendarObject:
+    """Return an event that is private. If it is already, the same object is returned."""
+    if content.is_private:
+        return content
+    draft = draft_of(content)
+    for event in draft.components:
+        event.set(PRIVATE)
     return CalendarObject.build(draft.calendar)
 
 
@@ -123,9 +136,19 @@ def is_moved(before: Occurrence, after: Occurrence) -> bool:
     """Return whether times changed so that attendees must reply again. A series' new end does not count."""
     if before.span() != after.span():
         return True
-    return after.recurrence_id is None and _rules(before, "UNTIL", "COUNT") != _rules(
-        after, "UNTIL", "COUNT"
-    )
+    if after.recurrence_id is not None:
+        return False
+    if _rules(before, "UNTIL", "COUNT") != _rules(after, "UNTIL", "COUNT"):
+        return True
+    return after.component.get("RRULE") is not None and _follows_other_clock(before, after)
+
+
+def _follows_other_clock(before: Occurrence, after: Occurrence) -> bool:
+    """Return whether two series differ in their zones, and not only in the names of these."""
+    if str(zone_of(before.start)) == str(zone_of(after.start)):
+        return False
+    weeks = (timedelta(weeks=number) for number in range(_WEEKS_OF_YEAR))
+    return any(instant(later(before.start, x)) != instant(later(after.start, x)) for x in weeks)
 
 
 def differs(before: Occurrence, after: Occurrence) -> bool:
@@ -151,9 +174,12 @@ def _rules(master: Occurrence, *ignored: str) -> tuple[object, ...]:
         )
         for line in event.all("RRULE")
     ]
-    return rules, {text for line in event.all("RDATE") for text in line.value.split(",")}
+    dates = {text for line in event.all("RDATE") for text in line.value.split(",")}
+    return rules, dates, {line.value for line in event.all("EXRULE")}
 
 
 def _texts(event: Component) -> set[tuple[str, str]]:
     told = {(x.name, x.text.strip()) for x in event.properties if x.name in _TOLD and x.value}
+    if event.word("STATUS") == "TENTATIVE":  # Apps add and drop CONFIRMED.
+        told.add(("STATUS", "TENTATIVE"))
     return told | {("LOCATION", location_of(event).strip())}
