@@ -8,11 +8,13 @@ from penncloud.services.chat.model import BY_NAME, GENERAL_ID, Channel
 from penncloud.services.chat.posting.flood import BURST, MAX_WAIT_S, PER_SECOND, TooManyMessages
 
 
-async def say(cloud, author, text, client_id="", *, channel="general", thread=""):
+async def say(cloud, author, text, client_id="", *, channel="general", thread="", is_watched=False):
     """Post a message, and return it."""
     access = await cloud.chat.channels.open(author, channel)
     client_id = client_id or cloud.environment.entropy(8).hex()
-    return await cloud.chat.messages.post(access, text, client_id, thread=thread)
+    return await cloud.chat.messages.post(
+        access, text, client_id, thread=thread, is_watched=is_watched
+    )
 
 
 def flood(case, post):

@@ -16,6 +16,11 @@ from tests.web.offline_case import ID, OfflineCase
 
 
 class CopyTests(OfflineCase):
+    async def test_own_message_from_the_outbox_is_not_unread(self):
+        await self.admin.call("POST", "/chat/channels/general/messages", {"text": "News"})
+        await self.send("/chat/c/general/messages", json.dumps({"id": ID, "text": "Mine"}))
+        self.assertEqual((await self.ada.call("GET", "/chat/channels/general/read"))["unread"], 1)
+
     async def test_everything_that_is_listed_loads_and_marks_nothing_as_read(self):
         await self.receive(subject="<b>Hi", html='<p>Look<img src="https://example.org/a.png">')
         await self.admin.call("POST", "/chat/channels/general/messages", {"text": "<i>News"})

@@ -34,6 +34,7 @@ from penncloud.services.base.rights import (
 from penncloud.services.chat.history import History
 from penncloud.services.chat.model import (
     COUNT,
+    DELETED_IDS,
     GENERAL_ID,
     INFO,
     MEMBERS,
@@ -62,7 +63,7 @@ class Access(Generic[Checked]):
     """A user's right to a channel, as checked during this request.
 
     The actor `SYSTEM` is in every channel and manages it. `count` is the channel's counter of messages,
-    and `last_post` the id of the message that it has counted last.
+    `last_post` the id of the message that it has counted last, and `deleted` the value of `DELETED_IDS`.
     `may_administer` tells that the request can use the rights of an administrator's account.
     """
 
@@ -74,6 +75,7 @@ class Access(Generic[Checked]):
     may_administer: bool = False
     _is_administering: bool = False
     last_post: str = ""
+    deleted: tuple[str, ...] = ()
 
     @property
     def user(self) -> str:
@@ -145,8 +147,8 @@ async def find_access(table: Table, user: Actor, channel_id: str) -> Access[Read
     if not user:
         return None
     row = channel_row(table, channel_id)
-    info, count, member = await row.read_many(
-        (INFO, COUNT, MEMBERS["" if user is SYSTEM else user])
+    info, count, deleted, member = await row.read_many(
+        (INFO, COUNT, DELETED_IDS, MEMBERS["" if user is SYSTEM else user])
     )
     channel = channel_in(info, channel_id)
     if channel is None or (user is not SYSTEM and is_guest(user) and not channel.takes_guests):
@@ -162,7 +164,13 @@ async def find_access(table: Table, user: Actor, channel_id: str) -> Access[Read
     if channel.is_private and not is_member:
         return None
     return Access(
-        table, channel, user, is_member, count.value_or(0), last_post=posted_id(count.version)
+        table=table,
+        channel=channel,
+        actor=user,
+        is_member=is_member,
+        count=count.value_or(0),
+        last_post=posted_id(count.version),
+        deleted=deleted.value_or(()),
     )
 
 

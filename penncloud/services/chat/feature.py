@@ -121,7 +121,9 @@ class ChatFeature(Feature):
         self.channels = Channels(common, self.lists)
         self.attachments = Attachments(common)
         self._notifier = Notifier(common, self.channels, self.lists)
-        self.messages = Messages(common, self.channels, self._notifier, self.attachments)
+        self.messages = Messages(
+            common, self.channels, self.lists, self._notifier, self.attachments
+        )
         self.forwarding = Forwarding(common.people, self.messages, self.attachments)
         self.documents = ChannelDocuments(
             common.offered(SharedDocuments), self.channels, self.messages

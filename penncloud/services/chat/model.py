@@ -30,6 +30,7 @@ from penncloud.services.base.records import (
     MARK,
     TEXT,
     ChangeLog,
+    Codec,
     Column,
     Columns,
     Identity,
@@ -230,6 +231,16 @@ REPLIES: Final = CHANNEL_ROWS.columns(
 )
 COUNT: Final = CHANNEL_ROWS.column(
     "count", COUNTER, "all messages that were posted, without replies and imported ones"
+)
+MAX_DELETED: Final = 100
+DELETED_IDS: Final = CHANNEL_ROWS.column(
+    "deleted-ids",
+    Codec[tuple[str, ...]](
+        "ids, separated by spaces",
+        lambda ids: " ".join(ids).encode(),
+        lambda data: tuple(data.decode().split()),
+    ),
+    "the newest messages that `count` includes but that were deleted, so that they are not unread",
 )
 SENT: Final = CHANNEL_ROWS.columns(
     "sent/AUTHOR/ID",

@@ -25,6 +25,7 @@ from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import Shown, ask_on_conflict
 from penncloud.web.core.errors import sentence
+from penncloud.web.core.offline import is_from_outbox
 from penncloud.web.core.request import WebRequest
 
 
@@ -102,6 +103,7 @@ class _Posting(ChatPages):
             thread=new.thread,
             attachments=new.attachments,
             also_to_channel=new.also_to_channel,
+            is_watched=not (is_from_outbox(request) or new.thread),
         )
         author = request.login.person
         html = await rendered_for_author(self._context, access.channel, message, author)
@@ -149,8 +151,6 @@ class _Posting(ChatPages):
         else:
             target = await self._open(request, new.to)
         message = await chat.forwarding.forward(source, message_id, target, new.note, new.id)
-        if not (await chat.lists.get(target)).unread:
-            await chat.lists.mark_read(target, message.id)
         return json_response(request, {"url": target.channel.url(message.id)})
 
 

@@ -106,7 +106,7 @@ class ChatNotificationTests(NotificationCase):
         self.set_level("berta", "muted")
         self.say("three")
         before = self.table.version
-        self.say("four")
+        self.say("four", is_watched=True)
         self.assertEqual(self.table.version - before, 1)
 
     def test_edits_and_deletions_are_followed(self):

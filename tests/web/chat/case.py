@@ -111,4 +111,7 @@ class LiveCase(SynchronousTestCase):
         return request
 
     def say(self, text, channel=""):
-        return self.do(say(self.cloud, "ann", text, channel=channel or self.lab_id))
+        """Post a message as an open page does."""
+        return self.do(
+            say(self.cloud, "ann", text, channel=channel or self.lab_id, is_watched=True)
+        )

@@ -100,6 +100,14 @@ class UnreadTests(LiveCase):
         self.say("secret")
         self.assertEqual(self.counts(bob), [{GENERAL_ID: 0}])
 
+    def test_count_falls_when_a_message_is_deleted(self):
+        bob = self.listen("bob", "channels")
+        self.counts(bob)
+        message = self.say("oops")
+        self.assertEqual(self.counts(bob), [{GENERAL_ID: 0, self.lab_id: 1}])
+        self.do(self.cloud.chat.messages.delete(self.lab, message.id))
+        self.assertEqual(self.counts(bob), [{GENERAL_ID: 0, self.lab_id: 0}])
+
     def test_an_entry_without_membership_shows_nothing_until_that_follows(self):
         bob = self.listen("bob", "channels", is_member=False)
         self.do(self.cloud.chat.lists.add("bob", self.lab.channel))

@@ -6,7 +6,7 @@ leaves are not shown.
 Nobody can leave a direct conversation. So a full list drops a hidden one, which its next message lists again.
 
 The unread messages of a channel are its counter minus the user's position, so a post writes nothing per
-member.
+member. Later messages that were deleted, or that the user wrote, are subtracted by their ids.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ from penncloud.services.chat.channels.membership import end_webhooks, set_follow
 from penncloud.services.chat.channels.threads import Threads
 from penncloud.services.chat.model import (
     COUNT,
+    DELETED_IDS,
     GENERAL_ID,
     MESSAGES,
     BadChannel,
@@ -49,6 +50,7 @@ from penncloud.store.wire.limits import MAX_STAMP_ROWS
 MAX_CHANNELS_PER_USER: Final = 500
 # A position that is set further back counts at most this many messages as unread.
 _MAX_MARKED_UNREAD: Final = 500
+_MAX_OWN: Final = 100
 _AT_ONCE: Final = 16
 _CACHED_BYTES: Final = 16 * 1024 * 1024
 
@@ -63,9 +65,26 @@ class Entry(Stored, frozen=True, omit_defaults=True):
     level: Level | None = None  # None: the default
     is_closed: bool = False  # a direct conversation, which is listed again at its next message
     is_new: bool = False  # somebody else has added the user, who has not opened it since
+    own: tuple[str, ...] = ()  # the ids of the user's messages that follow unread ones
 
-    def unread(self, count: int) -> int:
-        return max(0, count - self.read_count)
+    def unread(self, count: int, deleted: Sequence[str]) -> int:
+        """Return the number of unread messages, given the channel's `COUNT` and `DELETED_IDS`."""
+        if count <= self.read_count:
+            return 0
+        return max(0, count - self.read_count - self.skipped(deleted))
+
+    def skipped(self, deleted: Sequence[str]) -> int:
+        """Return how many of the messages after the position need no reading."""
+        return len({each for each in (*deleted, *self.own) if each > self.read_id})
+
+    def advanced(self, read_id: str, read_count: int) -> Entry:
+        """Return the entry with its position at a message, unless it is further already."""
+        return replace(
+            self,
+            read_id=max(self.read_id, read_id),
+            read_count=max(self.read_count, read_count),
+            own=tuple(each for each in self.own if each > read_id),
+        )
 
 
 LIST_ROWS: Final = RowKind("chat-lists/{owner}", "The channels and direct conversations of a user.")
@@ -88,7 +107,7 @@ class Listed:
 
     @property
     def unread(self) -> int:
-        return self.entry.unread(self.access.count)
+        return self.entry.unread(self.access.count, self.access.deleted)
 
     @property
     def level(self) -> Level:
@@ -262,19 +281,31 @@ class Lists:
         elif up_to == access.last_post:
             read_id, read_count = up_to, access.count
         else:
-            read_id, read_count = up_to, await self._count_after(access.channel, up_to)
+            read_id = up_to
+            read_count = await self._count_after(access.channel, up_to, access.deleted)
 
-        def advance(entry: Entry) -> Entry:
-            return replace(
-                entry,
-                read_id=max(entry.read_id, read_id),
-                read_count=max(entry.read_count, read_count),
-                is_new=False,
-            )
-
-        listed = await self._change(access, advance)
+        listed = await self._change(
+            access, lambda entry: replace(entry.advanced(read_id, read_count), is_new=False)
+        )
         await self._clear_notifications(access, read_id)
         return listed
+
+    async def skip_own(self, author: Access[Read], message_id: str) -> None:
+        """Stop counting a user's own message as unread. Those of others before it stay unread."""
+        access = await find_access(self._table, author.user, author.channel.id)
+        if access is None:
+            return
+
+        def skip(entry: Entry) -> Entry:
+            if message_id <= entry.read_id:
+                return entry
+            own = tuple(sorted({*entry.own, message_id}))[-_MAX_OWN:]
+            entry = replace(entry, own=own, is_closed=False)
+            if entry.unread(access.count, access.deleted):
+                return entry
+            return entry.advanced(access.last_post, access.count)
+
+        await self._change(access, skip)
 
     async def _clear_notifications(self, access: Access[Read], up_to: str) -> None:
         """Clear the notifications up to a message, in its thread or else outside of threads."""
@@ -289,17 +320,22 @@ class Lists:
 
     async def mark_unread(self, access: Access[Read], first: str) -> Listed:
         """Move the read position to just before a message. Raises NoSuchMessage."""
-        count = await self._count_after(access.channel, first) - 1
+        deleted = await channel_row(self._table, access.channel.id).get(DELETED_IDS, ())
+        count = await self._count_after(access.channel, first, deleted) - 1
         read_id = await self._last_id(access.channel, MESSAGES.before(first))
+        read_id = max([read_id, *(each for each in deleted if each < first)])
         return await self._change(
-            access, lambda entry: replace(entry, read_id=read_id, read_count=count)
+            access, lambda entry: replace(entry, read_id=read_id, read_count=count, own=())
         )
 
     async def count_as_unread(self, access: Access[Read]) -> None:
         """Give a channel at least one unread message, until the user opens it."""
-        await self._change(
-            access, lambda x: replace(x, read_count=min(x.read_count, access.count - 1))
-        )
+
+        def lower(entry: Entry) -> Entry:
+            highest = access.count - entry.skipped(access.deleted) - 1
+            return replace(entry, read_count=min(entry.read_count, highest))
+
+        await self._change(access, lower)
 
     async def set_level(self, access: Access[Read], level: Level) -> Listed:
         # In this order, a crash leaves at most a follower without the level, who is not notified.
@@ -331,7 +367,7 @@ class Lists:
         stored = await row.read(_ENTRIES[access.channel.id])
         old = stored.value_or(Entry())
         entry = change(old)
-        if old.is_closed and old.unread(access.count):
+        if old.is_closed and old.unread(access.count, access.deleted):
             entry = replace(entry, is_closed=False)
         is_missing = not stored and not access.channel.is_general
         if is_missing and not await self._make_room(access.user, await self.entries(access.user)):
@@ -345,14 +381,15 @@ class Lists:
 
     async def _end(self, channel: Channel) -> tuple[str, int]:
         """Return the read position after a channel's newest message."""
-        count = await channel_row(self._table, channel.id).get(COUNT, 0)
-        return await self._last_id(channel, MESSAGES), count
+        count, deleted = await channel_row(self._table, channel.id).read_many((COUNT, DELETED_IDS))
+        last_id = await self._last_id(channel, MESSAGES)
+        return max([last_id, *deleted.value_or(())]), count.value_or(0)
 
     async def _last_id(self, channel: Channel, messages: Span[str, Message]) -> str:
         last = await channel_row(self._table, channel.id).last(messages, max_value=0)
         return last.key if last else ""
 
-    async def _count_after(self, channel: Channel, last_id: str) -> int:
+    async def _count_after(self, channel: Channel, last_id: str, deleted: Sequence[str]) -> int:
         """Return the channel's message count at the time just after a given message was posted."""
         if not is_message_id(last_id) or "-" in last_id:
             raise NoSuchMessage
@@ -360,7 +397,9 @@ class Lists:
         loaded = await row.load([COUNT], [later.first(_MAX_MARKED_UNREAD)], max_value=20)
         # The page can be newer than the counter. Imported messages are not counted.
         count, ids = loaded[COUNT], loaded.page(later).keys()
-        return count.value_or(0) - sum("." not in x and int(x, 16) <= count.version for x in ids)
+        counted = {x for x in ids if "." not in x and int(x, 16) <= count.version}
+        counted.update(each for each in deleted if each > last_id)
+        return count.value_or(0) - len(counted)
 
 
 def _order(channel: Channel) -> tuple[bool, bool, str, tuple[str, ...]]:

@@ -14,6 +14,7 @@ import hashlib
 from collections.abc import Callable
 from typing import Any, Final
 
+from attrs import evolve
 from msgspec import Struct
 
 from penncloud.platform.environment import Environment
@@ -24,6 +25,7 @@ from penncloud.services.chat.access import Access, find_access, unchecked_access
 from penncloud.services.chat.channels.lists import LIST_ROWS, Entry, Listed, Lists
 from penncloud.services.chat.model import (
     COUNT,
+    DELETED_IDS,
     GENERAL_ID,
     INFO,
     REMOVALS,
@@ -70,6 +72,7 @@ class _Head:
         self._id = channel_id
         self._row = channel_row(unread.table, channel_id)
         self.count = 0
+        self.deleted: tuple[str, ...] = ()
         self.access: Access[Read] | None = None  # Memberships are checked per user.
         self.stamp: AccessStamp | None = None
         self.settings_version = 0
@@ -82,7 +85,10 @@ class _Head:
             _request(self.follower, self._unread.rounds.wait_s if self.stamp else 0.0)
 
     async def _read(self) -> None:
-        info, removals, counter = await self._row.read_many((INFO, REMOVALS, COUNT))
+        info, removals, counter, gone = await self._row.read_many(
+            (INFO, REMOVALS, COUNT, DELETED_IDS)
+        )
+        deleted = gone.value_or(())
         channel, count = channel_in(info, self._id), counter.value_or(0)
         groups = (
             (await read_group_state(self._table, channel.group),)
@@ -95,12 +101,14 @@ class _Head:
         else:
             for user in self.users:
                 user.keep_membership(self._id, stamp)
-        is_first, has_changed = not self.stamp, (stamp, count) != (self.stamp, self.count)
-        self.stamp, self.count = stamp, count
+        is_first = not self.stamp
+        has_changed = (stamp, count, deleted) != (self.stamp, self.count, self.deleted)
+        self.stamp, self.count, self.deleted = stamp, count, deleted
         self.settings_version = info.version
-        self.access = (
-            unchecked_access(self._table, channel, SYSTEM, count=count) if channel else None
-        )
+        self.access = None
+        if channel:
+            access = unchecked_access(self._table, channel, SYSTEM, count=count)
+            self.access = evolve(access, deleted=deleted)
         if is_first:
             for user in list(self.users):
                 user.update()
@@ -204,10 +212,11 @@ class UserCounts:
             if head.stamp is None or self._checked.get(channel_id) is not head.stamp:
                 return None
             entry = self._entries[channel_id]
-            if channel_id in unread:
-                unread[channel_id] = entry.unread(head.count)
-            elif entry.is_closed and entry.unread(head.count):
+            count = entry.unread(head.count, head.deleted)
+            if entry.is_closed and bool(count) != (channel_id in unread):
                 return None
+            if channel_id in unread:
+                unread[channel_id] = count
         return Counts(unread, self.counts.version)
 
     def _tell(self, counts: Counts) -> None:

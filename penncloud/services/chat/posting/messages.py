@@ -26,10 +26,13 @@ from penncloud.services.base.records import Column
 from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.channels.channels import Channels
+from penncloud.services.chat.channels.lists import Lists
 from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.model import (
     CHANGES,
     COUNT,
+    DELETED_IDS,
+    MAX_DELETED,
     MESSAGES,
     PIN_COUNT,
     PINS,
@@ -86,7 +89,12 @@ class Messages:
     """
 
     def __init__(
-        self, common: Common, channels: Channels, notifier: Notifier, attachments: Attachments
+        self,
+        common: Common,
+        channels: Channels,
+        lists: Lists,
+        notifier: Notifier,
+        attachments: Attachments,
     ) -> None:
         self._common = common
         self._table = common.table
@@ -94,6 +102,7 @@ class Messages:
         self._audit = common.audit
         self._environment = common.environment
         self._channels = channels
+        self._lists = lists
         self._notifier = notifier
         self._attachments = attachments
         self._flood = FloodLimit(common.environment, "chat_rates")
@@ -110,12 +119,14 @@ class Messages:
         also_to_channel: bool = False,
         quote: str = "",
         quoted: tuple[str, ...] = (),
+        is_watched: bool = False,
     ) -> Message:
         """Append a message, or a reply to `thread`, and return it. A retry returns the stored message.
 
         `client_id` identifies the message among those of the author: 8 to 64 letters, digits and hyphens.
         `attachments` are the ids of the author's unsent files. `also_to_channel` gives a reply a copy there.
         `quote` follows the text as far as it fits, and notifies nobody; `quoted` are its mentions.
+        `is_watched`: the author's page shows the channel and stores the read position, which saves a write.
         Raises BadMessage, NoSuchMessage.
         """
         text = _checked_text(text, may_be_empty=bool(attachments or quote))
@@ -138,7 +149,17 @@ class Messages:
             quoted=quoted,
         )
         # A reply to a reply belongs to the same thread.
-        return await self._append(editor, message, thread.partition("-")[0], attachments)
+        posted = await self._append(editor, message, thread.partition("-")[0], attachments)
+        if not is_watched:
+            await self._skip_own(editor, posted)
+        return posted
+
+    async def _skip_own(self, access: Access[Edit], message: Message) -> None:
+        id_in_channel = message.twin if message.thread else message.id
+        # Who runs a bot is not the author of its messages.
+        if id_in_channel and not message.shown_as:
+            with suppress(Unavailable):  # The message is stored, so the author must not repeat it.
+                await self._lists.skip_own(access, id_in_channel)
 
     async def _begin(self, access: Access[Read], *, is_limited: bool = True) -> Access[Edit]:
         """Prepare to post: check the right to write, wait for the rate limit, and join the channel."""
@@ -230,7 +251,9 @@ class Messages:
             channels=names.channels,
             poll=poll_id,
         )
-        return await self._append(editor, message, "", ())
+        posted = await self._append(editor, message, "", ())
+        await self._skip_own(editor, posted)
+        return posted
 
     async def edit(
         self, access: Access[Read], message_id: str, text: str, base: Base = NO_BASE
@@ -301,6 +324,10 @@ class Messages:
         if message.thread:
             root, unchanged = await self._read(access, message.thread, may_be_deleted=True)
             operations += [unchanged, _put_or_delete(await self._without(access, root, message))]
+        elif "." not in message_id:  # Imported messages are not counted.
+            deleted = await access.row.read(DELETED_IDS)
+            newest = sorted((*deleted.value_or(()), message_id))[-MAX_DELETED:]
+            operations += deleted.replace(tuple(newest))
         empty = Message(
             "",
             "",
