@@ -35,6 +35,7 @@ class Section:
     kind: ResultKind
     found: Found
     has_failed: bool = False
+    is_refused: bool = False  # the note says what the feature does not accept in the query
 
 
 class Match(msgspec.Struct):
@@ -130,11 +131,15 @@ class Search:
         if not query.phrases and not query.filters:
             return []
         limit, query = min(limit, MAX_RESULTS), evolve(query, shared={})
-        return await gather(
+        sections = await gather(
             self._wait(each, feature.search(user, query, limit, each, after if kind else ""))
             for each, feature in self.kinds(scopes).items()
             if kind in ("", each.name) and (not among or each.name in among)
         )
+        if not any(each.found.results for each in sections):
+            return sections
+        # The query is right for another feature: `in:lab` can be a channel instead of a folder.
+        return [Section(x.kind, Found()) if x.is_refused else x for x in sections]
 
     async def find_as(
         self, actor: str, user: str, query: SearchQuery, limit: int, *, kind: str, after: str
@@ -152,7 +157,7 @@ class Search:
         try:
             return Section(kind, await answer)
         except BadQuery as error:
-            return Section(kind, Found(note=message_of(error)))
+            return Section(kind, Found(note=message_of(error)), is_refused=True)
         except TimeoutError:
             note = tr(
                 "The search in {kind} took too long. Please try again.", kind=kind.label_in_sentence

@@ -129,6 +129,20 @@ class MessageTests(SearchCase):
         (result,) = self.find("from:@berta").results
         self.assertEqual((result.title, result.place), ("Berta Müller", "#lab"))
 
+    def notes(self, text):
+        sections = self.do(self.cloud.search.find("anna", parse_search(text), 5))
+        return [str(each.found.note) for each in sections if each.found.note]
+
+    def test_channel_is_not_reported_as_a_missing_folder(self):
+        self.create("lab")
+        self.post("ice", channel="lab")
+        self.assertEqual(self.notes("ice in:lab"), [])
+        self.assertEqual(self.notes("ice in:nowhere"), ["There is no folder “nowhere”."])
+
+    def test_place_with_a_sign_is_not_reported_as_a_missing_folder(self):
+        for text in ("in:@carl", "ice -in:@carl", "ice -in:#general"):
+            self.assertEqual(self.notes(text), [], text)
+
     def test_edits_deletions_and_replies(self):
         first, second = self.post("red apple"), self.post("red secret")
         reply = self.post("red reply", thread=second.id)
