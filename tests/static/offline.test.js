@@ -273,6 +273,20 @@ test("what is no longer listed goes first, and an interrupted update goes on wit
   assert.deepEqual(contents(cache), ["a1", "b2"]);
 });
 
+test("all addresses of a page find its item", () => {
+  const items = { files: { places: ["/files", "/f/ada/1"] }, shared: { places: ["/mail/@team/inbox"] }, channel: { places: ["/chat/c/caf%C3%A9"] } };
+  const addresses = {
+    files: ["/files/", "/files/?sort=size", "/f/ada/1/", "/file/edit?id=ada/1", "/files/a.txt?preview=1&id=ada%2F1"],
+    shared: ["/mail/%40team/inbox/"],
+    channel: ["/chat/c/café", "/chat/c/caf%c3%a9"],
+  };
+  const at = (path) => itemAt({ items }, new URL(path, "https://cloud.test"));
+  for (const [name, paths] of Object.entries(addresses)) {
+    paths.forEach((path) => assert.deepEqual(at(path), { item: items[name], isAbove: false }, path));
+  }
+  assert.deepEqual(at("/file/edit?id=ada/2"), { item: items.files, isAbove: true });
+});
+
 test("an item that no longer fits is deleted and counted", async () => {
   const cache = memoryCache();
   await updateCopy(cache, listed({ a: "1" }), echo);

@@ -25,15 +25,33 @@ const ITEMS_PER_SAVE = 10;
 export const readIndex = async (cache) => (await cache.match(INDEX))?.json() ?? { items: {}, missing: 0 };
 export const bytesOf = (/** @type {Index} */ { items }) => Object.values(items).reduce((sum, each) => sum + each.bytes, 0);
 
+/** Return a URL without the differences that do not change its page: escapes, and a slash at the end of the path. @param {string} url */
+export function plainUrl(url) {
+  const unescaped = url.replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+  return unescaped.replace(/^([^?]+)\/(?=\?|$)/, "$1");
+}
+
+/** Return the permalink of the file that a page of Files shows, or "". @param {URL | Location} url */
+function permalinkOf({ pathname, search }) {
+  const id = /^\/files?\//.test(pathname) && new URLSearchParams(search).get("id");
+  return id ? `/f/${id}` : "";
+}
+
 /**
  * Return the cached item for a page URL, falling back to its parent paths. `isAbove` is true if there is no exact match.
  * @param {Index} index @param {URL | Location} url
  */
-export function itemAt({ items }, { pathname, search }) {
-  const at = (/** @type {string} */ place) => Object.values(items).find((each) => each.places.includes(place));
-  const exact = at(pathname + search) ?? at(pathname);
+export function itemAt({ items }, url) {
+  const { pathname, search } = url;
+  /** @param {string} place */
+  function at(place) {
+    const wanted = plainUrl(place);
+    return Object.values(items).find((each) => each.places.some((own) => plainUrl(own) === wanted));
+  }
+  const permalink = permalinkOf(url);
+  const exact = at(pathname + search) ?? at(permalink || pathname);
   let item = exact;
-  for (let path = pathname; path && !item; path = path.slice(0, path.lastIndexOf("/"))) {
+  for (let path = permalink ? "/files" : pathname; path && !item; path = path.slice(0, path.lastIndexOf("/"))) {
     item = at(path);
   }
   return { item, isAbove: !exact };

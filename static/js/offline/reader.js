@@ -9,7 +9,7 @@ import { localizeTimes } from "../core/times.js";
 import { allActions, offlineSettings } from "./actions.js";
 import { adoptOldChatMessages } from "./chat.js";
 import { openCopy, stayInContact } from "./contact.js";
-import { KEPT, itemAt, readIndex } from "./copy.js";
+import { KEPT, itemAt, plainUrl, readIndex } from "./copy.js";
 import { find, findAll } from "./elements.js";
 import { connectForms, showWaiting } from "./forms.js";
 import { adoptBegunMessages } from "./mail.js";
@@ -85,7 +85,7 @@ function fill(html, index) {
  * @param {boolean} isAbove
  */
 function arrive(isAbove) {
-  const named = findAll("[data-address]").find((each) => each.dataset.address.split("?")[0] === location.pathname);
+  const named = findAll("[data-address]").find((each) => plainUrl(each.dataset.address.split("?")[0]) === plainUrl(location.pathname));
   find("#missing").hidden = !isAbove || Boolean(named) || Boolean(find("#outbox"));
   named?.setAttribute("open", "");
   find("main").focus({ preventScroll: true });
