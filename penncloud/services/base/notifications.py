@@ -211,6 +211,14 @@ class Source:
         """
         return SourceNotifications(stored, len(stored))
 
+    def subject_of(self, notification: Notification) -> str:
+        """Return the name of the thing that a notification is about, which is usually its key.
+
+        A page clears the notification if it shows an element whose `data-subject` has that name, or its
+        beginning up to a slash.
+        """
+        return notification.key
+
     async def follow_push(self, user: str, *, has_push: bool) -> None:
         """Start or stop triggering push jobs for a user's notifications that the feature computes itself.
 
@@ -293,6 +301,11 @@ class Notifications:
     @property
     def kinds(self) -> list[Kind]:
         return [kind for source in self.sources for kind in source.kinds]
+
+    def subject_of(self, notification: Notification) -> str:
+        """Return the `Source.subject_of` a notification from `news`."""
+        source = next(each for each in self.sources if each.name == notification.source)
+        return source.subject_of(notification)
 
     @retry_on_conflict
     async def add(self, user: str, notification: Notification) -> None:

@@ -34,12 +34,14 @@ class State(msgspec.Struct, frozen=True):
     """The data of a `notifications` event.
 
     urls: the URL of each notification, by its key.
+    subjects: what each notification is about, by its key.
     newest: the time of the latest notification.
     alerts: the latest notifications that a device may display now, oldest first.
     """
 
     counts: Mapping[str, int]
     urls: Mapping[str, str]
+    subjects: Mapping[str, str]
     newest: float
     alerts: Sequence[Notification]
 
@@ -56,6 +58,7 @@ async def state_of(cloud: Cloud, user: str, news: UserNotifications, zone: tzinf
     return State(
         news.shown_counts,
         {each.key: each.url for each in news.notifications},
+        {each.key: cloud.notifications.subject_of(each) for each in news.notifications},
         max((each.time for each in news.notifications), default=0.0),
         [each.translated(zone) for each in reversed(alerts[:MAX_PUSHED])],
     )

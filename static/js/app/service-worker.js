@@ -63,7 +63,7 @@ addEventListener("fetch", (event) => {
     const mayShowCopy = HAS_COPY && request.destination === "document" && pathname !== "/share";
     // Here the server has to know whether another site has the link. Firefox hides that in a request of the worker.
     const startsChat = pathname.startsWith("/chat/with/");
-    const isPage = SETTINGS.startPages.includes(pathname) || (mayShowCopy && !startsChat && !mayBeDownload(pathname, search));
+    const isPage = SETTINGS.startPages.includes(pathname.replace(/(.)\/$/, "$1")) || (mayShowCopy && !startsChat && !mayBeDownload(pathname, search));
     // Downloads must not depend on a worker that the browser may stop.
     if (isPage || (!navigator.onLine && !IS_ON_THIS_DEVICE)) {
       const page = mayShowCopy ? fetchPageOrCopy(request) : fetchPage(request);
@@ -76,9 +76,10 @@ const fromCopy = (address) => caches.match(address, { cacheName: COPY_CACHE }).c
 
 function mayBeDownload(pathname, search) {
   if (pathname.startsWith("/files/")) {
-    return /[?&]download=/.test(search) || !/[?&](id|preview|open)=/.test(search);
+    const isPage = pathname.endsWith("/") || /[?&](id|preview|open)=/.test(search);
+    return /[?&]download=/.test(search) || !isPage;
   }
-  const isOfCopy = /^\/(mail|chat|calendar|contacts|f|offline|search|notifications)(\/|$)|^\/account$/.test(pathname);
+  const isOfCopy = /^\/(mail|chat|calendar|contacts|tasks|f|offline|search|notifications)(\/|$)|^\/(account|file\/edit)$/.test(pathname);
   return !isOfCopy || /\/(attachments|raw|files|download|export)\b/.test(pathname);
 }
 
@@ -204,7 +205,15 @@ async function digestOf(key) {
 addEventListener("notificationclick", (event) => {
   event.notification.close();
   event.waitUntil(openPage(new URL(event.notification.data.url, location.origin).href));
+  event.waitUntil(markRead(event.notification.tag).catch(() => {}));
 });
+
+/** @param {string} key of a notification */
+async function markRead(key) {
+  const headers = { accept: "application/json" };
+  const { csrf } = await (await fetch("/offline/session", { headers })).json();
+  await fetch("/notifications/read", { method: "POST", headers, body: new URLSearchParams({ csrf, keys: key }) });
+}
 
 /** Show a page. Other open pages stay as they are, because the user may be writing or uploading there. */
 async function openPage(url) {

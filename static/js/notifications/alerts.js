@@ -1,6 +1,7 @@
 // Notifications on the desktop while a page is open in the background. Users turn them on for each browser.
 
 import { getJson, userName } from "../core/http.js";
+import { markRead } from "./requests.js";
 
 // The time of the newest notification that needs no alert, or null if alerts are off. All tabs share it.
 const KEY = `announced-mail:${userName}`;
@@ -69,6 +70,7 @@ function showAlert({ key, title, text, url }) {
   shown.set(key, alert);
   alert.onclick = () => {
     alert.close();
+    markRead(key).catch(() => {});
     openPage(url);
   };
 }

@@ -2,7 +2,9 @@
 
 import { replacePart } from "../core/live-parts.js";
 import { loadPage } from "../core/navigation.js";
-import { markRead } from "./notifications.js";
+import { markRead } from "./requests.js";
+
+const RIGHT_BUTTON = 2;
 
 const list = () => document.getElementById("notifications");
 const controls = () => [...list().querySelectorAll("a, button")];
@@ -26,6 +28,15 @@ document.addEventListener("news", ({ detail }) => {
   loading = loading.then(() => reload(detail)).catch(() => {});
 });
 
+function clearOpened({ target, button }) {
+  const link = target.closest("#notifications a[data-key]");
+  if (link && button !== RIGHT_BUTTON) {
+    markRead(link.dataset.key).catch(() => {});
+  }
+}
+
+document.addEventListener("click", clearOpened);
+document.addEventListener("auxclick", clearOpened);
 document.addEventListener("submit", (event) => {
   if (event.target === list() && !event.submitter.hasAttribute("formaction")) {
     event.preventDefault();

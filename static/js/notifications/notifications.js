@@ -3,23 +3,23 @@
 
 import { announce } from "./alerts.js";
 import { subscribe } from "../core/events.js";
-import { getJson, postForm, sessionName } from "../core/http.js";
+import { getJson, sessionName } from "../core/http.js";
 import { trn } from "../core/i18n.js";
+import { markRead } from "./requests.js";
 
 // The counts of the tab's previous page, which are shown until the server has answered.
 const KEY = `counts:${sessionName}`;
 const MAX_SHOWN = 99;
+// An editor changes the page at each key, so the page is searched for subjects at most this often.
+const LOOK_MS = 350;
+const NOT_SHOWN = "[hidden], dialog:not([open]), details:not([open])";
 
 // The titles with a count, and what they were without. Other scripts keep a title and set it again later.
 const ownTitles = new Map();
 const requested = new Set(); // keys whose clearing was requested since the last event
 let state = null;
 let titleCount = 0;
-
-/** Clear notifications on all devices. `keys` are separated by spaces. */
-export function markRead(keys) {
-  return postForm("/notifications/read", new URLSearchParams({ keys }));
-}
+let lookTimer = 0;
 
 const countText = (count) => (count > MAX_SHOWN ? `${MAX_SHOWN}+` : `${count}`);
 
@@ -45,22 +45,29 @@ function showCounts(counts) {
   showTitle();
 }
 
-// Servers and browsers escape different characters in an address.
-const plain = (url) => url.replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
-
-/** Clear the notifications that `isSeen(key, url)` chooses. */
+/** Clear the notifications that `isSeen(key)` chooses. */
 export function clearSeen(isSeen) {
-  const keys = Object.keys(state?.urls ?? {}).filter((key) => !requested.has(key) && isSeen(key, state.urls[key]));
+  const keys = Object.keys(state?.urls ?? {}).filter((key) => !requested.has(key) && isSeen(key));
   if (keys.length > 0 && !document.hidden) {
     keys.forEach((key) => requested.add(key));
     markRead(keys.join(" ")).catch(() => {});
   }
 }
 
-// Whoever looks at the page of a notification has seen it.
+/** Clear the notifications whose subject the page shows. `data-subject` names one or several, see `Source.subject_of`. */
 function clearShown() {
-  const here = plain(location.pathname.replace(/\/$/, "") + location.search);
-  clearSeen((_, url) => plain(url) === here);
+  const elements = [...document.querySelectorAll("[data-subject]")].filter((each) => !each.closest(NOT_SHOWN));
+  const shown = elements.flatMap((each) => each.dataset.subject.split(" "));
+  clearSeen((key) => shown.some((subject) => `${state.subjects?.[key]}/`.startsWith(`${subject}/`)));
+}
+
+function clearShownSoon() {
+  if (!lookTimer && Object.keys(state?.urls ?? {}).length > 0) {
+    lookTimer = setTimeout(() => {
+      lookTimer = 0;
+      clearShown();
+    }, LOOK_MS);
+  }
 }
 
 function show(received) {
@@ -91,9 +98,7 @@ if (sessionName && !globalThis.frameElement) {
   showCounts(JSON.parse(sessionStorage.getItem(KEY)) ?? {});
   subscribe("notifications", { onEvent: show, onPosition: catchUp });
   // Scripts change the title when they show another message or folder.
-  new MutationObserver(() => {
-    showTitle();
-    setTimeout(clearShown);
-  }).observe(document.querySelector("title"), { childList: true });
+  new MutationObserver(showTitle).observe(document.querySelector("title"), { childList: true });
+  new MutationObserver(clearShownSoon).observe(document.body, { subtree: true, childList: true, attributeFilter: ["hidden", "open"] });
   document.addEventListener("visibilitychange", clearShown);
 }

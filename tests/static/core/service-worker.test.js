@@ -73,6 +73,15 @@ test("a slow page gets its time, and a silent network or a missing server leads 
   assert.equal(await failed, "copy");
 });
 
+test("the copy stands in for all addresses of a page", async () => {
+  const { sent, open } = startWorker("?&copy");
+  for (const path of ["/files/", "/files/Plans/", "/file/edit?id=ada/1", "/tasks/"]) {
+    const page = open(path);
+    sent.pop().resolve({ status: 502 });
+    assert.equal(await page, "copy");
+  }
+});
+
 test("a link that starts a conversation reaches the server as the browser has made it", () => {
   const { sent, open } = startWorker("?&copy");
   open("/chat/with/grace");
