@@ -19,6 +19,7 @@ from zope.interface import implementer
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.placement.tablets import TabletMap
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.wire.limits import MAX_HEADER_BYTES
 from penncloud.store.wire.messages import (
     At,
@@ -33,7 +34,6 @@ from penncloud.store.wire.messages import (
     Where,
 )
 from penncloud.store.wire.replies import encode_reply
-from penncloud.store.wire.requests import RequestDecoder
 
 # A client that does not read its replies for this long is disconnected.
 STALL_TIMEOUT_S: Final = 10.0
@@ -100,7 +100,8 @@ class TextProtocol(LineReceiver, TimeoutMixin):
 
     factory: Any
     transport: Any
-    MAX_LENGTH = MAX_HEADER_BYTES
+    delimiter = RequestReceiver.delimiter
+    MAX_LENGTH = RequestReceiver.MAX_LENGTH
 
     def __init__(self, factory: TextFactory) -> None:
         self.factory = factory
@@ -122,7 +123,7 @@ class TextProtocol(LineReceiver, TimeoutMixin):
         Deferred.fromCoroutine(self._answer(line)).addErrback(self._on_error)
 
     async def _answer(self, line: bytes) -> None:
-        decoded = RequestDecoder().feed(line + b"\r\n")
+        decoded = RequestReceiver().feed(line + self.delimiter)
         # Nothing is decoded if the request has a value that continues in the next line.
         request = decoded[0] if decoded else Malformed("COMMAND", _SUPPORTED, fatal=True)
         reply = await self._reply(request)

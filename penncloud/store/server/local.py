@@ -19,6 +19,7 @@ from twisted.internet.defer import Deferred
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.monitoring import tracing
 from penncloud.store.neighbour import StorageNeighbour
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.server.errors import error_reply
 from penncloud.store.server.protocol import log_slow
 from penncloud.store.server.reads import RETRY_MS, ReadResult
@@ -39,7 +40,7 @@ from penncloud.store.wire.messages import (
     Value,
     Watch,
 )
-from penncloud.store.wire.requests import RequestDecoder, encode_request
+from penncloud.store.wire.requests import encode_request
 
 # Reads are answered at once for so long after the first one of a turn, and up to this number.
 TURN_S: Final = 0.002
@@ -98,7 +99,7 @@ class LocalStorage(StorageNeighbour):
             return Busy(RETRY_MS)
         if not _has_wire_types(mutation):
             # A string or a float in the log would damage the tablet, and a buffer could change later.
-            [decoded] = RequestDecoder().feed(encode_request(mutation))
+            [decoded] = RequestReceiver().feed(encode_request(mutation))
             if isinstance(decoded, Malformed):
                 return Error(decoded.code, decoded.text)
             mutation = cast("Mutation", decoded)

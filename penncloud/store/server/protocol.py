@@ -22,11 +22,11 @@ from twisted.internet.defer import Deferred
 from twisted.internet.interfaces import IHalfCloseableProtocol
 from twisted.internet.protocol import connectionDone
 from twisted.logger import Logger
-from twisted.protocols.basic import LineReceiver
 from twisted.python.failure import Failure
 from zope.interface import implementer
 
 from penncloud.platform.monitoring import tracing
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.server.errors import error_reply
 from penncloud.store.server.flow_control import FlowControl
 from penncloud.store.server.reads import ReadResult
@@ -43,7 +43,6 @@ from penncloud.store.wire.messages import (
     Mutate,
     Put,
     Reply,
-    Request,
     RequestId,
     Scan,
     ScanTablet,
@@ -53,7 +52,6 @@ from penncloud.store.wire.messages import (
     Watch,
 )
 from penncloud.store.wire.replies import encode_reply
-from penncloud.store.wire.requests import RequestDecoder
 
 # Replies that are written together.
 WRITE_BYTES: Final = 64 * 1024
@@ -94,9 +92,10 @@ class _Call:
 
 
 @implementer(IHalfCloseableProtocol)
-class KeyValueProtocol(LineReceiver):
+class KeyValueProtocol(RequestReceiver):
+    """Executes the requests that its base class, a `LineReceiver`, parses in `lineReceived`."""
+
     log = Logger()
-    delimiter = b"\r\n"
 
     def __init__(
         self,
@@ -110,16 +109,14 @@ class KeyValueProtocol(LineReceiver):
 
         `clock` provides IReactorTime.
         """
+        super().__init__()
         self._clock = clock
         self._router = router
         self._depth = pipeline_depth
         self._on_closed = on_closed
         self.slow_s = slow_s
-        self._decoder = RequestDecoder()
         self._flow = FlowControl(clock, self._work)
         self._watches = ConnectionWatches(router, self._send_notifications)
-        # Requests that were received and not started.
-        self._received: deque[Request | Malformed] = deque()
         # Prefixes of the next request.
         self._request_id: RequestId | None = None
         self._trace_id = ""
@@ -145,9 +142,8 @@ class KeyValueProtocol(LineReceiver):
     def connectionMade(self) -> None:
         self._flow.connected(self.transport)
 
-    def dataReceived(self, data: bytes) -> None:
+    def requests_received(self) -> None:
         if not self._is_finishing:
-            self._received.extend(self._decoder.feed(data))
             self._work()
 
     def readConnectionLost(self) -> None:
@@ -163,9 +159,10 @@ class KeyValueProtocol(LineReceiver):
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         self._is_finishing = True
+        self.ignore_input()
         self._flow.disconnected()
         self._watches.clear()
-        self._received.clear()
+        self.received.clear()
         self._calls.clear()
         self._rows.clear()
         self._output.clear()
@@ -174,6 +171,7 @@ class KeyValueProtocol(LineReceiver):
     def finish_all(self) -> None:
         """Answer all received requests, and then close the connection."""
         self._is_finishing = True
+        self.ignore_input()
         self._work()
 
     def abort(self) -> None:
@@ -187,7 +185,7 @@ class KeyValueProtocol(LineReceiver):
         if self._is_working or self._flow.is_closing:
             return
         self._is_working = True
-        received = self._received
+        received = self.received
         try:
             while True:
                 while received and self._may_start():
@@ -214,12 +212,12 @@ class KeyValueProtocol(LineReceiver):
     def _update_reading(self) -> None:
         transport: Any = self.transport
         if not self._is_finishing:
-            self._is_reading = not self._received
+            self._is_reading = not self.received
             if self._is_reading:
                 transport.resumeProducing()
             else:
                 transport.pauseProducing()
-        elif not self._received and not self._calls and not self._output:
+        elif not self.received and not self._calls and not self._output:
             must_discard = self._flow.close(self._has_lost_framing)
             if must_discard and not self._is_reading:
                 transport.resumeProducing()

@@ -4,13 +4,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Any, NoReturn
+from typing import Any
 
-from penncloud.store.wire.decoder import TOO_LARGE, Decoder, FramingError, before_value, parse_size
 from penncloud.store.wire.fields import parse_number, parse_signed_number, quote, unescape, unquote
+from penncloud.store.wire.framing import (
+    TOO_LARGE,
+    TOO_LONG,
+    WRONG_SIZE,
+    FramingError,
+    PartialLine,
+    before_value,
+    parse_size,
+)
 from penncloud.store.wire.limits import (
     MAX_COUNTER,
     MAX_GET_CELLS,
+    MAX_HEADER_BYTES,
     MAX_SCAN_CELLS,
     MAX_TEXT_BYTES,
     MAX_VALUE_BYTES,
@@ -22,6 +31,7 @@ from penncloud.store.wire.messages import (
     Cells,
     Changed,
     Error,
+    Malformed,
     Mismatch,
     Missing,
     Moved,
@@ -130,11 +140,26 @@ def _reply_without_value(line: list[bytes]) -> Reply:
     raise ValueError(f"unknown reply {line[0][:40]!r}")
 
 
-class ReplyDecoder(Decoder[Reply]):
-    """Decodes replies. Every error is fatal, because the server is faulty."""
+def _check_length(line: bytes) -> None:
+    """Raise FramingError if the first field of a line, or what follows it, is too long."""
+    if max(map(len, line.split(b";", 1))) > MAX_HEADER_BYTES:
+        raise FramingError("LINE", TOO_LONG)
+
+
+class ReplyDecoder:
+    """Decodes replies, however the stream is split. Every error is fatal, because the server is faulty."""
+
+    # Matches the next line up to its value, if it has one. A match that contains CRLF does not count.
+    _before_value: re.Pattern[bytes]
+    # Gets the fields and the value of that line, and returns the reply if this is its last line.
+    # Raises ValueError, FramingError.
+    _parse_line: Callable[[list[bytes], bytes | None], Reply | None]
 
     def __init__(self) -> None:
-        super().__init__()
+        self._unread = b""
+        self._partial: PartialLine | None = None
+        self._output: list[Reply | Malformed] = []
+        self._has_failed = False
         self._before_value, self._parse_line = _REPLY_BEFORE_VALUE, self._parse_reply
         # Of a reply with a list: the items so far, the number of the others, and its constructor.
         self._items: list[Any] = []
@@ -142,6 +167,72 @@ class ReplyDecoder(Decoder[Reply]):
         self._construct: Callable[[tuple[Any, ...]], Reply]
         # The cells of a page usually have the same row.
         self._encoded_row = self._row = b""
+
+    def feed(self, data: bytes) -> list[Reply | Malformed]:
+        """Return the replies that are complete with `data`. After `Malformed`, all data is ignored."""
+        if self._has_failed:
+            return []
+        data = self._unread + data
+        try:
+            self._unread = data[self._read_lines(data) :]
+        except FramingError as error:
+            self._has_failed = True
+            self._unread, self._partial = b"", None
+            self._output.append(Malformed(error.code, error.text, fatal=True))
+        output, self._output = self._output, []
+        return output
+
+    @property
+    def buffered_bytes(self) -> int:
+        """The size of what is kept of an incomplete line."""
+        return len(self._unread) + sum(map(len, self._partial.pieces if self._partial else ()))
+
+    def _read_lines(self, data: bytes) -> int:
+        """Decode as much of `data` as possible, and return where the rest begins."""
+        size = len(data)
+        start = 0 if self._partial is None else self._continue_line(self._partial, data, 0)
+        while start < size and self._partial is None:
+            head = self._before_value.match(data, start)
+            head_end = head.end() if head else size
+            end = data.find(b"\r\n", start, head_end)
+            if has_value := head and end < 0:
+                end = head_end - 1
+            elif end < 0:
+                _check_length(data[start:-1])  # The last byte may be the first one of CRLF.
+                break
+            if end - start > MAX_HEADER_BYTES:
+                _check_length(data[start:end])
+            fields, value = data[start:end].split(b";"), None
+            if has_value:
+                start = end + 1
+                end = start + self._value_size(fields)
+                if data[end : end + 2] != b"\r\n":
+                    return self._continue_line(PartialLine(fields, end - start), data, start)
+                value = data[start:end]
+            self._end_line(fields, value)
+            start = end + 2
+        return start
+
+    def _continue_line(self, line: PartialLine, data: bytes, start: int) -> int:
+        """Read more of a value from `start` on, and return where the rest of `data` begins."""
+        end = min(start + line.missing_bytes, len(data))
+        line.add(memoryview(data)[start:end])
+        if end + 2 > len(data):
+            self._partial = line
+            return end
+        if data[end : end + 2] != b"\r\n":
+            raise FramingError("FRAMING", WRONG_SIZE)
+        self._partial = None
+        self._end_line(line.fields, b"".join(line.pieces))
+        return end + 2
+
+    def _end_line(self, fields: list[bytes], value: bytes | None) -> None:
+        try:
+            reply = self._parse_line(fields, value)
+        except ValueError as error:
+            raise FramingError("FORMAT", str(error)) from error
+        if reply is not None:
+            self._output.append(reply)
 
     def _value_size(self, fields: list[bytes]) -> int:
         if self._before_value is _CELL_BEFORE_VALUE:
@@ -153,9 +244,6 @@ class ReplyDecoder(Decoder[Reply]):
         if size > MAX_VALUE_BYTES:
             raise FramingError("SIZE", TOO_LARGE)
         return size
-
-    def _refuse_line(self, reason: str) -> NoReturn:
-        raise FramingError("FORMAT", reason)
 
     def _parse_reply(self, line: list[bytes], value: bytes | None) -> Reply | None:
         match line:

@@ -1,21 +1,13 @@
-"""Encoder and decoder of requests."""
+"""Encoder of requests, and the parser of their lines. `store.request_receiver` finds the lines."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any
 
 from attrs import define, field
 
-from penncloud.store.wire.decoder import (
-    TOO_LARGE,
-    WRONG_SIZE,
-    Decoder,
-    FramingError,
-    SkipValue,
-    before_value,
-    parse_size,
-)
 from penncloud.store.wire.fields import (
     InvalidField,
     parse_bound,
@@ -26,6 +18,13 @@ from penncloud.store.wire.fields import (
     parse_row,
     parse_signed_number,
     quote,
+)
+from penncloud.store.wire.framing import (
+    TOO_LARGE,
+    WRONG_SIZE,
+    FramingError,
+    before_value,
+    parse_size,
 )
 from penncloud.store.wire.limits import (
     MAX_CLIENT_BYTES,
@@ -286,18 +285,36 @@ class _PartialMutation:
         return Mutate(parse_row(self.encoded_row), tuple(self.operations))
 
 
-class RequestDecoder(Decoder[Request]):
-    """Parses the bytes from a store client into requests. Invalid ones are returned as `Malformed`."""
+class SkipValue(Exception):
+    """A value is too large. Its `size` bytes are discarded, and the next line is read."""
+
+    def __init__(self, size: int) -> None:
+        super().__init__(size)
+        self.size = size
+
+
+class RequestParser:
+    """Builds requests from the fields of their lines. The two attributes change within a `MUTA`."""
+
+    # Matches the next line up to its value, if it has one.
+    before_value: re.Pattern[bytes]
+    # Gets the fields and the value of that line, and returns the request if this is its last line.
+    # Raises ValueError, FramingError.
+    parse_line: Callable[[list[bytes], bytes | None], Request | Malformed | None]
 
     def __init__(self) -> None:
-        super().__init__()
         self._expect_command()
+
+    @property
+    def is_in_mutation(self) -> bool:
+        return self._mutation is not None
 
     def _expect_command(self) -> None:
         self._mutation: _PartialMutation | None = None
-        self._before_value, self._parse_line = _COMMAND_BEFORE_VALUE, self._parse_command
+        self.before_value, self.parse_line = _COMMAND_BEFORE_VALUE, self._parse_command
 
-    def _value_size(self, fields: list[bytes]) -> int:
+    def value_size(self, fields: list[bytes]) -> int:
+        """Return the size of the value after these fields. Raises FramingError, SkipValue."""
         size = parse_size(fields[-1])
         expected_size, separator = (parse_size(fields[-2]), 1) if fields[0] == b"CPUT" else (0, 0)
         if size > MAX_VALUE_BYTES or expected_size > MAX_VALUE_BYTES:
@@ -306,7 +323,8 @@ class RequestDecoder(Decoder[Request]):
             raise SkipValue(expected_size + separator + size)
         return expected_size + separator + size
 
-    def _refuse_line(self, reason: str) -> Mutate | Malformed | None:
+    def refuse_line(self, reason: str) -> Mutate | Malformed | None:
+        """Count an invalid line, in place of `parse_line`."""
         if self._mutation is None:
             return Malformed("FORMAT", reason)
         # After an invalid operation, read the others to find the next request.
@@ -338,7 +356,7 @@ class RequestDecoder(Decoder[Request]):
         if not 0 < count <= MAX_MUTATIONS:
             raise FramingError("LIMIT", f"MUTA takes 1 to {MAX_MUTATIONS} sub-operations")
         self._mutation = _PartialMutation(fields[0], count)
-        self._before_value, self._parse_line = _OPERATION_BEFORE_VALUE, self._parse_operation
+        self.before_value, self.parse_line = _OPERATION_BEFORE_VALUE, self._parse_operation
 
     def _parse_operation(self, line: list[bytes], value: bytes | None) -> Mutate | Malformed | None:
         mutation = self._mutation

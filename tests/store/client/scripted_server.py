@@ -18,6 +18,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
 from penncloud.store.placement.tablets import even_ranges
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.table import Conflict, InvalidRequest, LimitExceeded, Subscription
 from penncloud.store.wire.messages import (
     CellLine,
@@ -49,7 +50,6 @@ from penncloud.store.wire.messages import (
     Watch,
 )
 from penncloud.store.wire.replies import encode_reply
-from penncloud.store.wire.requests import RequestDecoder
 from tests.harness.memory_table import MemoryTable
 
 DROP = "close the connection without executing the request"
@@ -91,7 +91,7 @@ class ScriptedConnection(Protocol):
 
     def __init__(self, server: ScriptedServer) -> None:
         self._server = server
-        self._decoder = RequestDecoder()
+        self._decoder = RequestReceiver()
         self._request_id: RequestId | None = None
         self._watches: dict[bytes, Subscription] = {}
 

@@ -79,6 +79,10 @@ class ConnectionTests(SynchronousTestCase):
         self.protocol.dataReceived(b"P\r\n")
         self.assertEqual(self._replies(), [b"+AT", b"-ERR", b"-ERR", b"+MAP"])
 
+    def test_lines_can_end_in_lf(self) -> None:
+        self.protocol.dataReceived(b"WHERE;a;b\nMAP\r\nPUTV;a;b;1;\r\nMAP\n")
+        self.assertEqual(self._replies(), [b"+AT", b"+MAP", b"-ERR", b"+MAP"])
+
     def test_request_with_value(self) -> None:
         """A value in the same line is skipped; after one with a line end the framing is lost."""
         self.protocol.dataReceived(b"PUTV;a;b;1;x\r\nMAP\r\n")

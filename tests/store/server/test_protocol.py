@@ -195,6 +195,12 @@ class OrderTests(ProtocolTestCase):
             client.protocol.dataReceived(bytes((byte,)))
         self.assertEqual(client.replies(), [Value(2, b"v;\r\n")] * 2)
 
+    def test_lines_can_end_in_lf(self) -> None:
+        client = self.connect()
+        client.protocol.dataReceived(b"PUTV;row;col;2;v\r\nGET;row;col\n")
+        self.sync()
+        self.assertEqual(client.replies(), [Ok(2), Value(2, b"v\r")])
+
     def test_shared_write(self) -> None:
         """Replies to requests that arrive together are written together."""
         client = self.connect()

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.store.wire.decoder import Decoder
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.wire.limits import (
     MAX_CLIENT_BYTES,
     MAX_COL_BYTES,
@@ -46,13 +46,13 @@ from penncloud.store.wire.messages import (
     Value,
 )
 from penncloud.store.wire.replies import ReplyDecoder
-from penncloud.store.wire.requests import RequestDecoder, encode_request
+from penncloud.store.wire.requests import encode_request
 
 _FIELDS = st.sampled_from([b"r", b"a b", b"%41", b"%", b"\x7f", b"\x1f", b"~", b"", b"0", b"7"])
 
 
 class DecoderTestCase(SynchronousTestCase):
-    decoder: type[Decoder[Any]]
+    decoder: Any
 
     def decode(self, data: bytes) -> list[Any]:
         """Return the messages, and check that they are the same if the data arrives in pieces."""
@@ -70,7 +70,7 @@ class DecoderTestCase(SynchronousTestCase):
 
 
 class RequestTests(DecoderTestCase):
-    decoder = RequestDecoder
+    decoder = RequestReceiver
 
     def test_largest_fields(self) -> None:
         row, col = b"r" * MAX_ROW_BYTES, b"~" * MAX_COL_BYTES
@@ -143,10 +143,9 @@ class RequestTests(DecoderTestCase):
             b"SCAN;r;;;0\r\n",
             b"GET;r;c;d\r\n",
             b"GET;;c\r\n",
-            b"GET;r;c\n",
             b"GET;r;c\r",
             b"get;r;c\r\n",
-            b"PUTV;r;c;3;vv\r\n",
+            b"PUTV;r;c;4;vv\r\n",
             b"PUTV;r;c;1;vv\r\n",
             b"PUTV;r;c;-1;v\r\n",
             b"PUTV;r;c;2;vv\r",

@@ -7,10 +7,11 @@ from typing import get_args
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.wire import limits, messages
 from penncloud.store.wire.messages import Malformed, Reply, Request
 from penncloud.store.wire.replies import ReplyDecoder, encode_reply
-from penncloud.store.wire.requests import RequestDecoder, encode_request
+from penncloud.store.wire.requests import encode_request
 from tests.store.wire.examples import BLOCKS, TEXT
 
 
@@ -40,7 +41,7 @@ class ExampleTests(SynchronousTestCase):
         """Decoding and encoding the examples returns the same bytes."""
         for block in BLOCKS:
             sent = lines_of(block, "«")
-            requests = RequestDecoder().feed(sent)
+            requests = RequestReceiver().feed(sent)
             invalid = [request for request in requests if isinstance(request, Malformed)]
             replies = ReplyDecoder().feed(lines_of(block, "»"))
             if not invalid:
@@ -60,7 +61,7 @@ class ExampleTests(SynchronousTestCase):
     def test_one_reply_for_each_request(self) -> None:
         """Each request in an example has a reply."""
         for block in BLOCKS:
-            requests = RequestDecoder().feed(lines_of(block, "«"))
+            requests = RequestReceiver().feed(lines_of(block, "«"))
             replies = ReplyDecoder().feed(lines_of(block, "»"))
             asked = [
                 r for r in requests if not isinstance(r, messages.RequestId | messages.TraceId)
@@ -74,7 +75,7 @@ class ExampleTests(SynchronousTestCase):
             type(message)
             for block in BLOCKS
             for message in (
-                *RequestDecoder().feed(lines_of(block, "«")),
+                *RequestReceiver().feed(lines_of(block, "«")),
                 *ReplyDecoder().feed(lines_of(block, "»")),
             )
         }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.wire.limits import (
     MAX_CLIENT_BYTES,
     MAX_COL_BYTES,
@@ -46,7 +47,8 @@ from penncloud.store.wire.messages import (
     Watch,
     Where,
 )
-from penncloud.store.wire.requests import RequestDecoder, encode_request
+from penncloud.store.wire.requests import encode_request
+from tests.store.wire.buffers import buffered_bytes
 
 GOOD = Get(b"r", b"c")
 GOOD_LINE = b"GET;r;c\r\n"
@@ -54,7 +56,7 @@ GOOD_LINE = b"GET;r;c\r\n"
 
 class ExampleTests(SynchronousTestCase):
     def check(self, line: bytes, request: Request) -> None:
-        self.assertEqual(RequestDecoder().feed(line), [request])
+        self.assertEqual(RequestReceiver().feed(line), [request])
         self.assertEqual(encode_request(request), line)
 
     def test_basic_commands(self) -> None:
@@ -105,14 +107,14 @@ class ExampleTests(SynchronousTestCase):
     def test_percent_encoding(self) -> None:
         """Only bytes that need it are encoded. Lower-case digits are accepted."""
         self.check(b"GET;user/a b;%00%25%3B%FF\r\n", Get(b"user/a b", b"\x00%;\xff"))
-        self.assertEqual(RequestDecoder().feed(b"GET;%3b;%41\r\n"), [Get(b";", b"A")])
+        self.assertEqual(RequestReceiver().feed(b"GET;%3b;%41\r\n"), [Get(b";", b"A")])
 
 
 class ErrorTests(SynchronousTestCase):
     def assert_error(self, wrong: bytes, code: str) -> None:
         """Check that an invalid request gives an error with this code, and does not affect others."""
         for deliveries in ([GOOD_LINE + wrong + GOOD_LINE], [GOOD_LINE, wrong, GOOD_LINE]):
-            decoder = RequestDecoder()
+            decoder = RequestReceiver()
             found = [message for delivery in deliveries for message in decoder.feed(delivery)]
             self.assertEqual(len(found), 3, found)
             first, middle, last = found
@@ -122,13 +124,13 @@ class ErrorTests(SynchronousTestCase):
 
     def assert_fatal(self, wrong: bytes, code: str) -> None:
         """Check that an invalid request gives a fatal error, and that later data is ignored."""
-        decoder = RequestDecoder()
+        decoder = RequestReceiver()
         found = decoder.feed(GOOD_LINE + wrong + GOOD_LINE)
         self.assertEqual(len(found), 2, found)
         assert isinstance(found[1], Malformed)
         self.assertEqual((found[0], found[1].code, found[1].fatal), (GOOD, code, True))
         self.assertEqual(decoder.feed(GOOD_LINE), [])
-        self.assertEqual(decoder.buffered_bytes, 0)
+        self.assertEqual(buffered_bytes(decoder), 0)
 
     def test_unknown_commands(self) -> None:
         """Unknown and lower-case commands are errors."""
@@ -147,14 +149,14 @@ class ErrorTests(SynchronousTestCase):
             self.assert_error(b"GET;" + row + b";c\r\n", "FORMAT")
             self.assert_error(b"PUTV;" + row + b";c;2;\r\n\r\n", "FORMAT")
         longest = Get(b"\xff" * MAX_ROW_BYTES, b"\x00" * MAX_COL_BYTES)
-        self.assertEqual(RequestDecoder().feed(encode_request(longest)), [longest])
+        self.assertEqual(RequestReceiver().feed(encode_request(longest)), [longest])
 
     def test_invalid_numbers(self) -> None:
         """Numbers are decimal, without sign, and at most 2^63 - 1."""
         for text in (b"", b"-1", b"+1", b"1 ", b"0x1", b"%d" % (MAX_COUNTER + 1), b"9" * 30):
             self.assert_error(b"RQID;me;" + text + b"\r\n", "FORMAT")
         top = RequestId(b"c" * MAX_CLIENT_BYTES, MAX_COUNTER)
-        self.assertEqual(RequestDecoder().feed(encode_request(top)), [top])
+        self.assertEqual(RequestReceiver().feed(encode_request(top)), [top])
         self.assert_error(b"TRAC;" + b"t" * (MAX_TRACE_BYTES + 1) + b"\r\n", "FORMAT")
         self.assert_error(b"RQID;" + b"c" * (MAX_CLIENT_BYTES + 1) + b";1\r\n", "FORMAT")
 
@@ -170,7 +172,7 @@ class ErrorTests(SynchronousTestCase):
         largest = GetMany(
             b"r", (b";" * MAX_COL_BYTES,) * MAX_GET_CELLS, 0, (some,) * MAX_GET_RANGES
         )
-        self.assertEqual(RequestDecoder().feed(encode_request(largest)), [largest])
+        self.assertEqual(RequestReceiver().feed(encode_request(largest)), [largest])
         for invalid in (
             GetMany(b"r", ()),
             GetMany(b"r", (b"c", b"")),
@@ -184,13 +186,13 @@ class ErrorTests(SynchronousTestCase):
     def test_scan_after_longest_column(self) -> None:
         """The start of a scan can be one byte longer than a column, to continue after the longest one."""
         scan = Scan(b"r", b"c" * MAX_COL_BYTES + b"\x00", b"", 1)
-        self.assertEqual(RequestDecoder().feed(encode_request(scan)), [scan])
+        self.assertEqual(RequestReceiver().feed(encode_request(scan)), [scan])
         self.assert_error(encode_request(Scan(b"r", b"c" * (MAX_COL_BYTES + 2), b"", 1)), "FORMAT")
 
     def test_length_of_prefix(self) -> None:
         """The prefix of an appended cell leaves room for the version."""
         fits = Mutate(b"r", (AppendCell(b"p" * MAX_PREFIX_BYTES, b""),))
-        self.assertEqual(RequestDecoder().feed(encode_request(fits)), [fits])
+        self.assertEqual(RequestReceiver().feed(encode_request(fits)), [fits])
         wrong = Mutate(b"r", (AppendCell(b"p" * (MAX_PREFIX_BYTES + 1), b""),))
         self.assert_error(encode_request(wrong), "FORMAT")
 
@@ -200,7 +202,7 @@ class ErrorTests(SynchronousTestCase):
             self.assert_error(b"MUTA;r;1\r\nADD;c;" + text + b"\r\n", "FORMAT")
             self.assert_error(b"MUTA;r;1\r\nADD;c;1;" + text + b"\r\n", "FORMAT")
         lowest = Mutate(b"r", (AddToCell(b"c", -MAX_COUNTER, -MAX_COUNTER),))
-        self.assertEqual(RequestDecoder().feed(encode_request(lowest)), [lowest])
+        self.assertEqual(RequestReceiver().feed(encode_request(lowest)), [lowest])
 
     def test_append_without_addition(self) -> None:
         """The counter of APN must be the column of an earlier ADD."""
@@ -211,7 +213,7 @@ class ErrorTests(SynchronousTestCase):
         """The longest line is accepted even if CRLF arrives later."""
         line = b"X" * MAX_HEADER_BYTES
         self.assert_error(line + b"\r\n", "COMMAND")
-        decoder = RequestDecoder()
+        decoder = RequestReceiver()
         self.assertEqual(decoder.feed(line), [])
         self.assertEqual(decoder.feed(b"\r"), [])
         self.assertEqual(len(decoder.feed(b"\n")), 1)
@@ -220,7 +222,7 @@ class ErrorTests(SynchronousTestCase):
         """A line that is too long is a fatal error."""
         self.assert_fatal(b"X" * (MAX_HEADER_BYTES + 2), "LINE")
         self.assert_fatal(b"GET;" + b"X" * (MAX_HEADER_BYTES + 2), "LINE")
-        decoder = RequestDecoder()
+        decoder = RequestReceiver()
         found = [m for _ in range(MAX_HEADER_BYTES + 2) for m in decoder.feed(b"X")]
         self.assertEqual([isinstance(m, Malformed) and m.code for m in found], ["LINE"])
 
@@ -246,17 +248,17 @@ class ErrorTests(SynchronousTestCase):
 
 
 class LargeValueTests(SynchronousTestCase):
-    def feed_value(self, decoder: RequestDecoder, size: int) -> list[Request | Malformed]:
+    def feed_value(self, decoder: RequestReceiver, size: int) -> list[Request | Malformed]:
         found: list[Request | Malformed] = []
         piece = b"v" * 65536
         while size:
             found += decoder.feed(piece[:size])
             size -= min(size, len(piece))
-            self.assertLessEqual(decoder.buffered_bytes, MAX_VALUE_BYTES + 2)
+            self.assertLessEqual(buffered_bytes(decoder), MAX_VALUE_BYTES + 2)
         return found
 
     def test_largest_value(self) -> None:
-        decoder = RequestDecoder()
+        decoder = RequestReceiver()
         decoder.feed(b"PUTV;r;c;%d;" % MAX_VALUE_BYTES)
         self.assertEqual(self.feed_value(decoder, MAX_VALUE_BYTES), [])
         (put,) = decoder.feed(b"\r\n")
@@ -265,10 +267,10 @@ class LargeValueTests(SynchronousTestCase):
 
     def test_value_too_large(self) -> None:
         """A value that is too large is skipped without buffering it, and is not a fatal error."""
-        decoder = RequestDecoder()
+        decoder = RequestReceiver()
         decoder.feed(b"PUTV;r;c;%d;" % (MAX_VALUE_BYTES * 5))
         self.assertEqual(self.feed_value(decoder, MAX_VALUE_BYTES * 5), [])
-        self.assertEqual(decoder.buffered_bytes, 0)
+        self.assertEqual(buffered_bytes(decoder), 0)
         wrong, good = decoder.feed(b"\r\n" + GOOD_LINE)
         assert isinstance(wrong, Malformed)
         self.assertEqual((wrong.code, wrong.fatal, good), ("FORMAT", False, GOOD))
@@ -276,7 +278,7 @@ class LargeValueTests(SynchronousTestCase):
     def test_value_too_large_in_comparison(self) -> None:
         """Both values of CPUT are skipped if one is too large."""
         for sizes in ((MAX_VALUE_BYTES + 1, 3), (3, MAX_VALUE_BYTES + 1)):
-            decoder = RequestDecoder()
+            decoder = RequestReceiver()
             decoder.feed(b"CPUT;r;c;%d;%d;" % sizes)
             self.assertEqual(self.feed_value(decoder, sizes[0]), [])
             decoder.feed(b";")
@@ -288,14 +290,14 @@ class LargeValueTests(SynchronousTestCase):
     def test_value_too_large_to_skip(self) -> None:
         """Values beyond MAX_DISCARD_BYTES are a fatal error."""
         for size in (MAX_DISCARD_BYTES + 1, MAX_COUNTER):
-            (lost,) = RequestDecoder().feed(b"PUTV;r;c;%d;" % size)
+            (lost,) = RequestReceiver().feed(b"PUTV;r;c;%d;" % size)
             assert isinstance(lost, Malformed)
             self.assertEqual((lost.code, lost.fatal), ("SIZE", True))
 
     def test_mutation_too_large(self) -> None:
         """The total size of the values of a MUTA is limited."""
         count = MAX_MUTATION_BYTES // MAX_VALUE_BYTES + 1
-        decoder = RequestDecoder()
+        decoder = RequestReceiver()
         decoder.feed(b"MUTA;r;%d\r\n" % count)
         found: list[Request | Malformed] = []
         for index in range(count):
@@ -309,7 +311,7 @@ class LargeValueTests(SynchronousTestCase):
 
     def test_invalid_sub_operation(self) -> None:
         """After an invalid sub-operation the others are skipped, and the next request is found."""
-        decoder = RequestDecoder()
+        decoder = RequestReceiver()
         head = b"MUTA;r;3\r\nPUT;a;1;x\r\n"
         for wrong in (b"DEL;%zz\r\n", b"IFV;c;x\r\n", b"PUT;;1;x\r\n", b"IFE;\x80;1;x\r\n"):
             found = decoder.feed(head + wrong + b"PUT;b;1;y\r\n" + GOOD_LINE)

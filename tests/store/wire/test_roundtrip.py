@@ -6,9 +6,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.wire.messages import Malformed, Reply, Request
 from penncloud.store.wire.replies import ReplyDecoder, encode_reply
-from penncloud.store.wire.requests import RequestDecoder, encode_request
+from penncloud.store.wire.requests import encode_request
+from tests.store.wire.buffers import buffered_bytes
 from tests.store.wire.messages import pieces, replies, requests
 
 _COMMANDS = b"PUTV GET CPUT CPUV MUTA SCAN RQID PUT ADD APN DEL IFV MAP"
@@ -21,7 +23,7 @@ _random_bytes = st.lists(_FRAGMENTS | st.binary(max_size=4), max_size=60).map(b"
 
 
 def decode_requests(deliveries: list[bytes]) -> list[Request | Malformed]:
-    decoder = RequestDecoder()
+    decoder = RequestReceiver()
     return [message for delivery in deliveries for message in decoder.feed(delivery)]
 
 
@@ -51,9 +53,9 @@ class RoundTripTests(SynchronousTestCase):
     @given(st.lists(requests, min_size=1, max_size=4))
     def test_buffer_is_empty(self, sent: list[Request]) -> None:
         """The buffer is empty after complete requests."""
-        decoder = RequestDecoder()
+        decoder = RequestReceiver()
         decoder.feed(b"".join(map(encode_request, sent)))
-        self.assertEqual(decoder.buffered_bytes, 0)
+        self.assertEqual(buffered_bytes(decoder), 0)
 
 
 class RandomDataTests(SynchronousTestCase):
@@ -82,8 +84,8 @@ class RandomDataTests(SynchronousTestCase):
     @given(_random_bytes, requests)
     def test_request_after_error(self, random_bytes: bytes, request: Request) -> None:
         """The request after an invalid line is decoded."""
-        line = random_bytes.replace(b"\r\n", b"").replace(b"\r", b"")
-        decoder = RequestDecoder()
+        line = random_bytes.replace(b"\n", b"").replace(b"\r", b"")
+        decoder = RequestReceiver()
         first = decoder.feed(b"NOSUCH;" + line + b"\r\n")
         self.assertEqual(first, [Malformed("COMMAND", "unknown command")])
         self.assertEqual(decoder.feed(encode_request(request)), [request])
