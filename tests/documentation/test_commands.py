@@ -49,6 +49,7 @@ EXECUTED_BY = {
     r"penncloud (purge --empty-trash|group delete NAME --cancel|user erase NAME --yes)": (
         "tests.defaults.test_leaving.DeletionTests"
     ),
+    r"penncloud kv shell|printf 'PUTV;.*": "tests.cli.diagnosis.test_kv_shell.ShellTests",
     r"penncloud kv trace.*": "tests.cli.diagnosis.test_kv_trace.TraceCommandTests",
     r"penncloud kv put greetings en Hello": "tests.cli.diagnosis.test_kv.KvTests",
     r"penncloud purge": "tests.processes.test_purge.PurgeTests",

@@ -27,6 +27,7 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
 )
+from penncloud.cli.diagnosis._kv_shell import add_shell
 from penncloud.cli.diagnosis._kv_trace import add_trace
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
@@ -160,6 +161,7 @@ def add_to(commands: Any) -> None:
     scan.add_argument("--bytes", type=int, metavar="N", help="print only N bytes of each value")
     add_json_option(scan)
 
+    add_shell(actions)
     add_trace(actions)
 
 
