@@ -12,9 +12,16 @@ from penncloud.cli._cluster import (
     get_user_name,
     get_user_names,
 )
-from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
+from penncloud.cli._command import (
+    actor,
+    add_command,
+    add_group,
+    add_json_option,
+    print_line,
+    print_list,
+)
 from penncloud.services.cloud import Cloud
-from penncloud.services.files.public_forms import Share, names_in
+from penncloud.services.files.public_forms import AccessSource, Share, names_in
 
 
 def add_to(commands: Any) -> None:
@@ -26,6 +33,15 @@ def add_to(commands: Any) -> None:
         _list,
     )
     add_json_option(list_)
+    access = add_command(
+        actions,
+        "access",
+        "list who can open a file or folder, and through what",
+        _access,
+        details="This includes access through enclosing folders, groups, channels and public links.",
+        example="penncloud share access ada /Photos/sea.jpg",
+    )
+    add_json_option(access)
     add = add_command(
         actions,
         "add",
@@ -36,11 +52,13 @@ def add_to(commands: Any) -> None:
     )
     add.add_argument("--edit", action="store_true", help="let the recipients edit")
     add_url_option(add)
-    remove = add_command(actions, "remove", "remove a share", _remove)
-    for parser in (list_, add, remove):
+    remove = add_command(
+        actions, "remove", "remove a share, and say if the recipient still has access", _remove
+    )
+    for parser in (list_, access, add, remove):
         parser.add_argument("name", metavar="USER", help="username or email address of the account")
         add_cluster_options(parser)
-    for parser in (add, remove):
+    for parser in (access, add, remove):
         parser.add_argument("path", metavar="PATH", help="the path as the user sees it")
     add.add_argument(
         "recipients", metavar="RECIPIENT", nargs="+", help="users, groups and external addresses"
@@ -70,6 +88,27 @@ def _row(share: Share) -> tuple[str, ...]:
     )
 
 
+def _access(arguments: argparse.Namespace) -> int:
+    user, path = get_user_name(arguments, arguments.name), names_in(arguments.path)
+
+    async def show(cloud: Cloud) -> None:
+        found = await cloud.file_admin.access(actor(), cloud.renamed.key(user), path)
+        rows = [
+            (each.address or each.user, *_source_cells(source))
+            for each in found.people
+            for source in each.through
+        ]
+        rows += [("(visitors)", x.role, "link", f"/s/{x.id[:6]}…", x.path) for x in found.links]
+        header = ("USER", "ACCESS", "THROUGH", "RECIPIENT", "PATH")
+        print_list(arguments, header, rows, people=found.people, links=found.links)
+
+    return with_cloud(arguments, show)
+
+
+def _source_cells(source: AccessSource) -> tuple[str, ...]:
+    return "edit" if source.can_edit else "view", source.kind, source.recipient, source.path
+
+
 def _add(arguments: argparse.Namespace) -> int:
     user, path = get_user_name(arguments, arguments.name), names_in(arguments.path)
     names = get_user_names(arguments, arguments.recipients)
@@ -91,8 +130,10 @@ def _remove(arguments: argparse.Namespace) -> int:
     recipient = get_user_name(arguments, arguments.recipient)
 
     async def remove(cloud: Cloud) -> None:
-        await cloud.file_admin.end_share(
+        kept = await cloud.file_admin.end_share(
             actor(), cloud.renamed.key(user), path, cloud.renamed.key(recipient)
         )
+        if kept:
+            print_line(kept)
 
     return with_cloud(arguments, remove)

@@ -6,7 +6,8 @@ Each folder imports only those before it:
 - `history`: versions, the trash, the latest uploads, and who may see a file's `past`
 - `contents`: pictures, words and charsets of files
 - `writing`: uploads, moves, copies, and the quota
-- `search`, `shares`: the indexes of names and words; shares and links as they are stored
+- `search`, `shares`: the indexes of names and words; shares and links as they are stored, and who can
+  open a file, in `access_list`
 - `home`: what a user sees of several trees, and the checks of rights
 - `documents`: text files that several people edit at once
 - `word`: Word files, which one person edits at a time

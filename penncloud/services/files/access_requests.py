@@ -20,9 +20,9 @@ from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.home.addresses import Address, heirs_of
 from penncloud.services.files.service import Files
+from penncloud.services.files.shares.access_list import access_along
 from penncloud.services.files.tree.audience_index import find_moved
 from penncloud.services.files.tree.entries import if_exists
-from penncloud.services.files.tree.rows import FILES
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
@@ -61,7 +61,10 @@ class AccessRequests:
         if found is None or found[1].owner:
             return
         folder, entry = found
-        if shared := await self._shared_with(user, address.owner, [*folder.ids, entry.id]):
+        path = [*folder.ids, entry.id]
+        access = await access_along(self._common.grants, address.owner, path, user)
+        if access.right:
+            shared = path[0] if access.inherent else access.grants[0].item
             await self._files.shares(address.owner).mount_for_member(shared, user, restores=True)
             return
         day = int(self._common.environment.now() // REQUEST_LIMIT.window_s)
@@ -98,9 +101,10 @@ class AccessRequests:
         if account is None or account.disabled or not await self._may_share(user, owner):
             return None
         found = await if_exists(self._files.tree(owner).find_id(entry_id))
-        if found is None or await self._shared_with(asker, owner, [*found[0].ids, entry_id]):
+        if found is None:
             return None
-        return replace(request, text=found[1].name)
+        access = await access_along(self._common.grants, owner, [*found[0].ids, entry_id], asker)
+        return None if access.right else replace(request, text=found[1].name)
 
     async def _may_share(self, user: str, owner: str) -> bool:
         group = await find_group(self._common.table, owner)
@@ -114,8 +118,3 @@ class AccessRequests:
             return [owner]
         editors = [each for each in group.members if member_right(group, each) >= Right.EDIT]
         return sorted(editors, key=lambda x: x not in group.managers) if group.has_folder else []
-
-    async def _shared_with(self, user: str, owner: str, path: Sequence[str]) -> str:
-        """Return the first entry id along a path to which a user has a right, or ""."""
-        accesses = await self._common.grants.accesses(FILES, {owner: list(path)}, user)
-        return next((each for each in path if accesses[owner, each].right), "")

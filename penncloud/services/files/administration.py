@@ -11,8 +11,10 @@ from penncloud.services.files.home.teams import Team
 from penncloud.services.files.public_forms import (
     Activity,
     Deleted,
+    FileAccess,
     Share,
     path_text,
+    public_access,
     public_activity,
     public_deleted,
     public_share,
@@ -45,6 +47,12 @@ class FileAdministration:
         await self._common.audit.record(actor, "list shares", user)
         return list(map(public_share, given))
 
+    async def access(self, actor: str, user: str, path: Sequence[str]) -> FileAccess:
+        await get_account(self._common.table, user)
+        listed = await self._sharing.access_list(user, await self._files.home(user).lookup(path))
+        await self._common.audit.record(actor, "list access", f"{user}: {path_text(path)}")
+        return await public_access(self._common, listed)
+
     async def share(
         self, actor: str, user: str, path: Sequence[str], names: Sequence[str], *, can_edit: bool
     ) -> None:
@@ -58,14 +66,18 @@ class FileAdministration:
             actor, f"share with {', '.join(names)}", f"{user}: {path_text(path)}"
         )
 
-    async def end_share(self, actor: str, user: str, path: Sequence[str], recipient: str) -> None:
+    async def end_share(self, actor: str, user: str, path: Sequence[str], recipient: str) -> str:
+        """End a share. Return a sentence about the access that the recipient keeps, or ""."""
         await get_account(self._common.table, user)
         entry = await self._files.home(user).lookup(path)
         name = await stored_name(self._common.guests, recipient)
         await self._sharing.delete_share(user, id_of_share(entry, name))
-        await self._common.audit.record(
-            actor, f"end share with {recipient}", f"{user}: {path_text(path)}"
+        kept = await self._sharing.remaining_access(
+            await self._sharing.access_list(user, entry), name
         )
+        target = f"{user}: {path_text(path)}" + (f" ({kept})" if kept else "")
+        await self._common.audit.record(actor, f"end share with {recipient}", target)
+        return kept
 
     async def trash(self, actor: str, user: str, group: str) -> list[Deleted]:
         """Return all entries in the trash of a team folder."""

@@ -4,19 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from datetime import date, datetime
+from typing import Literal
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.rights import Right
+from penncloud.services.common import Common
 from penncloud.services.files.history.trash import TrashedEntry
 from penncloud.services.files.service import Files
+from penncloud.services.files.shares.access_list import AccessList, LinkRole, Reader
 from penncloud.services.files.shares.shares import Share as StoredShare
 from penncloud.services.files.sharing import ManagedShare
 from penncloud.services.files.tree.changes import Action
 from penncloud.services.files.tree.entries import EDITS, Folder, Kind, NoSuchEntry
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.people import People
+from penncloud.services.identity.rows import is_guest
 
 
 class Share(msgspec.Struct):
@@ -40,6 +45,46 @@ class Share(msgspec.Struct):
     note: str
     is_paused: bool
     address: str | UnsetType = UNSET
+
+
+class AccessSource(msgspec.Struct):
+    """One reason why a person has access: as the owner, as a member of a team folder, or by a share.
+
+    `path` is the file or folder that is shared. An `audience` is the people of a channel or event.
+    `recipient` is the owner, the team, or the recipient of the share whose id is `share`.
+    """
+
+    kind: Literal["owner", "team", "user", "guest", "group", "audience"]
+    recipient: str
+    path: str
+    can_edit: bool
+    share: str | None = None
+
+
+class PersonWithAccess(msgspec.Struct):
+    """A user or guest who can open a file or folder. Only a guest has an `address`."""
+
+    user: str
+    can_edit: bool
+    can_download: bool
+    through: list[AccessSource]
+    address: str | UnsetType = UNSET
+
+
+class LinkWithAccess(msgspec.Struct):
+    """A working public link to a file or folder, or to the enclosing folder `path`."""
+
+    id: str
+    path: str
+    role: LinkRole
+    has_password: bool
+
+
+class FileAccess(msgspec.Struct):
+    """Everybody who can open a file or folder now."""
+
+    people: list[PersonWithAccess]
+    links: list[LinkWithAccess]
 
 
 class Deleted(msgspec.Struct):
@@ -93,6 +138,48 @@ def public_share(given: ManagedShare[StoredShare]) -> Share:
         note=grant.terms.note,
         address=given.address or UNSET,
     )
+
+
+async def public_access(common: Common, listed: AccessList) -> FileAccess:
+    readers = await listed.readers()
+    addresses = await common.guests.addresses(each.user for each in readers)
+    people = [
+        PersonWithAccess(
+            user=each.user,
+            can_edit=each.can_edit,
+            can_download=each.can_download,
+            through=_sources(listed, each),
+            address=addresses.get(each.user, UNSET),
+        )
+        for each in readers
+    ]
+    links = [
+        LinkWithAccess(
+            x.token, path_text(listed.names_of(x)), listed.role_of(x), bool(x.password_hash)
+        )
+        for x in listed.working_links
+    ]
+    return FileAccess(people, links)
+
+
+def _sources(listed: AccessList, reader: Reader) -> list[AccessSource]:
+    sources = [_share_source(listed, each) for each in reader.shares]
+    if not reader.access.inherent:
+        return sources
+    if listed.group is None:
+        return [AccessSource("owner", listed.owner, "/", can_edit=True), *sources]
+    top, can_edit = path_text([listed.path[0][1]]), reader.access.inherent >= Right.EDIT
+    return [AccessSource("team", listed.owner, top, can_edit), *sources]
+
+
+def _share_source(listed: AccessList, share: StoredShare) -> AccessSource:
+    kind: Literal["user", "guest", "group", "audience"]
+    if share.is_group:
+        kind = "audience" if share.audience else "group"
+    else:
+        kind = "guest" if is_guest(share.user) else "user"
+    path = path_text(listed.names_of(share))
+    return AccessSource(kind, share.user, path, share.can_edit, f"{share.entry_id}:{share.user}")
 
 
 async def public_deleted(people: People, entries: Sequence[TrashedEntry]) -> list[Deleted]:

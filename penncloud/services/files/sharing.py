@@ -25,6 +25,7 @@ from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.teams import Team
 from penncloud.services.files.notifications import notify_of_share
 from penncloud.services.files.service import Files
+from penncloud.services.files.shares.access_list import AccessList, describe_given, read_access_list
 from penncloud.services.files.shares.links import (
     PASSWORD_PLACEHOLDER,
     Link,
@@ -39,6 +40,7 @@ from penncloud.services.files.shares.share_options import UNCHANGED, Options
 from penncloud.services.files.shares.shares import CannotShare, NoSuchShare, Share, Shares
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.entries import (
+    ROOT,
     SEPARATOR,
     Entry,
     FilesError,
@@ -52,12 +54,15 @@ from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.formats.times import day_message
 from penncloud.services.identity.audiences import AUDIENCE
 from penncloud.services.identity.grants import NO_TERMS, Terms, link_maker
-from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.groups import find_group, group_members
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import SubOperation
 
 MAX_USERS_AT_ONCE: Final = 100
+# Stands for the visitors of a link among the names of recipients.
+VISITORS: Final = "*"
+_MAX_NAMED: Final = 10
 # Mails that one user can cause by sharing files.
 NOTICE_LIMIT: Final = Limit("share-notice", events=100, window_s=86_400)
 
@@ -114,22 +119,14 @@ class ShareEndedByMove:
     item: Item
     path: str
     access: Share | Link
+    keeps_access: bool = False  # The recipient can open the folder to which it is moved.
 
     @property
     def text(self) -> str:
-        if isinstance(self.access, Share) and self.access.audience:
-            return tr(
-                "The share of “{path}” with the people in “{channel_or_event}”",
-                path=self.path,
-                channel_or_event=self.access.terms.label,
-            )
-        if isinstance(self.access, Share) and is_guest(self.access.user):
-            return tr("The share of “{path}” with a guest", path=self.path)
-        if isinstance(self.access, Share):
-            return tr("The share of “{path}” with {user}", path=self.path, user=self.access.user)
-        if self.access.label:
-            return tr("The link to “{path}” ({label})", path=self.path, label=self.access.label)
-        return tr("The link to “{path}”", path=self.path)
+        text = describe_given(self.access, self.path)
+        if self.keeps_access:
+            return tr("{share}, who still has access in the new folder", share=text)
+        return text
 
     @property
     def address_start(self) -> str:
@@ -221,6 +218,51 @@ class Sharing:
                 return ManagedShare(origin, pointer.complete(await origin.shares.find_link(token)))
         raise NoSuchLink
 
+    async def access_list(self, user: str, entry: Entry) -> AccessList:
+        """Return who can open an entry that a user may share. Raises NotYours."""
+        origin, _ = await self.origin(user, entry)
+        folder = await self._files.home(user).folder(entry.folder or ROOT)
+        return await read_access_list(self._files.tree(origin.owner), folder, entry)
+
+    async def folder_access_list(self, user: str, folder_id: str) -> AccessList | None:
+        """Return who can open a folder, or None if it is gone or the user may not know that."""
+        home = self._files.home(user)
+        try:
+            return await self.access_list(
+                user, await home.lookup((await home.folder(folder_id)).names)
+            )
+        except FilesError:
+            return None
+
+    async def remaining_access(self, listed: AccessList, recipient: str) -> str:
+        """Return a sentence if a recipient whose share has been removed can still open the entry, or "".
+
+        The recipient is a user, a guest, a group or `VISITORS`.
+        """
+        if recipient == VISITORS:
+            links = Listed.of(dict.fromkeys(map(listed.describe, listed.working_links)), "; ")
+            return (
+                tr("Visitors still have access: {sources}.", sources=links)
+                if listed.working_links
+                else ""
+            )
+        members = await group_members(self._common.table, recipient)
+        readers = await listed.readers(members or [recipient])
+        if not readers:
+            return ""
+        people = await self._common.people.get_many(each.user for each in readers[:_MAX_NAMED])
+        names = [each.label for each in people.values()]
+        if not members:
+            sources = Listed.of(listed.sources_of(readers[0]), "; ")
+            return tr("{name} still has access: {sources}.", name=names[0], sources=sources)
+        if len(readers) > len(names):
+            names.append("…")
+        return tr(
+            "Members of {group} who still have access: {names}.",
+            group=recipient,
+            names=Listed.of(names, ", "),
+        )
+
     async def locate(
         self, given: Sequence[ManagedShare[_Access_co]]
     ) -> list[ManagedShare[_Access_co]]:
@@ -278,7 +320,18 @@ class Sharing:
                 limits = access if isinstance(access, Link) else access.terms
                 if (item := moved.get(path[: len(above) + 1])) and not limits.has_expired(now):
                     endings.append(ShareEndedByMove(item, "/".join(path), access))
-        return endings
+        return await self._with_kept_access(user, endings, target_id) if endings else []
+
+    async def _with_kept_access(
+        self, user: str, endings: Sequence[ShareEndedByMove], target_id: str
+    ) -> list[ShareEndedByMove]:
+        recipients = [x.access.user if isinstance(x.access, Share) else VISITORS for x in endings]
+        target = await self.folder_access_list(user, target_id)
+        keepers = {each.user for each in await target.readers(recipients)} if target else set()
+        return [
+            evolve(ending, keeps_access=recipient in keepers)
+            for ending, recipient in zip(endings, recipients, strict=True)
+        ]
 
     async def tell_ended(
         self, user: str, endings: Sequence[ShareEndedByMove], path: Sequence[str]

@@ -9,12 +9,19 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from penncloud.services.files.public_forms import Share, names_in, path_text, public_share
+from penncloud.services.files.public_forms import (
+    FileAccess,
+    Share,
+    names_in,
+    path_text,
+    public_access,
+    public_share,
+)
 from penncloud.services.files.shares.links import Link as StoredLink
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
 from penncloud.services.files.shares.shares import NoSuchShare
-from penncloud.services.files.sharing import ManagedShare, id_of_share
+from penncloud.services.files.sharing import ManagedShare, NotYours, id_of_share
 from penncloud.services.files.tree.entries import BadName, Entry, FilesError, NoSuchEntry
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.guests.recipients import stored_name
@@ -148,6 +155,13 @@ async def create_share(call: Call, body: NewShare) -> Share:
 async def delete_share(call: Call, id: Name) -> None:
     """Stop sharing a file or folder with a recipient."""
     await call.cloud.sharing.delete_share(call.user, id)
+
+
+@api.route("GET", "/access", NO_SUCH_FILE, Refusal(403, "not_allowed", NotYours))
+async def get_access(call: Call, path: FilePath = "/") -> FileAccess:
+    """Return who can open a file or folder that you may share, and through what, with inherited access."""
+    listed = await call.cloud.sharing.access_list(call.user, await _entry(call, path))
+    return await public_access(call.cloud, listed)
 
 
 @api.route("GET", "/links")

@@ -7,9 +7,11 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from penncloud.platform.i18n import tr
+from penncloud.services.files.public_forms import names_in, path_text
 from penncloud.services.files.shares.links import Link, NoSuchLink
 from penncloud.services.files.shares.shares import NoSuchShare, Share
-from penncloud.services.files.sharing import ManagedShare
+from penncloud.services.files.sharing import VISITORS, ManagedShare
+from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.identity.given_access import given_id
 from penncloud.web.core.application import see_other
 from penncloud.web.core.endpoints import Paging
@@ -28,6 +30,7 @@ class SharedByMe(FilePages):
         origins = await sharing.origins(request.login.name)
         page = Paging(after, _PAGE_ENTRIES).cut(await sharing.given(origins), _newest_first)
         rows = [self._row(each) for each in await sharing.locate(page.items)]
+        kept = await self._remaining_access(request)
         return self._context.page(
             request,
             "files/shared.html",
@@ -39,18 +42,37 @@ class SharedByMe(FilePages):
             has_teams=len(origins) > 1,
             cursor=page.after,
             is_first_page=not after,
-            done=tr("Access removed") if request.query.text("removed", "") else "",
+            kept=kept,
+            done=tr("Access removed") if request.query.text("removed", "") and not kept else "",
         )
+
+    async def _remaining_access(self, request: WebRequest) -> str:
+        """Return how the recipient of the share that was just removed can still open its entry, or ""."""
+        query, sharing = request.query, self._cloud.sharing
+        if recipient := query.text("recipient", ""):
+            with suppress(FilesError):
+                entry = await self._home(request).lookup(names_in(query.text("path", "")))
+                listed = await sharing.access_list(request.login.name, entry)
+                return await sharing.remaining_access(listed, recipient)
+        return ""
 
     async def remove(self, request: WebRequest) -> bytes:
         """Remove the share or link named in the form. Removing it twice is not an error."""
         form, sharing, user = request.form(), self._cloud.sharing, request.login.name
+        query = {"removed": "1"}
+        given: ManagedShare[Share | Link]
         with suppress(NoSuchLink, NoSuchShare):
             if token := form.text("link", ""):
-                await sharing.delete_link(user, token)
+                given, recipient = await sharing.find_link(user, token), VISITORS
+                await given.origin.shares.delete_link(token)
             else:
-                await sharing.delete_share(user, form.text("share"))
-        return see_other(request, "/file/shared?removed=1")
+                given = share = await sharing.find_share(user, form.text("share"))
+                recipient = share.access.user
+                await given.origin.shares.unshare(given.access.entry_id, recipient)
+            [given] = await sharing.locate([given])
+            if given.path:
+                query |= {"path": path_text(given.path), "recipient": recipient}
+        return see_other(request, f"/file/shared?{urlencode(query)}")
 
     def _row(self, given: ManagedShare[Share | Link]) -> dict[str, Any]:
         access = given.access

@@ -12,7 +12,6 @@ from msgspec import UNSET
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
-from penncloud.services.base.concurrency import gather
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.rights import Edit, Read
@@ -24,12 +23,10 @@ from penncloud.services.files.link_visits import LinkPasswords, confirm_link
 from penncloud.services.files.shares.links import (
     NoSuchLink,
     OpenLink,
-    is_orphaned,
     last_day_of,
-    with_limits,
 )
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
-from penncloud.services.files.sharing import NotYours
+from penncloud.services.files.sharing import VISITORS, NotYours
 from penncloud.services.files.tree.entries import EDITS, Entry, FilesError, Folder, share_of
 from penncloud.services.files.tree.lookups import find_twins
 from penncloud.services.files.writing.uploads import Uploads
@@ -81,7 +78,9 @@ class ShareDialog(FilePages):
     """
 
     async def show(self, request: WebRequest) -> bytes:
-        return await self._respond(request, request.query)
+        return await self._respond(
+            request, request.query, removed=request.query.text("removed", "")
+        )
 
     async def change(self, request: WebRequest) -> bytes:
         form = request.form()
@@ -93,10 +92,18 @@ class ShareDialog(FilePages):
                 await self._change(request, form)
         except (FilesError, AmbiguousNames) as error:
             return await self._respond(request, form, sentence(error))
+        removed = self._removed(form)
         if request.wants_page:
-            query = urlencode({"folder": form.text("folder"), "name": form.text("name")})
-            return see_other(request, f"/file/share?{query}")
-        return await self._respond(request, form, next_base=next_base)
+            query = {"folder": form.text("folder"), "name": form.text("name")}
+            query |= {"removed": removed} if removed else {}
+            return see_other(request, f"/file/share?{urlencode(query)}")
+        return await self._respond(request, form, next_base=next_base, removed=removed)
+
+    def _removed(self, form: Form) -> str:
+        """Return the recipient whose share or link a form removes, or ""."""
+        if form.text("do") == "unshare":
+            return self._user_name(form.text("user", ""))
+        return VISITORS if form.text("do") == "delete-link" else ""
 
     async def _edit(self, request: WebRequest, form: Form) -> Base:
         entry = await self._entry(request, form)
@@ -110,11 +117,14 @@ class ShareDialog(FilePages):
             raise WebError(409, sentence(error)) from error
 
     async def endings(self, request: WebRequest) -> bytes:
-        """List the shares and links that a planned move would end (`/file/endings`)."""
+        """List the shares and links that a planned move would end, and those that then apply."""
         arguments, sharing = read_arguments(request), self._cloud.sharing
         target = await arguments.target_folder(self._home(request))
         endings = await sharing.ended_by_move(request.login.name, arguments.selected(), target)
-        return json_response(request, {"would_end": [each.text for each in endings]})
+        preview = {"would_end": [each.text for each in endings]}
+        if endings and (listed := await sharing.folder_access_list(request.login.name, target)):
+            preview["would_apply"] = listed.sources
+        return json_response(request, preview)
 
     async def _change(self, request: WebRequest, form: Form) -> None:
         user, sharing = request.login.name, self._cloud.sharing
@@ -169,13 +179,18 @@ class ShareDialog(FilePages):
         return await existing_entry(self._home(request), form.text("folder"), form.text("name"))
 
     async def _respond(
-        self, request: WebRequest, form: Form, problem: str = "", next_base: Base = NO_BASE
+        self,
+        request: WebRequest,
+        form: Form,
+        problem: str = "",
+        next_base: Base = NO_BASE,
+        removed: str = "",
     ) -> bytes:
         home = self._home(request)
         entry = await self._entry(request, form)
         folder = await home.folder(entry.folder)
         try:
-            values = await self._access(request.login.name, entry)
+            values = await self._access(request.login.name, entry, removed)
         except NotYours:
             top = await home.lookup((*folder.names, entry.name)[:1])
             owner = (await self._cloud.people.get(top.owner)).label
@@ -213,28 +228,22 @@ class ShareDialog(FilePages):
             **values,
         )
 
-    async def _access(self, user: str, entry: Entry) -> dict[str, Any]:
+    async def _access(self, user: str, entry: Entry, removed: str) -> dict[str, Any]:
         """Return who has access to an entry that the user may share. Raises NotYours."""
-        origin, stored = await self._cloud.sharing.origin(user, entry)
-        grants = await origin.shares.grants(stored.id)
-        links = [each for each in await origin.shares.links() if each.entry_id == stored.id]
-        links = await gather(with_limits(self._cloud.table, each) for each in links)
-        group, now = origin.team.group if origin.team else None, self._context.environment.now()
-        states = [
-            each.state(
-                now,
-                exists=True,
-                is_suspended=await is_orphaned(self._cloud.table, group, each, now),
-            )
-            for each in links
-        ]
-        names = origin.owner, *(each.user for each in grants)
+        sharing = self._cloud.sharing
+        listed = await sharing.access_list(user, entry)
+        grants = [each for each in listed.shares if not listed.is_inherited(each)]
+        names = listed.owner, *(each.user for each in listed.shares)
         return {
-            "group": group,
+            "listed": listed,
+            "group": listed.group,
             "grants": sorted(grants, key=lambda grant: natural_key(grant.user)),
-            "links": list(zip(links, states, strict=True)),
+            "links": [each for each in listed.links if not listed.is_inherited(each[0])],
+            "inherited_grants": list(filter(listed.is_inherited, listed.working_shares)),
+            "inherited_links": list(filter(listed.is_inherited, listed.working_links)),
+            "kept": await sharing.remaining_access(listed, removed) if removed else "",
             "people": await self._cloud.people.get_many(names),
-            "authors": await self._cloud.people.identify(each.creator for each in links),
+            "authors": await self._cloud.people.identify(x.creator for x, _ in listed.links),
             "addresses": await self._cloud.guests.addresses(names),
             "has_guests": self._cloud.settings.seems_to_have_guests,
             "owner": "",

@@ -52,8 +52,9 @@ class ShareRoutes(Pages):
         ocs_route(app, f"{_URL}/shares")(self.show_all)
         ocs_route(app, f"{_URL}/shares", methods=["POST"], errors=_ERRORS)(self.create)
         # Shares take effect at once, and recipients cannot share further.
-        for name in ("shares/pending", "shares/inherited", "deletedshares", "remote_shares"):
+        for name in ("shares/pending", "deletedshares", "remote_shares"):
             ocs_route(app, f"{_URL}/{name}")(lambda _: [])
+        ocs_route(app, f"{_URL}/shares/inherited")(self.show_inherited)
         ocs_route(app, f"{_URL}/shares/<number>")(self.show)
         ocs_route(app, f"{_URL}/shares/<number>", methods=["PUT"], errors=_ERRORS)(self.change)
         ocs_route(app, f"{_URL}/shares/<number>", methods=["DELETE"])(self.delete)
@@ -78,6 +79,19 @@ class ShareRoutes(Pages):
             locations = await locator.locations({each.access.entry_id for each in given})
             ids = {key for key, each in locations.items() if each.folder_id == entry.id}
         return await self._describe_all(request, [x for x in given if x.access.entry_id in ids])
+
+    async def show_inherited(self, request: WebRequest) -> list[dict[str, Any]]:
+        """Return the shares and links of the enclosing folders that give access to a file or folder."""
+        user, sharing = request.login.name, self._cloud.sharing
+        entry = await self._lookup(user, request.query.text("path", ""))
+        try:
+            origin, _ = await sharing.origin(user, entry)
+        except NotYours:
+            return []
+        listed = await sharing.access_list(user, entry)
+        working: list[Share | Link] = [*listed.working_shares, *listed.working_links]
+        given = [ManagedShare(origin, each) for each in working if listed.is_inherited(each)]
+        return await self._describe_all(request, given)
 
     async def show(self, request: WebRequest, number: str) -> list[dict[str, Any]]:
         return [await self._described(request, await self._find(request, number))]

@@ -250,19 +250,26 @@ async function restore(trashIds) {
   }
 }
 
-/** Name the shares and links that a move would end, which no undo brings back. Return whether to move. */
+/** Name the shares and links that a move would end, which no undo brings back, and those that then apply. Return whether to move. */
 async function acceptsEndings(entries, folder, target) {
   const endings = [];
+  let sources = [];
   await whenAnswered(keysOf(folder, entries));
   for (const [some] of batches(entries)) {
-    endings.push(...(await postJson("/file/endings", { folder, target: target.id, items: itemsOf(some) })).would_end);
+    const preview = await postJson("/file/endings", { folder, target: target.id, items: itemsOf(some) });
+    endings.push(...preview.would_end);
+    sources = preview.would_apply ?? sources;
   }
   if (!endings.length) {
     return true;
   }
+  const listed = (title, lines) => (lines.length ? [title, ...lines.map((each) => `• ${each}`)] : []);
   const { value } = await choose({
     title: texts.moveQuestion(entries, target.name),
-    text: [tr("The files will have a new owner, so these will be removed:"), ...endings.map((each) => `• ${each}`)].join("\n"),
+    text: [
+      ...listed(tr("The files will have a new owner, so these will be removed:"), endings),
+      ...listed(tr("In the new folder, these give access:"), sources),
+    ].join("\n"),
     choices: [["", tr("Cancel"), "quiet"], ["move", trc("verb", "Move"), "primary"]],
   });
   return value === "move";

@@ -120,7 +120,7 @@ function sendForms(content, keys, signal) {
       }
       content.querySelectorAll(":scope > .problem").forEach((each) => each.remove());
       content.prepend(...problems);
-      problems[0]?.scrollIntoView({ block: "nearest" });
+      (problems[0] ?? content.querySelector(":scope > .caution"))?.scrollIntoView({ block: "nearest" });
       [answer, problems] = [null, []];
       sent.clear();
     }

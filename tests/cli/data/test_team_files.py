@@ -37,6 +37,16 @@ class TeamFileTests(CommandCase):
         self.assertEqual(len(self.listed("folder", "activity", "bob", "/lab")), 3)
         self.assertRaises(NoSuchAccount, self.run_command, "folder", "activity", "lab", "/")
 
+    def test_access_names_its_source_and_a_removal_says_what_remains(self):
+        self.run_command("share", "add", "bob", "/lab/plan.txt", "carol")
+        shown = self.run_command("share", "access", "bob", "/lab/plan.txt")
+        self.assertRegex(
+            shown, r"carol +edit +team +lab +/lab\ncarol +view +user +carol +/lab/plan"
+        )
+        kept = "carol still has access: The team folder of lab."
+        self.assertIn(kept, self.run_command("share", "remove", "bob", "/lab/plan.txt", "carol"))
+        self.assertIn(kept, self.run_command("audit"))
+
     def test_reindex(self):
         jobs = self.world.cloud.jobs
         self.successResultOf(jobs.cancel(INDEXING, "lab"))

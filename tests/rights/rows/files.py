@@ -243,6 +243,8 @@ SHARES = [
     changes(f"POST /file/share {FILE}&do=change-link&token=$link&password=x&base=x:y", SHARE),
     changes("POST /file/shared (link=$link|share=$share)", SHARE),
     sees("GET /api/v1/shares", SHARE, shows="$share"),
+    sees("GET /api/v1/access?path=/$path/a.txt", SHARE, shows="newcomer"),
+    sees(f"GET {SHARING}/shares/inherited?path=/$path/a.txt", SHARE, shows="$link"),
     changes('POST /api/v1/shares {"path": "/$path", "recipient": "newcomer"}', SHARE),
     changes('POST /api/v1/links {"path": "/$path"}', SHARE),
     changes('PATCH /api/v1/links/$link {"(upload_only|can_edit)": true}', SHARE),

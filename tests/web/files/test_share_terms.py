@@ -287,10 +287,19 @@ class MoveTests(TermsCase):
 
     async def test_page_learns_before_and_after_a_move_what_ends(self):
         self.assertEqual(await self.move("other", "/file/endings"), {"would_end": []})
-        self.assertEqual(await self.move("lab", "/file/endings"), {"would_end": self.ended})
+        preview = {"would_end": self.ended, "would_apply": ["The team folder of lab"]}
+        self.assertEqual(await self.move("lab", "/file/endings"), preview)
         self.assertEqual(await self.link_status(self.token), 200)
         self.assertEqual((await self.move("lab"))["ended"], self.ended)
         self.assertEqual(await self.link_status(self.token), 404)
+
+    async def test_preview_says_who_has_access_in_the_new_folder(self):
+        await self.share()
+        await self.link("ann", "/lab")
+        preview = await self.move("lab", "/file/endings")
+        kept = "The share of “docs” with bob, who still has access in the new folder"
+        self.assertEqual(preview["would_end"], [kept, *self.ended])
+        self.assertEqual(preview["would_apply"], ["The team folder of lab", "The link to “lab”"])
 
     async def test_form_without_scripts_is_answered_with_what_has_ended(self):
         pages = await self.pages("ann")

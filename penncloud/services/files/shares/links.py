@@ -204,12 +204,7 @@ async def open_link(storage: Storage, token: str) -> OpenLink[Read]:
     tree: Tree[Read] = Tree(storage, pointer.owner, VISITOR)
     link, account = await both(tree.row.get(LINKS[token]), find_account(table, tree.user))
     link = link and pointer.complete(link)
-    if (
-        link is None
-        or link.is_paused
-        or link.has_expired(tree.now())
-        or await is_suspended(table, tree.user, account, link, tree.now())
-    ):
+    if link is None or await link_state(table, tree.user, account, link, tree.now()) != "active":
         raise NoSuchLink
     try:
         _, entry = await tree.find_id(link.entry_id)
@@ -242,6 +237,15 @@ async def with_limits(table: Table, link: Link) -> Link:
         return (await find_pointer(table, link.token)).complete(link)
     except NoSuchLink:
         return link
+
+
+async def link_state(
+    table: Table, owner: str, account: Account | None, link: Link, now: float
+) -> LinkState:
+    """Return whether a link to an existing entry works, or why not. `account` is that of its owner."""
+    return link.state(
+        now, exists=True, is_suspended=await is_suspended(table, owner, account, link, now)
+    )
 
 
 async def is_suspended(
