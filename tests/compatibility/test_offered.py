@@ -9,9 +9,10 @@ from twisted.internet import reactor
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.deploy.data_directory.configuration import read_topology
+from penncloud.store.request_receiver import RequestReceiver
 from penncloud.store.wire.messages import Malformed
 from penncloud.store.wire.replies import ReplyDecoder, encode_reply
-from penncloud.store.wire.requests import RequestDecoder, encode_request
+from penncloud.store.wire.requests import encode_request
 from tests.compatibility import offered
 from tests.compatibility.cloud import Cloud
 from tests.processes.cluster import ROOT
@@ -66,7 +67,7 @@ class OfferedTests(TestCase):
 class WireTests(SynchronousTestCase):
     def test_messages_are_read_and_written_as_before(self):
         for samples, decoder, encode in (
-            (REQUESTS, RequestDecoder, encode_request),
+            (REQUESTS, RequestReceiver, encode_request),
             (REPLIES, ReplyDecoder, encode_reply),
         ):
             for sample in samples:
