@@ -91,6 +91,10 @@ class CalendarNotifications(Source):
             rows += [CALENDAR_ROWS.row(view.owner)] if own else []
         return SourceNotifications(found, len(found), rows)
 
+    def subject_of(self, notification: Notification) -> str:
+        """Return the calendar and the name of the event or task, in the form of `event_url`."""
+        return notification.url.partition("?")[0]
+
     def _applies(self, notification: Notification, user: str, item: Item | None) -> bool:
         """Return whether a notification is still relevant.
 

@@ -27,7 +27,7 @@ from functools import partial
 from typing import Any
 
 from penncloud.platform.i18n import tr
-from penncloud.services.files.tree.entries import FilesError
+from penncloud.services.files.tree.entries import FilesError, stored_id
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
@@ -97,6 +97,7 @@ def mount(app: Application, context: WebContext) -> None:
     with context.gates.of("word"):
         mount_word(app, context)
     mount_documents(app, context)
+    context.templates.filters["stored_id"] = stored_id
     _mount_pages(app, context)
     _mount_addresses(app, context)
 
