@@ -61,6 +61,9 @@ class MailResults:
             for each, page in zip(listed, outcomes, strict=True)
             if isinstance(page, SearchResult)
         ]
+        places = (*query.filters.get("in", ()), *query.filters.get("-in", ()))
+        if not pages and any(each.startswith(("#", "@")) for each in places):
+            return Found()  # It is no folder, so it means a channel or a conversation.
         if not pages:
             raise next(each for each in outcomes if isinstance(each, BadQuery))
         # A mailbox whose page ends here may have messages between the older ones of the others.
