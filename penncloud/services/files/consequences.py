@@ -16,7 +16,7 @@ from penncloud.services.identity.public_links import LinkSource
 async def file_consequences(
     common: Common, trees: Trees, links: LinkSource, action: Action
 ) -> AsyncIterator[Consequence]:
-    shares = ShareConsequences(common, "files", partial(_names, trees))
+    shares = ShareConsequences(common, "files", partial(_names, trees), partial(_enclosing, trees))
     for found in (
         shares.given(action, lambda _: True),
         shares.received(action),
@@ -29,3 +29,8 @@ async def file_consequences(
 async def _names(trees: Trees, owner: str, ids: Collection[str]) -> dict[str, str]:
     entries = await Locator(trees.tree(owner)).entries(set(ids))
     return {entry.id: entry.name for _, entry in entries}
+
+
+async def _enclosing(trees: Trees, owner: str, entry_id: str) -> list[str]:
+    folders = [folder for folder, _ in await Locator(trees.tree(owner)).entries({entry_id})]
+    return [*(each for folder in folders for each in folder.ids), entry_id]

@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from typing import Final
 
 from attrs import frozen
@@ -10,7 +18,6 @@ from attrs import frozen
 from penncloud.platform.i18n import tr
 from penncloud.services.base.consequences import Action, Consequence, Effect
 from penncloud.services.base.records import name_of
-from penncloud.services.base.rights import Right
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.grants import Grant
 from penncloud.services.identity.logins.api_tokens import ApiTokens
@@ -23,6 +30,8 @@ _LINKS_AT_ONCE: Final = 200
 
 # Returns the titles of some items of an owner, without the items that no longer exist.
 Titles = Callable[[str, Collection[str]], Awaitable[Mapping[str, str]]]
+# Returns the items of an owner whose shares give access to an item: itself, and those that contain it.
+Enclosing = Callable[[str, str], Awaitable[Sequence[str]]]
 
 
 async def affected_groups(services: IdentityServices, action: Action) -> list[Group]:
@@ -124,6 +133,7 @@ class ShareConsequences:
     _services: IdentityServices
     _feature: str
     _titles: Titles
+    _enclosing: Enclosing | None = None
 
     async def given(
         self, action: Action, is_transferred: Callable[[str], bool]
@@ -178,19 +188,14 @@ class ShareConsequences:
 
     async def _has_other_access(self, grant: Grant, user: str) -> bool:
         """Return whether a user has the right of a grant to a group also without that group."""
-        grants = self._services.grants
-        access = await grants.access(self._feature, grant.owner, grant.item, user)
-        if access.inherent >= grant.right:
-            return True
-        groups = await self._services.groups.of(user)
-        others = {user, *groups} - {grant.grantee}
-        given = self._live(await grants.given(self._feature, grant.owner, grant.item))
-        rights = [
-            each.right
-            for each in given
-            if each.grantee in others and not await grants.is_made_by(each, user)
-        ]
-        return max(rights, default=Right.NONE) >= grant.right
+        owner = grant.owner
+        items = await self._enclosing(owner, grant.item) if self._enclosing else [grant.item]
+        accesses = await self._services.grants.accesses(self._feature, {owner: items}, user)
+        return any(
+            access.inherent >= grant.right
+            or any(x.right >= grant.right and x.grantee != grant.grantee for x in access.grants)
+            for access in accesses.values()
+        )
 
     def _live(self, grants: Collection[Grant]) -> list[Grant]:
         now = self._services.environment.now()

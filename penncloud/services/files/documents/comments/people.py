@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable
-from itertools import chain
 from typing import Final
 
 from msgspec.structs import replace
@@ -16,8 +15,8 @@ from penncloud.services.files.documents.access import Guest, User, Visitor
 from penncloud.services.files.documents.comments.rows import Author, Comment, Thread
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.shares.access_list import read_access_list
 from penncloud.services.files.tree.entries import FilesError
-from penncloud.services.files.tree.rows import FILES
 from penncloud.services.identity.accounts import (
     Account,
     find_person_account,
@@ -81,16 +80,9 @@ def _as_author(account: Account) -> Author:
 
 async def guests_of(trees: Trees, address: Address) -> set[str]:
     """Return the guests with whom a file is shared, also through a folder or a channel."""
-    folder, file = await trees.tree(address.owner).find_id(address.entry_id)
-    reads = (trees.grants.given(FILES, address.owner, each) for each in (*folder.ids, file.id))
-    names: set[str] = set()
-    for grant in chain.from_iterable(await gather_limited(READS_AT_ONCE, reads)):
-        names.update(
-            await trees.grants.audiences.members(grant.audience)
-            if grant.audience
-            else [grant.grantee]
-        )
-    return set(filter(is_guest, names))
+    tree = trees.tree(address.owner)
+    listed = await read_access_list(tree, *await tree.find_id(address.entry_id))
+    return set(filter(is_guest, await listed.candidates()))
 
 
 async def readers_among(trees: Trees, address: Address, users: Iterable[str]) -> list[str]:
