@@ -3,7 +3,7 @@
 // It runs before the other scripts of a page. The header Clear-Site-Data cannot do all of this: it would also remove the service
 // worker, and a photo that is shared before the login would be lost.
 
-import { sessionName, userName } from "../core/http.js";
+import { hasSessionEnded, sessionName, userName } from "../core/http.js";
 import { removeItems, waitingItems } from "./shared-items.js";
 
 const USER = "user"; // whose data a storage has
@@ -28,6 +28,9 @@ const isLoggedOut = !sessionName && document.body.classList.contains("logged-out
 
 /** Return whether another tab has seen that the session of this page's user is over. */
 export const hasLoginEnded = () => Boolean(userName) && localStorage.getItem(USER) !== userName;
+
+/** Return whether the session of this page is known to be over, without a logout in this browser. */
+export const hasSessionExpired = () => (hasSessionEnded() || hasLoginEnded()) && localStorage.getItem(LAST_USER) !== null;
 
 /** Return whether the user of this page has logged out, or somebody else has logged in. An expired session alone is neither. */
 const hasUserLeft = () => hasLoginEnded() && localStorage.getItem(LAST_USER) !== userName;

@@ -4,7 +4,7 @@
 // SharedWorker holds (events-worker.js). Where there is no SharedWorker, each tab has its own stream.
 
 import { EventStream } from "./event-stream.js";
-import { eventsWorkerUrl, link, sessionName } from "./http.js";
+import { eventsWorkerUrl, link, noteSessionEnd, sessionName } from "./http.js";
 
 // A change of the password ends the session before its response brings a new one. An earlier reload would cancel that request.
 const RELOAD_AFTER_LOGOUT_MS = 3000;
@@ -114,6 +114,7 @@ function receive(message) {
   } else if (message.kind === "silence") {
     link.silentAt = Date.now();
   } else if (message.kind === "logout") {
+    noteSessionEnd();
     setTimeout(() => location.reload(), RELOAD_AFTER_LOGOUT_MS);
   }
 }

@@ -30,6 +30,12 @@ export const sessionName = meta("session");
 export const cloudName = meta("application-name");
 export const eventsWorkerUrl = meta("events-worker");
 
+// A form in a frame shares this with the page around it.
+const pageState = () => (globalThis.frameElement?.ownerDocument ?? document).documentElement.dataset;
+/** Record that the server has said that the session is over, so that scripts can keep what is unsaved before the page reloads. */
+export const noteSessionEnd = () => (pageState().sessionEnded = "");
+export const hasSessionEnded = () => "sessionEnded" in pageState();
+
 /** Response with an error status. `status` is 0 if there was no response. `conflict` is the HTML of a question. */
 export class RequestFailed extends Error {
   constructor(status, message, conflict = "") {
@@ -144,6 +150,7 @@ export async function requestOnce(url, { method, json, headers = {}, ...options 
   const response = await fetchWatched(url, { method, headers: sent, credentials: "same-origin", ...options });
   // A request for a page is sent to the login, and any other is refused.
   if (response.status === 401 || (response.redirected && new URL(response.url).pathname === "/login")) {
+    noteSessionEnd();
     location.reload();
     throw new RequestFailed(401, tr("Please log in."));
   }
