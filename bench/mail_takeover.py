@@ -1,8 +1,8 @@
-"""Measures how long a host receives no mail after the process that uses its SMTP port was killed.
+"""Measures how long a host receives no mail after its mail server was killed.
 
 `python -m bench.mail_takeover [--kills N]` starts a local cluster with a frontend on standby for
-the mail server, and repeatedly kills (SIGKILL) the process that uses the port while the other one
-waits for it. It measures the time from the kill to the greeting of the next connection, which is
+the mail server, and repeatedly kills (SIGKILL) the mail server while it has the port.
+It measures the time from the kill to the greeting of the next connection, which is
 attempted every `_PAUSE_S`.
 """
 
@@ -21,6 +21,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+from penncloud.smtp.standby import YIELD_S
+
 _PAUSE_S = 0.002
 _PATIENCE_S = 120.0
 _PORTS = 29
@@ -38,9 +40,7 @@ def main() -> None:
         port = arguments.base_port + _PORTS
         ports = [f"--base-port={arguments.base_port}", f"--smtp-port={port}"]
         try:
-            _penncloud(
-                "up", "--detach", "--http=1", "--set=http.smtp_standby=true", *ports, data=data
-            )
+            _penncloud("up", "--detach", "--http=1", *ports, data=data)
             gaps = [_gap_s(data, port) for _ in range(arguments.kills)]
         finally:
             _penncloud("down", data=data)
@@ -55,26 +55,25 @@ def _penncloud(*arguments: str, data: Path) -> str:
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def _pair(data: Path) -> list[dict[str, Any]] | None:
-    """Return mail server and frontend, the owner of the port first, or None unless both are running."""
+def _mail_server(data: Path) -> dict[str, Any] | None:
+    """Return the mail server if it has the port, and the frontend stands by."""
     nodes = json.loads(_penncloud("status", "--json", data=data))["nodes"]
     found = {node["role"]: node for node in nodes if node["state"] == "live"}
-    if not {"smtp", "http"} <= set(found) or not found["http"]["mail"]:
+    if not {"smtp", "http"} <= set(found) or found["smtp"]["mail"]:
         return None
-    pair = [found["smtp"], found["http"]]
-    return pair[::-1] if found["http"]["mail"] == "serves mail" else pair
+    return found["smtp"] if found["http"]["mail"] == "stands by for mail" else None
 
 
 def _gap_s(data: Path, port: int) -> float:
     deadline = time.monotonic() + _PATIENCE_S
     before = None
     # Wait for two equal results, because a killed process may still be listed as live.
-    while (pair := _pair(data)) is None or pair != before:
-        before = pair
+    while (server := _mail_server(data)) is None or server != before:
+        before = server
         if time.monotonic() > deadline:
             raise SystemExit("the mail servers do not start")
-        time.sleep(1)
-    os.kill(pair[0]["pid"], signal.SIGKILL)
+        time.sleep(YIELD_S)
+    os.kill(server["pid"], signal.SIGKILL)
     killed = time.monotonic()
     while not _greets(port):
         if time.monotonic() > deadline:

@@ -1,6 +1,6 @@
 """The mail server as a process: receives mail and sends the outgoing queue.
 
-Two processes of a host can share the SMTP port, see `StandbyPort`. Both send the outgoing queue.
+Two processes of a host can share the SMTP port, see `standby`. Both send the outgoing queue.
 """
 
 from __future__ import annotations
@@ -13,18 +13,15 @@ import msgspec
 from prometheus_client import CollectorRegistry, Info
 from twisted.internet.defer import maybeDeferred
 from twisted.internet.interfaces import IListeningPort
-from twisted.internet.task import LoopingCall
-from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster, Role, Smtp
 from penncloud.platform.connections.floating_ports import FloatingPorts
-from penncloud.platform.connections.listening import PortTaken, listen, port_of
+from penncloud.platform.connections.listening import port_of
 from penncloud.platform.connections.proxy_protocol import listen_for_balancers
 from penncloud.platform.dns.lookups import configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import over_tls
-from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.registration import MailStatus, identity
 from penncloud.services.base.jobs.queue import Jobs
 from penncloud.services.base.jobs.runner import JobRunner
@@ -46,13 +43,11 @@ from penncloud.smtp.rspamd import Rspamd, SpamTrainer
 from penncloud.smtp.server import SmtpServer, SubmissionServer
 from penncloud.smtp.signer import Signer
 from penncloud.smtp.smart_host import OutgoingRelay
+from penncloud.smtp.standby import Fallback, StandbyPort
 from penncloud.smtp.submission import SubmissionService
 from penncloud.smtp.watched_dns import WatchedDns
 from penncloud.store.client.connect import StoreTable
 from penncloud.store.client.directory import ServerDirectory, ServerRegistration
-
-# Interval at which a standby process tries to take over the port.
-TAKEOVER_INTERVAL_S: Final = 0.2
 
 # Keys of [smtp] that need a restart.
 _FIXED_KEYS: Final = {
@@ -82,12 +77,14 @@ class SmtpNode:
         *,
         directory: ServerDirectory | None = None,
         waits_for_port: bool = False,
+        fallback: Fallback | None = None,
         may_be_private: bool = True,
     ) -> None:
         """Create the server.
 
         directory: the directory in which it registers as a server of its own, if any.
         waits_for_port: start although another process uses the port, and take it over when it is free.
+        fallback: in a frontend, decides when this server has the ports.
         may_be_private: False if the configuration of the web servers shows that others can reach the cloud.
         """
         self._environment = environment
@@ -151,12 +148,13 @@ class SmtpNode:
         if cloud.virus_scanner is not None:
             registry.register(cloud.virus_scanner)
         self._waits_for_port = waits_for_port
+        self._fallback = fallback
         self._port = StandbyPort(environment.reactor, role.host, role.port, self._server)
         self._floating_ports = FloatingPorts(
             environment.reactor,
             cluster.tls_dir,
             role.host,
-            lambda: [each.listening for each in (self._port, *self._other_ports)],
+            lambda: [each.listening for each in self._ports],
         )
         self._directory = directory
         self._registration: ServerRegistration | None = None
@@ -183,6 +181,14 @@ class SmtpNode:
     def mail_status(self) -> MailStatus:
         """Status that a frontend on standby reports to the coordinators."""
         return "stands by for mail" if self._port.listening is None else "serves mail"
+
+    @property
+    def _ports(self) -> list[StandbyPort]:
+        return [*self._other_ports, self._port]
+
+    def _waiting_status(self) -> MailStatus:
+        """Return the status by which a mail server asks the frontends to give its ports back."""
+        return "" if all(each.listening for each in self._ports) else "stands by for mail"
 
     def readiness_error(self) -> str:
         if self._directory is None:
@@ -219,8 +225,11 @@ class SmtpNode:
             if port:
                 standby = StandbyPort(environment.reactor, role.host, port, factory)
                 self._other_ports.append(standby)
+        if self._fallback is not None:
+            self._fallback.start(self._ports)
+        else:
+            for standby in self._ports:
                 await standby.open(wait=self._waits_for_port)
-        await self._port.open(wait=self._waits_for_port)
         self._floating_ports.start()
         table.start()
         self.cloud.settings.follow()
@@ -230,7 +239,7 @@ class SmtpNode:
         self._certificate_updates = CertificateUpdates(
             environment, certificate, lambda: read_certificate(table)
         )
-        ports = [each.listening for each in (self._port, *self._other_ports)]
+        ports = [each.listening for each in self._ports]
         self._certificate_updates.start([port for port in (*ports, self._proxy_port) if port])
         self._old_server.start()
         self.cloud.mail.trace.start(role.id)
@@ -267,6 +276,7 @@ class SmtpNode:
             ),
             incarnation=self.cloud.incarnation,
             on_coordinators=self._table.use_coordinators,
+            mail=self._waiting_status,
         )
 
     async def stop(self) -> None:
@@ -276,7 +286,9 @@ class SmtpNode:
         if self._certificate_updates is not None:
             self._certificate_updates.stop()
         await self._floating_ports.stop()
-        for port in (self._port, *self._other_ports):
+        if self._fallback is not None:
+            await self._fallback.stop()
+        for port in self._ports:
             await port.close()
         if self._proxy_port is not None:
             await maybeDeferred(self._proxy_port.stopListening)
@@ -286,56 +298,6 @@ class SmtpNode:
             await self._registration.stop()
         await self.cloud.stop()
         await maybeDeferred(self._table.stop)
-
-
-class StandbyPort:
-    """TCP port that one process of a host uses while others wait for it.
-
-    The kernel frees the port when its process ends for any reason, so a waiting process soon takes
-    it over.
-    """
-
-    log = Logger()
-
-    def __init__(self, reactor: Any, host: str, port: int, factory: Any) -> None:
-        self._listen = lambda: listen(reactor, host, port, factory)
-        self._address = address_text(host, port)
-        self._retry = LoopingCall(self._take_over)
-        self._retry.clock = reactor
-        self.listening: IListeningPort | None = None
-
-    async def open(self, *, wait: bool) -> None:
-        """Listen on the port. Raises ConfigurationError.
-
-        With `wait`, a port that another process uses is no error: it is taken over in the
-        background.
-        """
-        try:
-            self.listening = await self._listen()
-        except PortTaken:
-            if not wait:
-                raise
-            self.log.info(
-                "waiting for {address}, which another process uses", address=self._address
-            )
-            self._retry.start(TAKEOVER_INTERVAL_S, now=False)
-
-    async def _take_over(self) -> None:
-        try:
-            self.listening = await self._listen()
-        except PortTaken:
-            return
-        except ConfigurationError as error:
-            self.log.error("{error}; will be retried", error=str(error))
-            return
-        self._retry.stop()
-        self.log.info("took over {address}", address=self._address)
-
-    async def close(self) -> None:
-        if self._retry.running:
-            self._retry.stop()
-        if self.listening is not None:
-            await maybeDeferred(self.listening.stopListening)
 
 
 class SettingsMetric:

@@ -37,12 +37,12 @@ def create_server(options: RoleOptions) -> RoleServer:
         from penncloud.web.workers import WorkerPool
 
         environment, registry = server.environment, server.registry
-        mail_server = _standby_mail_server(options, environment, registry)
+        backend = connect_backend(environment, cluster, role)
+        mail_server = _standby_mail_server(options, environment, registry, backend)
 
         def mail() -> MailStatus:
             return mail_server[0].mail_status if mail_server else ""
 
-        backend = connect_backend(environment, cluster, role)
         proxy_token = environment.entropy(16).hex()
         count = worker_count(role.workers)
         resolver = options.other_section("smtp").resolver
@@ -95,21 +95,23 @@ def makeService(options: RoleOptions) -> ServerProcess:
 
 
 def _standby_mail_server(
-    options: RoleOptions, environment: Environment, registry: CollectorRegistry
+    options: RoleOptions, environment: Environment, registry: CollectorRegistry, backend: Backend
 ) -> list[SmtpNode]:
     """Return the mail server that runs in this process, if any."""
     if not cast(Http, options.role).smtp_standby:
         return []
     from penncloud.smtp.node import SmtpNode
+    from penncloud.smtp.standby import Fallback
     from penncloud.store.client.connect import connect_table
 
+    smtp = options.other_section("smtp")
     node = SmtpNode(
         environment,
         options.cluster,
-        replace(options.other_section("smtp"), id=f"{options.role.id}-mail"),
+        replace(smtp, id=f"{options.role.id}-mail"),
         connect_table(environment, options.cluster),
         registry,
-        waits_for_port=True,
+        fallback=Fallback(environment.reactor, backend.directory, smtp),
         may_be_private=options.is_private(),
     )
     return [node]

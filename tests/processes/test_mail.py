@@ -247,8 +247,6 @@ class MailTests(MailTestCase):
 class StandbyTests(MailTestCase):
     """The frontend replaces the mail server if that ends."""
 
-    options = ("--set=http.smtp_standby=true",)
-
     @disaster
     async def test_takeover(self) -> None:
         """Another process takes over the port, and a message that was being sent. It is sent only once."""
@@ -258,6 +256,8 @@ class StandbyTests(MailTestCase):
         alice = await self.sign_up("alice")
         self.remote.script["DATA"] = ""  # Do not reply, so that the sender waits.
         await self.penncloud("node", "start", "smtp-1")
+        await self.wait_for_status(r"http-1 .* live, stands by for mail")
+        await deferToThread(self.wait_for_port)
         await self.send(alice, "yes@example.org")
         sender = await self.wait_for_sender()
         self.remote.lines.clear()

@@ -12,7 +12,7 @@ import msgspec
 from prometheus_client import CollectorRegistry
 from twisted.internet.defer import Deferred
 from twisted.internet.protocol import Factory, Protocol
-from twisted.internet.task import Clock
+from twisted.internet.task import Clock, deferLater
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import SkipTest, TestCase
 
@@ -20,7 +20,16 @@ from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.connections.listening import PortTaken, port_of
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cluster.certificates import PublicCertificate
-from penncloud.smtp.node import TAKEOVER_INTERVAL_S, SmtpNode, StandbyPort
+from penncloud.smtp.node import SmtpNode
+from penncloud.smtp.standby import (
+    HEAD_START_S,
+    POLL_INTERVAL_S,
+    TAKEOVER_INTERVAL_S,
+    YIELD_S,
+    Fallback,
+    StandbyPort,
+)
+from penncloud.store.coordinator.messages import NodeInfo
 from tests.certificates import TestAuthority
 from tests.harness.memory_directory import MemoryDirectory
 from tests.services.mail.report_samples import mail, tls
@@ -237,6 +246,59 @@ class StandbyPortTests(TestCase):
         self.clock.advance(TAKEOVER_INTERVAL_S)
         self.assertIsNone(second.listening)
         self.assertEqual(self.clock.getDelayedCalls(), [])
+
+    def frontend(self):
+        self.directory = MemoryDirectory()
+        port = self.make(self.port)
+        fallback = Fallback(self.clock, self.directory, Smtp(port=self.port))
+        fallback.start([port])
+        self.addCleanup(lambda: Deferred.fromCoroutine(fallback.stop()))
+        return port
+
+    def report(self, state, mail=""):
+        self.directory.set(
+            NodeInfo(
+                role="smtp",
+                id="smtp-1",
+                host="127.0.0.1",
+                port=self.port,
+                pid=1,
+                state=state,
+                mail=mail,
+            )
+        )
+
+    def wait(self, seconds):
+        self.clock.pump([TAKEOVER_INTERVAL_S] * round(seconds / TAKEOVER_INTERVAL_S + 2))
+
+    async def test_frontend_that_starts_leaves_the_port_to_the_mail_server(self):
+        await self.first.close()
+        frontend = self.frontend()
+        self.report("dead")
+        self.wait(HEAD_START_S / 2)
+        self.assertIsNone(frontend.listening)
+        self.wait(HEAD_START_S / 2 + POLL_INTERVAL_S)
+        self.assertEqual(port_of(frontend.listening), self.port)
+
+    async def test_frontend_has_the_port_only_while_the_mail_server_is_down(self):
+        frontend = self.frontend()
+        self.report("live")
+        self.wait(POLL_INTERVAL_S)
+        await self.first.close()
+        # The coordinators have not noticed the end of the mail server yet.
+        self.wait(POLL_INTERVAL_S)
+        self.assertEqual(port_of(frontend.listening), self.port)
+        restarted = self.make(self.port)
+        await restarted.open(wait=True)
+        self.report("live", "stands by for mail")
+        self.wait(POLL_INTERVAL_S)
+        await deferLater(reactor, 0)  # The real reactor closes the socket.
+        self.wait(YIELD_S)
+        self.assertEqual((port_of(restarted.listening), frontend.listening), (self.port, None))
+        self.report("dead")
+        await restarted.close()
+        self.wait(POLL_INTERVAL_S)
+        self.assertEqual(port_of(frontend.listening), self.port)
 
     async def test_unknown_address_is_an_error(self) -> None:
         with self.assertRaises(ConfigurationError) as caught:

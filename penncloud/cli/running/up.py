@@ -168,6 +168,8 @@ def run(arguments: argparse.Namespace) -> int:
             print(f"Starting a new cloud in {layout.root}, not that of {path}", file=sys.stderr)
     if arguments.single is None:
         arguments.single = is_single(layout)
+    if _is_new(layout) and not arguments.single:
+        settings.insert(0, Setting("http", "smtp_standby", True))
     password = admin_password(arguments, layout)
     if password is not None:
         name = current_value(layout, settings, "http", "admin_name") or ADMIN
