@@ -239,7 +239,7 @@ class CalendarBin(CollectionBin):
         """Remove a deleted user's data from others' trashes. `RestorePreparer` handles single alarms."""
         async for mark in PERSONAL_ROWS.open(self._common.table, user).scan(VISITED):
             for view in await self._calendars.deleted_of(mark.key):
-                await remove_personal(view, user)
+                await remove_personal(self._common, view, user)
             trash = self.collections.trash(mark.key)
             for place in await trash.places():
                 async for page in trash.pages(place):
