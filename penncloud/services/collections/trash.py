@@ -8,7 +8,7 @@ only its own cell moves, so its size does not matter. See docs/decisions/trash.m
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 
 from attrs import frozen
@@ -26,7 +26,13 @@ from penncloud.services.collections.cells import (
     TRASHED_OBJECTS,
     TrashEntry,
 )
-from penncloud.services.collections.collections import Collection, Header, Label, StoredObject
+from penncloud.services.collections.collections import (
+    Collection,
+    Header,
+    Label,
+    StoredObject,
+    etag_of,
+)
 from penncloud.store.table import SubOperation
 
 HOME: Final = "home"
@@ -182,6 +188,22 @@ class Trash:
             data=data,
             notes=header.notes,
             header=header,
+        )
+
+    async def rewrite(
+        self, trashed: Trashed, stored: StoredObject, data: bytes, notes: Mapping[str, str]
+    ) -> None:
+        """Replace the data of a deleted object, and add notes to it and to its label. Raises Conflict."""
+        assert stored.header is not None
+        key = trashed.place, trashed.stamp
+        label = replace(trashed.label, notes={**trashed.label.notes, **notes})
+        header = replace(stored.header, etag=etag_of(data), notes={**stored.notes, **notes})
+        await self._row.mutate(
+            [
+                TRASH[key].if_version(trashed.version),
+                TRASH[key].put(replace(trashed.entry, label=label)),
+                TRASHED_OBJECTS[key].put((header, data)),
+            ]
         )
 
     async def collection(self, collection_id: str) -> Collection | None:

@@ -69,6 +69,17 @@ class PrivacyTests(CopyCase):
         await self.put("ada", vevent(*self.people("ada"), "CLASS:PRIVATE"))
         self.assertTrue(await self.is_hidden())
 
+    async def test_it_reaches_a_copy_in_the_trash(self):
+        await self.feature.sharing.share(await self.calendars.open("bob"), ["cy"], "write")
+        await self.invite()
+        await self.wait(1)
+        await self.delete("bob")
+        self.assertEqual(await self.titles("cy"), ["Review"])
+        await self.set_private("ada", True)
+        self.assertEqual(await self.titles("cy"), [])
+        await self.restore("Review", "bob")
+        self.assertTrue(await self.is_hidden())
+
     async def test_it_reaches_a_full_calendar(self):
         await self.invite()
         change = self.calendars.collections.change

@@ -16,6 +16,7 @@ from attrs import evolve, field, frozen
 from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
 from penncloud.services.base.records import MARK
 from penncloud.services.base.rights import Edit
+from penncloud.services.base.trash import NotInTrash
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import DAY_S
@@ -49,6 +50,7 @@ from penncloud.services.calendars.scheduling.participants import (
 )
 from penncloud.services.calendars.scheduling.versions import as_private, draft_of, organizer_of
 from penncloud.services.calendars.view import (
+    AUTHOR,
     INVITED,
     ORGANIZER,
     UNTOUCHED,
@@ -193,7 +195,15 @@ class Reception(CalendarReceiver):
         effect = await self._store(user, message, origin)
         if method == "REQUEST" and origin.trust != "local" and effect.stored:
             await self._apply_earlier_cancellations(user, effect.stored)
-        if effect.stored and method == "REPLY" and origin.trust != "unproven":
+        is_trusted = origin.trust != "unproven"
+        if (
+            method in ("REQUEST", "CANCEL")
+            and is_trusted
+            and message.is_private
+            and not effect.stored
+        ):
+            await self._hide_deleted_copies(user, message)
+        if effect.stored and method == "REPLY" and is_trusted:
             # The organizer may have moved the event to the calendar of another owner.
             for owner in dict.fromkeys((effect.stored.view.owner, user)):
                 for listener in self._common.all_offered(ReplyListener):
@@ -226,9 +236,26 @@ class Reception(CalendarReceiver):
         routes = await self._addresses.routes(local, author)
         for user in sorted({user for each in routes.values() for user in each.users}):
             copy = await self.find(user, event.uid)
-            is_invitation = copy is not None and INVITED in copy.item.notes
-            if copy and is_invitation and organizer_of(copy.item.content) == organizer_of(event):
+            if copy is None:
+                await self._hide_deleted_copies(user, event)
+            elif INVITED in copy.item.notes and organizer_of(copy.item.content) == organizer_of(
+                event
+            ):
                 await _record_privacy(copy)
+
+    @retry_on_conflict
+    async def _hide_deleted_copies(self, user: str, event: CalendarObject) -> None:
+        """Make an invitation private in the user's trash, which the editors of the calendar see."""
+        trash = self._calendars.collections.trash(user)
+        for place in await trash.places():
+            trashed = await trash.last_named(place, name_for(event.uid))
+            if trashed is None or trashed.is_collection or AUTHOR in trashed.label.notes:
+                continue
+            with suppress(NotInTrash, BadObject):
+                stored = await trash.object(trashed)
+                content = CalendarObject(stored.data)
+                if INVITED in stored.notes and organizer_of(content) == organizer_of(event):
+                    await trash.rewrite(trashed, stored, as_private(content).data, {AUTHOR: user})
 
     async def record_answer(
         self, view: CalendarView[Edit], name: str, message: CalendarObject, address: str
