@@ -9,7 +9,6 @@ import { ENGLISH_NAMES } from "../../static/js/sheets/grid/function-names.js";
 import { connectEditor } from "../../static/js/sheets/grid/input.js";
 import { core, library, toGridRange } from "../../static/js/sheets/grid/library.js";
 import { Notation, splitCells } from "../../static/js/sheets/grid/notation.js";
-import { adjustSorting } from "../../static/js/sheets/grid/sorting.js";
 import { toGridStyle } from "../../static/js/sheets/grid/styles.js";
 import { open } from "./sheets/grid-case.js";
 
@@ -302,37 +301,6 @@ test("a part is named only for the operations that damage it", () => {
   assert.deepEqual([1, 2].map((column) => damaged({ op: "set", cells: [[2, column, 1]] })), ["Pivot tables", ""]);
   Object.assign(workbook, { charset: "windows-1252", characters: "äé" });
   assert.deepEqual(["Käse", "Łódź"].map((text) => damaged({ op: "set", cells: [[0, 0, text]] })), ["", "The encoding windows-1252, which becomes UTF-8"]);
-});
-
-test("sorting leaves headings and totals in their place, but no other rows", async (t) => {
-  for (const [cells, names, kind = "xlsx"] of [
-    [[["What", "Price"], ["z", 1], ["b", 2], ["All", { f: "SUM(B2:B3)" }], ["Tax", { f: "B4/5" }]], "What b z All Tax"],
-    [[["z", 1], ["b", 2], ["All", { f: 'SUMIF(B1:B2,">0")' }]], "b z All"],
-    [[["z", 1], ["b", 2], ["All", { f: "B1+B2" }]], "b z All"],
-    [[["c", 4], ["z", 1], ["b", 2], ["All", { f: "SUM(B2:B3)" }]], "b c z All"],
-    [[["z"], ["b"], ["All", { f: "COUNTA(A1:A2)" }]], "b z All"],
-    [[["z"], ["c"], ["b", { f: "COUNTA(A1:A2)" }], ["a", { f: "COUNTA(A2:A3)" }]], "a b c z"],
-    [[[{ v: "Name", s: 1 }], ["z"], ["b"]], "Name b z"],
-    [[["What", "Price"], ["z", "1,5"], ["b", "2"]], "What b z", "csv"],
-    [[["1.200"], ["12,5"]], "12,5 1.200", "csv"],
-    [[["12.5"], ["1.200"]], "1.200 12.5", "csv"],
-    [[["z"], ["c", 1], ["b", 2]], "b c z"],
-    [[["z", 1], ["c", { f: "MAX(B$1:B1)+1" }], ["b", { f: "MAX(B$1:B2)+1" }]], "b c z"],
-  ]) {
-    const grid = open(t, cells, { kind });
-    adjustSorting(grid.view);
-    await grid.run("sort-range", [0, 0, cells.length - 1, 1], { orderRules: [{ type: "asc", colIndex: 0 }] });
-    assert.equal(cells.map((_, row) => grid.shown(row, 0)).join(" "), names);
-  }
-});
-
-test("sorting keeps the rows of a table together, between its headings and totals", async (t) => {
-  const tables = [{ name: "Costs", sheet: 1, range: [1, 0, 4, 1], columns: ["Who", "What"], has_headings: true, has_totals: true }];
-  const grid = open(t, [["Title"], ["Who", "What"], ["c", "x"], ["b", "y"], ["All", { f: "SUBTOTAL(103,Costs[What])" }]], { tables });
-  adjustSorting(grid.view);
-  assert.deepEqual(await grid.run("sort-range", [0, 0, 4, 0], { orderRules: [{ type: "asc", colIndex: 0 }] }), [
-    { op: "reorder", sheet: 1, range: [2, 0, 3, 1], order: [1, 0] },
-  ]);
 });
 
 test("formulas are shown with a renamed column, and a heading stays unique", (t) => {

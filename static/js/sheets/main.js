@@ -11,6 +11,7 @@ import { showPeople } from "../documents/people.js";
 import { askForName, documentUrl, isGuest, root, storageKey } from "../documents/place.js";
 import { partNames, questionBefore } from "./damage.js";
 import { SheetSession } from "./session.js";
+import { SortDialog } from "./sorting/dialog.js";
 import { WorkerTransport } from "./worker/transport.js";
 
 const session = new SheetSession(documentUrl, storageKey);
@@ -181,7 +182,9 @@ async function open() {
     import("./grid/grid.js"), import("./grid/selections.js"), import("./cell-tools/tools.js"), import("./print/printing.js"), arrived,
   ]);
   const asksBefore = (/** @type {any[]} */ operations) => Boolean(questionBefore(session.workbook, operations, accepted));
-  const { view, recorder } = await openGrid(root, session, { store, giveBack, asksBefore, onUnknownColor, transport });
+  const sortDialog = new SortDialog(root, focusGrid);
+  const askHowToSort = sortDialog.ask.bind(sortDialog);
+  const { view, recorder } = await openGrid(root, session, { store, giveBack, asksBefore, askHowToSort, onUnknownColor, transport });
   if (session.workbook !== calculated) {
     view.drawAll();
   }

@@ -270,8 +270,11 @@ export function renameSheet(formula, old, renamed, order) {
   });
 }
 
-/** @param {string} formula @param {(sheet: string, corners: Corner[]) => Corner[]} move */
-function mapAreas(formula, move) {
+/**
+ * Return a formula with each reference replaced by the result of `move`. No corners give #REF!.
+ * @param {string} formula @param {(sheet: string, corners: Corner[]) => Corner[]} move
+ */
+export function mapAreas(formula, move) {
   return formula.replace(TOKEN, (token, sheet, there, here) => {
     /** @type {Corner[] | undefined} */
     const corners = (there ?? here)?.split(":").map(parseCorner);
@@ -308,7 +311,7 @@ function isInGrid({ row, column }) {
 }
 
 /** @param {Corner[]} corners @returns {Range} */
-function rangeOf([first, last = first]) {
+export function rangeOf([first, last = first]) {
   const rows = [first.row ?? 0, last.row ?? MAX_ROWS - 1];
   const columns = [first.column ?? 0, last.column ?? MAX_COLUMNS - 1];
   return [Math.min(...rows), Math.min(...columns), Math.max(...rows), Math.max(...columns)];

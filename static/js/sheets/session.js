@@ -259,7 +259,7 @@ export class SheetSession extends RoomClient {
       if (this.hasUnconfirmed) {
         const [[tab, { tip, changes: [change] }]] = this.#outbox.entries;
         this.#sending = { tab, id: change.id };
-        const operations = change.operations.map((each) => ({ ...each, movesRows: undefined }));
+        const operations = change.operations.map((each) => ({ ...each, movesRows: undefined, setsFormulas: undefined }));
         this.send({ type: "update", generation: "", update: toBase64(toUtf8(JSON.stringify({ id: change.id, base: tip.position, operations }))) });
       }
     }

@@ -30,8 +30,8 @@ export function invertOrder(order) {
 }
 
 /**
- * Return the operations with `movesRows` set on each sort that has no values beside its range, and so moves whole rows. The server does
- * not know this property.
+ * Return the operations with `movesRows` set on each sort that has no values beside its range, and so moves whole rows. `setsFormulas`
+ * says that the next operation may adapt formulas to this sort, see sorting/results.js. The server does not know these properties.
  * @param {import("./workbook.js").Workbook} workbook @param {Operation[]} operations @returns {Operation[]}
  */
 export function markSorts(workbook, operations) {
@@ -43,7 +43,9 @@ export function markSorts(workbook, operations) {
     [state, applied] = [apply(state, operations.slice(applied, index)), index];
     const [top, left, bottom, right] = each.range;
     const beside = sheetOf(state, each.sheet)?.cells.slice(top, bottom + 1).flatMap((row) => [...row.slice(0, left), ...row.slice(right + 1)]);
-    return { ...each, movesRows: beside?.map(cellOf).every(({ v = null, f }) => v === null && !f) };
+    const next = operations[index + 1];
+    const setsFormulas = next?.op === "set" && next.cells.some(([, , content]) => cellOf(content).f);
+    return { ...each, movesRows: beside?.map(cellOf).every(({ v = null, f }) => v === null && !f), setsFormulas };
   });
 }
 
@@ -118,7 +120,8 @@ export class Transformer {
       return [[own], [other]];
     }
     if (own.op === "reorder" && other.op === "reorder" && overlap(reachOf(own), reachOf(other))) {
-      // The stored sort wins. It can replace the own one only if both move the same columns.
+      // The stored sort wins. It can replace the own one only if both move the same columns, and no formulas rely on the own one.
+      this.hasFailed ||= Boolean(own.setsFormulas);
       this.hasFailed ||= String(spanOf(reachOf(own), "columns")) !== String(spanOf(reachOf(other), "columns"));
       return [[], [sortInstead(own, other)]];
     }

@@ -34,7 +34,7 @@ import { extendedRange, fitFilter, nameColumns, renameColumns, replaceReferences
  * @typedef {{op: "set", sheet: number, cells: [number, number, Content][]}} SetCells
  * @typedef {{op: "style", sheet: number, range: Range, style: Style, clear?: boolean}} SetStyle
  * @typedef {{op: "insert" | "delete", sheet: number, axis: Axis, at: number, count: number}} Shift
- * @typedef {{op: "reorder", sheet: number, range: Range, order: number[], movesRows?: boolean}} Reorder See `markSorts`.
+ * @typedef {{op: "reorder", sheet: number, range: Range, order: number[], movesRows?: boolean, setsFormulas?: boolean}} Reorder See `markSorts`.
  * @typedef {{op: "resize", sheet: number, axis: Axis, at: number, count: number, size?: number, hidden?: boolean}} Resize
  * @typedef {{sheet: number, axis: Axis, range: Range, included: boolean}} Extension
  * @typedef {Extension & {op: "extend_table", name: string}} ExtendTable

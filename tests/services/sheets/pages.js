@@ -23,7 +23,7 @@ function play(original, { edits, crossing, cut_from: cutFrom }) {
     for (const { pending } of senders) {
       while (pending.changes.length) {
         const entry = structuredClone(pending.changes[0]);
-        log.push(...entry.operations.map((each) => ({ ...each, movesRows: undefined })));
+        log.push(...entry.operations.map((each) => ({ ...each, movesRows: undefined, setsFormulas: undefined })));
         [own, other].forEach((each) => each.receive(entry));
       }
     }

@@ -133,6 +133,7 @@ for (const [name, first, second, text, returned = ""] of [
   ["a value for a deleted row is returned", [shift("delete", 1)], [set(1, 1, "x"), set(2, 1, "y")], "a cy d e f", "x"],
   ["a row is not deleted after a sort has moved half of it", [set(2, 1, "x"), sort([2, 1, 0], 0, 0)], [shift("delete", 0)], "c b ax d e f"],
   ["a value in a new column follows its sorted row", [sort([1, 0], 0, 0)], [set(0, 1, "x")], "b ax c d e f"],
+  ["formulas that rely on a replaced sort are returned", [sort([2, 1, 0])], [sort([1, 0]), set(5, 1, { f: "A2" })], "c b a d e f", "=A2"],
   ["values after a sort of other columns are returned", [set(0, 1, "y"), sort([1, 0], 0, 0)], [sort([2, 1, 0]), set(0, 1, "x")], "by a c d e f", "x"],
 ]) {
   test(name, () => {

@@ -3,10 +3,10 @@
 
 import { SUBTOTAL_CALL } from "../engine/functions/subtotals.js";
 import { copyFormula, overlap } from "../references.js";
+import { isTotal } from "../sorting/formulas.js";
 import { tablesOf } from "../tables.js";
 import { cellOf } from "../workbook.js";
 import { fromGridRange, library, sheets, toGridRange } from "./library.js";
-import { isTotal } from "./sorting.js";
 
 /** @typedef {import("../workbook.js").Range} Range */
 /** @typedef {import("../workbook.js").Sheet} Sheet */

@@ -19,7 +19,7 @@ import { paintWithResults } from "./painting.js";
 import { Recorder } from "./recorder.js";
 import { connectReplacing } from "./replacing.js";
 import { closeEditor, cursorOf, drawAndFollow, forgetCut, ownSelection, showOthers } from "./selections.js";
-import { adjustSorting, sumTexts } from "./sorting.js";
+import { connectSorting, sumTexts } from "./sorting.js";
 import { drawTables } from "./tables.js";
 import { markUncounted } from "./uncounted.js";
 import { startUniver, whenUsable } from "./univer.js";
@@ -180,9 +180,9 @@ function followTyping(view, { typing }, session, giveBack) {
  * would ask for confirmation. `onUnknownColor` is called if a conditional format cannot be calculated.
  * @param {HTMLElement} root @param {any} session
  * @param {{store: (operations: any[], cutFrom?: number) => boolean, giveBack: (reason: string, text: string) => void, asksBefore: (operations: any[]) => boolean,
- *   onUnknownColor: () => void, transport: import("../worker/transport.js").Transport}} page
+ *   askHowToSort: import("./sorting.js").Page["ask"], onUnknownColor: () => void, transport: import("../worker/transport.js").Transport}} page
  */
-export async function openGrid(root, session, { store, giveBack, asksBefore, onUnknownColor, transport }) {
+export async function openGrid(root, session, { store, giveBack, asksBefore, askHowToSort, onUnknownColor, transport }) {
   const container = /** @type {HTMLElement} */ (root.querySelector("[data-grid]"));
   const univer = startUniver(container, session.workbook.kind === "csv", () => showNotice(tr("This cannot be saved in the file.")));
   connectUndo(univer.__getInjector(), session, () => recorder.typing.undo());
@@ -233,7 +233,7 @@ export async function openGrid(root, session, { store, giveBack, asksBefore, onU
   addKeys(view);
   askOnce(view, recorder, asksBefore);
   growFilters(view);
-  adjustSorting(view);
+  connectSorting({ view, recorder, tell: showNotice, ask: askHowToSort });
   const waiting = new DeferredCommands(view, recorder, showNotice);
   const isEditing = () => bridge.isVisible().visible;
   waiting.deferCommands(isEditing);

@@ -6,6 +6,7 @@ import { alsoExtended, leavingOut, withGrowth } from "../growth.js";
 import { cellName, overlap, quoteSheet } from "../references.js";
 import { refusalOf, tearsArray } from "../refusals.js";
 import { movedComments } from "../rules.js";
+import { keepingResults } from "../sorting/results.js";
 import { dataOf, tablesOf } from "../tables.js";
 import { cellOperations, filterOperation, layoutOperations, wideningOperations } from "./comparison.js";
 import { cellsIn, core, fromGridRange } from "./library.js";
@@ -160,7 +161,7 @@ export class Recorder {
       const added = { sheet: this.#newSheetId(params.sheet.id), name: [...params.sheet.name].slice(0, 31).join(""), at: params.index };
       action.moves.push(this.#copied === undefined ? { op: "add_sheet", ...added } : { op: "copy_sheet", ...added, source: this.#copied });
     } else {
-      action.moves.push(...this.#movesOf(name, params).map((move) => ({ ...move, sheet: this.#view.sheet(gridId).id })));
+      action.moves.push(...this.#movesOf(name, params).map((move) => ({ sheet: this.#view.sheet(gridId).id, ...move })));
     }
   }
 
@@ -204,10 +205,11 @@ export class Recorder {
       case "remove-col":
         return [{ op: "delete", ...columns }];
       case "reorder-range": {
+        const sheet = this.#view.sheet(params.subUnitId).id;
         const moved = Object.keys(params.order).map(Number).filter((row) => params.order[row] !== row);
         const [first, last] = [moved[0], moved[moved.length - 1]];
         const order = Array.from({ length: last - first + 1 }, (_, index) => (params.order[first + index] ?? first + index) - first);
-        return moved.length ? [{ op: "reorder", range: [first, left, last, right], order }] : [];
+        return moved.length ? this.#sort({ op: "reorder", sheet, range: [first, left, last, right], order }) : [];
       }
       case "remove-sheet":
         return [{ op: "remove_sheet" }];
@@ -218,11 +220,20 @@ export class Recorder {
       case "set-worksheet-hidden":
         return [{ op: "hide_sheet", hidden: Boolean(params.hidden) }];
       default:
-        /** @type {Action} */ (this.#action).refusal = /^move-/.test(name)
-          ? tr("To move rows or columns, cut and paste them.")
-          : tr("This cannot be saved in the file.");
-        throw new core.CanceledError();
+        return this.#cancel(/^move-/.test(name) ? tr("To move rows or columns, cut and paste them.") : tr("This cannot be saved in the file."));
     }
+  }
+
+  /** @param {import("../workbook.js").Reorder} sort */
+  #sort(sort) {
+    const { operations, refusal } = keepingResults(this.#view.session.workbook, sort);
+    return refusal ? this.#cancel(refusal) : operations;
+  }
+
+  /** Cancel the mutation that is about to run. @param {string} refusal @returns {never} */
+  #cancel(refusal) {
+    /** @type {Action} */ (this.#action).refusal = refusal;
+    throw new core.CanceledError();
   }
 
   /** @param {Action} action */

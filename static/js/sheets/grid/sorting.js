@@ -1,15 +1,23 @@
-// Adjusts Univer's sorting so that header and totals rows stay in place. In a CSV file, numeric strings are sorted and summed as numbers.
+// Connects Univer's sort commands to the modules in ../sorting. In a CSV file, numeric strings are sorted and summed as numbers.
 
-import { copyFormula, overlap, rangesIn } from "../references.js";
-import { dataOf, tablesOf } from "../tables.js";
-import { core, fromGridRange, library, override } from "./library.js";
+import { tr } from "../../core/i18n.js";
+import { overlap } from "../references.js";
+import { refusalOf } from "../refusals.js";
+import { findList } from "../sorting/lists.js";
+import { core, fromGridRange, library, override, sheets, toGridRange, unitId } from "./library.js";
 import { Notation } from "./notation.js";
-import { cellAt } from "./view.js";
 
 /** @typedef {import("./view.js").View} View */
+/** @typedef {import("./library.js").Range} Range */
+/** @typedef {import("../sorting/dialog.js").Sort} Sort */
+/**
+ * @typedef {{view: View, recorder: import("./recorder.js").Recorder, tell: (notice: string) => void,
+ *   ask: import("../sorting/dialog.js").SortDialog["ask"]}} Page
+ */
 
 const [WITH_POINT, WITH_COMMA] = [new Notation("en"), new Notation("de")];
-const FIXED_START = /[A-Z]\$\d+:\$?[A-Z]+\d/;
+const SORT_RANGE = "sheet.command.sort-range";
+const MENU_COMMAND = /^sheet\.command\.sort-range-(asc|desc|custom)/;
 const SAMPLED_ROWS = 200;
 /**
  * A cache of the results of `hasDecimalCommas`, by workbook.
@@ -43,75 +51,108 @@ function numberOf(view, cell) {
   return notations.map((each) => each.parse(String(cell?.v ?? "")).value).find((value) => typeof value === "number");
 }
 
-/**
- * Return the part of a selection to sort. In a table, it is widened to whole rows.
- * @param {View} view @param {import("./library.js").Range} range @param {boolean} hasTitle
- */
-function sortedRange(view, range, hasTitle) {
-  const tables = tablesOf(view.session.workbook, view.sheet().id).filter((each) => overlap(each.range, range));
-  if (tables.length !== 1) {
-    return sortedRows(view, range, hasTitle);
-  }
-  const [first, left, last, right] = dataOf(tables[0]);
-  const [startRow, startColumn, endColumn] = [Math.max(first, range[0]), Math.min(left, range[1]), Math.max(right, range[3])];
-  const { endRow } = sortedRows(view, [startRow, startColumn, Math.min(last, range[2]), endColumn], false);
-  return { startRow, startColumn, endRow, endColumn };
+/** Return the cells of the active sheet as the dialog needs them. @param {View} view @returns {import("../sorting/dialog.js").Cells} */
+function cellsOf(view) {
+  const { id, cells } = view.sheet();
+  const width = cells.reduce((/** @type {number} */ widest, /** @type {unknown[]} */ row) => Math.max(widest, row.length), 0);
+  return {
+    textAt: (row, column) => core.extractPureTextFromCell(view.worksheet(id).getCell(row, column)),
+    clip: (range) => overlap(range, [0, 0, cells.length - 1, width - 1]),
+    problemOf: (range) => refusalOfRange(view, range),
+  };
 }
 
-/**
- * Return whether a cell's formula is a total of several rows in the range `above`.
- * @param {any} sheet @param {number} row @param {number} column @param {import("./library.js").Range} above
- */
-export function isTotal(sheet, row, column, above) {
-  const formulaAt = (/** @type {number} */ at) => cellAt(sheet, at, column)?.f ?? "";
-  const formula = formulaAt(row);
-  const ranges = rangesIn(formula, true).filter((range) => range[2] < row && overlap(range, above));
-  const rowsOfOwnColumn = new Set(ranges.filter(([, left]) => left === column).map(([top]) => top));
-  if (rowsOfOwnColumn.size < 2 && !ranges.some(([top, , bottom]) => top < bottom)) {
-    return false;
-  }
-  // Running numbers, such as MAX(A$1:A4)+1, and lookups in a list have such a range in each row.
-  const isRunning = FIXED_START.test(formula) && FIXED_START.test(formulaAt(row - 1));
-  const continuesAbove = copyFormula(formula, -1, 0) === formulaAt(row - 1);
-  // So has a moving average. Totals that are filled down, such as one for each category, have fixed ranges.
-  const continuesBelow = !/\$\d+(?![\d:])/.test(formula) && copyFormula(formula, 1, 0) === formulaAt(row + 1);
-  return !isRunning && !continuesAbove && !continuesBelow;
+/** Univer would silently leave out the rows that lack the merged cells of others. @param {View} view @param {Range} range */
+function refusalOfRange(view, range) {
+  const order = Array.from({ length: range[2] - range[0] + 1 }, (_, index) => index);
+  return refusalOf(view.session.workbook, { op: "reorder", sheet: view.sheet().id, range, order });
 }
 
-/**
- * Return the first and last row of a range to sort, leaving out headers and totals.
- * @param {View} view @param {number[]} range @param {boolean} hasTitle
- */
-function sortedRows(view, [top, left, bottom, right], hasTitle) {
-  const [sheet, frozen] = [view.sheet(), view.book.getActiveSheet().getFreeze().ySplit];
-  const cellsOf = (/** @type {number} */ row) => Array.from({ length: right - left + 1 }, (_, index) => cellAt(sheet, row, left + index));
-  const isFilled = (/** @type {any} */ cell) => Boolean(cell?.f) || (cell?.v ?? "") !== "";
-  const isNumber = (/** @type {any} */ cell) => numberOf(view, cell) !== undefined;
-  const isBold = (/** @type {any} */ cell) => view.session.workbook.styles[cell?.s]?.bold;
-  const [first, second] = [cellsOf(top), cellsOf(top + 1)];
-  const isBolder = first.some((cell, index) => isFilled(cell) && isBold(cell) && !isBold(second[index]));
-  const namesNumbers = !first.some(isNumber) && first.some((cell, index) => isFilled(cell) && isNumber(second[index]));
-  const standsOut = isBolder || namesNumbers;
-  const hasHeadings = hasTitle || top === view.filter(sheet.id)?.getRange().startRow || (standsOut && !cellsOf(top - 1).some(isFilled));
-  const startRow = top < frozen && frozen <= bottom ? frozen : top + Number(hasHeadings);
+/** Sorts the list at the selection, and asks first if its range or header is unclear. */
+class Sorter {
+  #page;
+  /** The range that the user has last confirmed in the dialog, and whether its first row is a header. */
+  #confirmed = { name: "", hasHeader: false };
 
-  // What follows a total, such as the tax, stays too.
-  for (let row = startRow + 2; row <= Math.min(bottom, sheet.cells.length); row++) {
-    if (cellsOf(row).some((cell, index) => cell?.f && isTotal(sheet, row, left + index, [startRow, left, row - 1, right]))) {
-      return { startRow, endRow: row - 1 };
+  /** @param {Page} page */
+  constructor(page) {
+    this.#page = page;
+  }
+
+  /**
+   * @param {string} type "asc", "desc", or "custom" to show the dialog in any case
+   * @param {import("../sorting/lists.js").Choice} choice
+   */
+  async sort(type, choice) {
+    const { view, recorder, tell } = this.#page;
+    await recorder.typing.drained;
+    const sheet = view.sheet();
+    const worksheet = view.worksheet(sheet.id);
+    const list = findList(view.session.workbook, sheet, choice, (row, column) => {
+      const cell = worksheet.getCellRaw(row, column);
+      return (view.isCsv && cell ? numberOf(view, cell) : undefined) ?? cell?.v;
+    });
+    if (!list && type !== "custom") {
+      tell(tr("Select a cell in a list that has at least two rows to sort."));
+      return false;
     }
+    const found = list ?? { range: choice.selection, hasHeader: false, isClear: false };
+    const proposal = { ...found, keys: [{ colIndex: choice.column, type: type === "desc" ? type : "asc" }] };
+    const sort = type === "custom" ? await this.#ask(proposal) : await this.#confirm(proposal);
+    const refusal = sort && refusalOfRange(view, sort.range);
+    if (refusal) {
+      tell(refusal);
+    }
+    if (!sort || refusal) {
+      return false;
+    }
+    return view.commands.executeCommand(SORT_RANGE, { unitId, subUnitId: view.gridId(sheet.id), range: toGridRange(sort.range), orderRules: sort.keys });
   }
-  return { startRow, endRow: bottom };
+
+  /** @param {Sort & {isClear: boolean}} proposal @returns {Promise<Sort | null>} */
+  async #confirm(proposal) {
+    const { name, hasHeader } = this.#confirmed;
+    if (name !== this.#nameOf(proposal)) {
+      return proposal.isClear ? proposal : this.#ask(proposal);
+    }
+    const [top, left, bottom, right] = proposal.range;
+    return { ...proposal, range: [top - Number(proposal.hasHeader) + Number(hasHeader), left, bottom, right] };
+  }
+
+  /** @param {Sort} proposal */
+  async #ask(proposal) {
+    const { view, ask, tell } = this.#page;
+    const state = () => String([view.sheet()?.id, view.results.moveCount]);
+    const before = state();
+    const sort = await ask(proposal, cellsOf(view));
+    if (sort && state() !== before) {
+      tell(tr("Somebody has changed the spreadsheet in the meantime. Make your change again."));
+      return null;
+    }
+    if (sort) {
+      this.#confirmed = { name: this.#nameOf(sort), hasHeader: sort.hasHeader };
+    }
+    return sort;
+  }
+
+  /** @param {Sort} sort */
+  #nameOf({ range: [top, ...rest], hasHeader }) {
+    return String([this.#page.view.sheet().id, top - Number(hasHeader), ...rest]);
+  }
 }
 
-/** @param {View} view */
-export function adjustSorting(view) {
-  const { SheetsSortService, SortRangeCommand } = library("sheets-sort");
-  view.commands.beforeCommandExecuted((/** @type {any} */ { id, params }) => {
-    if (id === SortRangeCommand.id && params.range.startRow < params.range.endRow) {
-      Object.assign(params, { range: { ...params.range, ...sortedRange(view, fromGridRange(params.range), params.hasTitle) }, hasTitle: false });
-    }
+/** Route the sort items of all menus, and the sort buttons of filters, to a `Sorter`. @param {Page} page */
+export function connectSorting(page) {
+  const { view } = page;
+  const { SheetsSortService } = library("sheets-sort");
+  const sorter = new Sorter(page);
+  override(view.commands, "executeCommand", (execute, id, ...rest) => {
+    const type = MENU_COMMAND.exec(id)?.[1];
+    const { range, primary } = (type && view.get(sheets.SheetsSelectionsService).getCurrentLastSelection()) || {};
+    return type && primary ? sorter.sort(type, { selection: fromGridRange(range), row: primary.actualRow, column: primary.actualColumn }) : execute(id, ...rest);
   });
+  override(view.get(SheetsSortService), "applySort", (_, { range, orderRules: [{ type, colIndex }] }) => (
+    sorter.sort(type, { selection: fromGridRange(range), row: range.startRow, column: colIndex })));
   if (view.isCsv) {
     view.get(SheetsSortService).registerCompareFn((/** @type {string} */ direction, /** @type {any[]} */ ...cells) => {
       const [a = Infinity, b = Infinity] = cells.map((cell) => numberOf(view, cell));

@@ -29,6 +29,8 @@ const NOT_IN_CSV = ids(`
   sheet.operation.open.numfmt.panel sheet.menu.mobile.numfmt sheet.command.numfmt.set.percent sheet.command.numfmt.set.currency
   sheet.command.numfmt.add.decimal.command sheet.command.numfmt.subtract.decimal.command formula-ui.operation.insert-function.common
   formula-ui.operation.insert-function formula-ui.operation.more-functions insert-sheet copy-sheet sheet.operation.rename-sheet`);
+// Each sort takes whole rows, so these would repeat "Ascending" and "Descending".
+const REPEATED = ids("sort-range-asc-ext sort-range-desc-ext sort-range-asc-ext-ctx sort-range-desc-ext-ctx");
 // These work, but would push more useful buttons out of the bar.
 const RARE = [
   ...ids(`sheet.menu.paste set-range-font-increase set-range-font-decrease sheet.menu.zoom-ratio base-ui.operation.toggle-fullscreen`),
@@ -83,7 +85,7 @@ export function startUniver(container, isCsv, onSwitchedOff) {
   Object.assign(locales[locale]["sheets-ui"].rightClick, menuTexts());
   const univer = new core.Univer({ locale, locales, darkMode: dark.matches, logLevel: core.LogLevel.ERROR, logCommandExecution: false, undoRedoHistoryLimit: 20 });
   const off = [...NEVER, ...(isCsv ? NOT_IN_CSV : [])];
-  const menu = Object.fromEntries([...off, ...RARE].map((id) => [id, { hidden: true }]));
+  const menu = Object.fromEntries([...off, ...REPEATED, ...RARE].map((id) => [id, { hidden: true }]));
   const isTouched = matchMedia("(pointer: coarse)").matches;
   const ui = isTouched ? "MobileUI" : "UI";
   const grid = {
