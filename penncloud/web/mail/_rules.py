@@ -29,7 +29,7 @@ from penncloud.services.mail.settings.filters import (
     Test,
 )
 from penncloud.services.mail.settings.legacy import filter_json, parse_filter
-from penncloud.services.mail.settings.mail_settings import read_settings
+from penncloud.services.mail.settings.mail_settings import MAX_FILTERS, read_settings
 from penncloud.services.mail.settings.rules import BadRule
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.web.core.edits import ask_on_conflict, read_base
@@ -92,10 +92,13 @@ class RulePages(SettingsPages):
         if not number:
             return await self._editor(request, MailFilter([_EMPTY]), "")
         old = filters[number - 1]
-        labels = labels_among(await self._mailbox(request).labels(), old.keywords)
-        shown = old.with_labels(each.title for each in labels)
+        shown = await self._with_label_names(request, old)
         text = bytes(filter_json(old)).decode()
         return await self._editor(request, shown, text, base=base_of_filter(old, filters))
+
+    async def _with_label_names(self, request: WebRequest, stored: MailFilter) -> MailFilter:
+        labels = labels_among(await self._mailbox(request).labels(), stored.keywords)
+        return stored.with_labels(each.title for each in labels)
 
     async def _like(self, request: WebRequest, text: str) -> FilterCondition:
         """Return a filter condition for similar messages: by mailing list, else correspondent or subject."""
@@ -117,7 +120,8 @@ class RulePages(SettingsPages):
     async def change_filters(self, request: WebRequest) -> bytes:
         """Handle the mail filter forms: save, reorder or delete a filter, or apply it to existing mail.
 
-        The fields `up`, `delete` and `apply` name the filter to act on. A saved filter replaces `old`.
+        The fields `up`, `delete`, `restore` and `apply` name the filter to act on. A saved filter replaces
+        `old`.
 
         The buttons `add` and `remove` change the conditions in the form, and save nothing.
         """
@@ -125,10 +129,9 @@ class RulePages(SettingsPages):
         if applied := _decode(form.text("apply", "")):
             return await self._apply(request, applied)
         if deleted := _decode(form.text("delete", "")):
-            if not form.text("confirmed", ""):
-                return self._ask_to_delete(request, deleted)
-            await self._change_filters(request, lambda now: [x for x in now if x != deleted])
-            return to_settings(request, "filters")
+            return await self._delete(request, deleted)
+        if restored := _decode(form.text("restore", "")):
+            return await self._restore(request, restored, form.integer("number", 1, 1, MAX_FILTERS))
         if moved := _decode(form.text("up", "")):
             await self._change_filters(request, lambda now: _moved_up(now, moved))
             return to_settings(request, "filters")
@@ -186,20 +189,29 @@ class RulePages(SettingsPages):
             return await self._apply(request, merged)
         return to_settings(request, "filters")
 
-    def _ask_to_delete(self, request: WebRequest, deleted: MailFilter) -> bytes:
-        settings = f"{place_of(request).url}/settings"
-        words = ", ".join(each.text for each in deleted.conditions)
-        return self._context.page(
-            request,
-            "mail/confirm_removal.html",
-            entry="mail",
-            question=tr("Delete the filter for “{words}”?", words=words),
-            effect=tr("Mail that it has already filtered is not changed."),
-            button=tr("Delete"),
-            action=f"{settings}/filters",
-            fields={"delete": request.form().text("delete")},
-            back=f"{settings}#filters",
-        )
+    async def _delete(self, request: WebRequest, deleted: MailFilter) -> bytes:
+        """Delete a filter, and show the settings with a button that restores it."""
+        number = 0
+
+        def change(filters: list[MailFilter]) -> list[MailFilter]:
+            nonlocal number
+            number = filters.index(deleted) + 1 if deleted in filters else 0
+            return [each for each in filters if each != deleted]
+
+        await self._change_filters(request, change)
+        if not number:
+            return to_settings(request, "filters")
+        return await self.show(request, deleted=deleted, deleted_number=number)
+
+    async def _restore(self, request: WebRequest, deleted: MailFilter, number: int) -> bytes:
+        """Put a deleted filter back in its position. It comes from the browser, so it is checked again."""
+        given = await self._with_label_names(request, deleted)
+        try:
+            built = await self._cloud.mail.rules.build_filter(self._editable(request), given)
+            await self._change_filters(request, lambda now: _inserted(now, built, number - 1))
+        except BadRule as error:
+            return await self._editor(request, given, "", sentence(error))
+        return to_settings(request, "filters")
 
     async def _change_filters(
         self, request: WebRequest, change: Callable[[list[MailFilter]], list[MailFilter]]
@@ -287,6 +299,10 @@ def _saved(filters: list[MailFilter], old: MailFilter | None, new: MailFilter) -
         replaced.append(new)
     # Equal filters can differ in their unknown fields.
     return list({msgspec.json.encode(each): each for each in replaced}.values())
+
+
+def _inserted(filters: list[MailFilter], new: MailFilter, at: int) -> list[MailFilter]:
+    return filters if new in filters else [*filters[:at], new, *filters[at:]]
 
 
 def _moved_up(filters: list[MailFilter], moved: MailFilter) -> list[MailFilter]:

@@ -181,6 +181,8 @@ class SettingsPages(MailPages):
         )
         if last is None:
             problem = tr("Enter the last day of your vacation.")
+        elif end_of_day(last, zone) <= self._context.environment.now():
+            problem = tr("The last day has passed. Enter today or a later day.")
         elif entered.first_day and (first is None or first > last):
             problem = tr("Enter a first day that is not after the last day.")
         elif not 0 < len(entered.text) <= _MAX_TEXT_CHARS:

@@ -308,7 +308,7 @@ class MailTests(MailCase):
         self.assertIn("No mail yet", (await self.bob.get("/mail")).text)
         deleted = re.search('name="delete" value="([^"]+)"', page)
         assert deleted is not None
-        await self.bob.post(path, {"delete": html.unescape(deleted[1]), "confirmed": "yes"})
+        await self.bob.post(path, {"delete": html.unescape(deleted[1])})
         self.assertNotIn("&lt;news", (await self.bob.get("/mail/settings")).text)
         for wrong, status in (
             ({"field": "x"}, 400),

@@ -1,5 +1,8 @@
 """Settings that are changed in two windows. The usual cases are in the table of edits."""
 
+from msgspec.structs import replace
+
+from penncloud.services.mail.settings.legacy import filter_json
 from penncloud.services.mail.settings.mail_settings import read_settings
 from tests.edits.open_form import OpenForm
 from tests.web.mail.mail_case import MailCase
@@ -34,11 +37,35 @@ class SettingEditTests(MailCase):
         ]
         self.assertEqual(stored, [("choir", "junk"), ("bank", "")])
 
+    async def test_deleting_a_filter_can_be_undone_and_keeps_its_position(self):
+        phone, _ = await self.filter_forms()
+        await phone.fill("label", "Music").fill("forward_to", "kim@x.test").submit()
+        before = (await self.settings()).filters
+        deletion = {"delete": bytes(filter_json(before[0])).decode()}
+        answer = await self.bob.post(phone.action, deletion)
+        self.assertEqual((await self.settings()).filters, before[1:])
+        undo = OpenForm(self.bob, phone.action, answer.text, "restore")
+        for _ in range(2):
+            await undo.submit()
+            self.assertEqual((await self.settings()).filters, before)
+
+    async def test_undoing_checks_a_filter_like_a_new_one(self):
+        phone, _ = await self.filter_forms()
+        before = (await self.settings()).filters
+        changed = bytes(filter_json(replace(before[0], forward_to=["no address@"]))).decode()
+        answer = await self.bob.post(phone.action, {"restore": changed, "number": "1"})
+        self.assertEqual((answer.status, (await self.settings()).filters), (409, before))
+
+    async def test_a_vacation_that_has_ended_is_refused(self):
+        fields = {"text": "Away", "first_day": "", "last_day": "2001-01-01", "save": "yes"}
+        answer = await self.bob.post("/mail/settings/vacation", fields)
+        self.assertIn("The last day has passed.", answer.text)
+        self.assertIn("Away</textarea>", answer.text)
+        self.assertIsNone((await self.settings()).vacation)
+
     async def test_deleted_filter_returns_only_on_request(self):
         phone, computer = await self.filter_forms()
-        deletion = {"delete": phone.value("old")}
-        self.assertIn("Delete the filter for", (await self.bob.post(phone.action, deletion)).text)
-        await self.bob.post(phone.action, {**deletion, "confirmed": "yes"})
+        await self.bob.post(phone.action, {"delete": phone.value("old")})
         answer = await computer.fill("text", "band").submit()
         self.assertEqual(
             [each.conditions[0].text for each in (await self.settings()).filters], ["bank"]
