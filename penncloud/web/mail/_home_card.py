@@ -14,7 +14,7 @@ _SHOWN: Final = 5
 
 
 def home_card(context: WebContext) -> HomeCard:
-    return HomeCard(partial(_render, context), "recent")
+    return HomeCard(partial(_render, context), "recent", scripts=("js/mail/home-card.js",))
 
 
 async def _render(context: WebContext, visit: Visit) -> str:
