@@ -41,6 +41,7 @@ from penncloud.services.mail.sending.outbox import (
     TooLarge,
     UnknownRecipients,
 )
+from penncloud.services.mail.sending.sent_copies import bcc_text
 from penncloud.services.mail.sending_limits import TooManyRecipients, TooManyToday
 from penncloud.smtp.commands import Refusal, qualified
 from penncloud.smtp.inbound_delivery import Envelope, HeaderFilter
@@ -255,7 +256,7 @@ class UserMessage:
         self._digest.update("\n".join(sorted(map(str, self._envelope.recipients))).encode())
         token = self._digest.hexdigest()[:40] if self._header.message_id else self.id
         try:
-            await self._message.send(f"smtp-{token}")
+            await self._message.send(f"smtp-{token}", bcc_text(self._header.headers))
         except PennCloudError as error:
             raise _as_refusal(error) from error
         _log.info("{id}: submitted by {user}", id=self.id, user=self._delivery.user)

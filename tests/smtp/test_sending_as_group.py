@@ -50,6 +50,16 @@ class SendingAsGroupTests(SharedCase):
             await self.flags("archive"), [{"\\Answered", "$answered-by-bob", "$answered-by-alice"}]
         )
 
+    async def test_copy_names_the_hidden_recipients_whatever_their_names_are(self):
+        for number, name in enumerate(
+            (b"", b'"=?utf-8?q?=3D=3Futf-8=3Fq=3F=3D0A=3F=3D?=" ', b"\xff\x01 ")
+        ):
+            raw = ANSWER.replace(b"y@example.org", name + b"<y@example.org>, nobody")
+            await self.submit(raw.replace(b"<a@", b"<%d@" % number))
+            copy = await self.info.get("sent", number + 1)
+            stored = await self.info.bodies.read_all(copy.entry.id, 10_000)
+            self.assertRegex(stored, rb"(?s)^Bcc: [^:]*y@example.org>?\r\nReceived:")
+
     async def test_copy_of_the_program_takes_the_place_of_ours(self):
         await self.submit()
         self.assertIn("APPENDUID", (await self.bob.command(append("Shared/info/Sent", ANSWER)))[-1])

@@ -286,6 +286,8 @@ class MailFeature(Feature):
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         await self.shared.follow_member(group, user, is_member=is_member)
+        if not is_member:
+            await self.scheduling.follow_leaving_group(user)
 
     async def revocable(self, user: str) -> Sequence[Revocable]:
         mailbox = self.mailbox(user)

@@ -292,6 +292,7 @@ class ComposePages(MessagePages):
         stored: list[StoredAttachment] = []
         drafts = self._drafts(request)
         is_repeated = mail.scheduling.complete_earlier if is_later else mail.outbox.was_sent
+        is_new = False
         try:
             version = await drafts.find(draft)
             recipients = await read_recipients(self._context, [draft.to], [draft.cc], [draft.bcc])
@@ -308,15 +309,15 @@ class ComposePages(MessagePages):
                 async with drafts.sending(draft, version):
                     if is_later:
                         send_at = later_time(draft.later, draft.later_at, zone, now)
-                        await mail.scheduling.schedule(
+                        is_new = await mail.scheduling.schedule(
                             *sent, send_at=send_at, requester=request.login
                         )
                     else:
-                        await mail.sending.send(*sent, delay_s=UNDO_S)
+                        is_new = await mail.sending.send(*sent, delay_s=UNDO_S)
         except _PROBLEMS as error:
             # Another attempt may have overtaken this one, and deleted the draft with its files.
             if await is_repeated(user, draft.send_token):
-                return await self._go_on_after_sending(request, draft, is_later)
+                return await self._go_on_after_repeating(request, draft, is_later)
             return await self._error_response(request, draft, stored, error)
         try:
             await drafts.delete_sent(draft, uids)
@@ -325,7 +326,27 @@ class ComposePages(MessagePages):
             )
         except PennCloudError as error:
             self._log.warn("could not clean up after sending: {error}", error=str(error))
-        return await self._go_on_after_sending(request, draft, is_later)
+        go_on = self._go_on_after_sending if is_new else self._go_on_after_repeating
+        return await go_on(request, draft, is_later)
+
+    async def _go_on_after_repeating(
+        self, request: WebRequest, draft: Draft, is_later: bool
+    ) -> bytes:
+        """Confirm a repeated request, unless the one that took effect was for another time."""
+        earlier = await self._cloud.mail.scheduling.earlier_time(
+            request.login.name, draft.send_token
+        )
+        if earlier is None:
+            is_same, problem = not is_later, tr("the message has already been sent")
+        else:
+            now, zone = self._context.environment.now(), time_zone(request)
+            is_same = is_later and earlier == later_time(draft.later, draft.later_at, zone, now)
+            problem = tr(
+                "the message has already been scheduled. To send it now or change it, open it in Scheduled"
+            )
+        if is_same:
+            return await self._go_on_after_sending(request, draft, is_later)
+        return await self._error_response(request, draft, [], DraftGone(problem))
 
     async def _go_on_after_sending(
         self, request: WebRequest, draft: Draft, is_later: bool

@@ -20,7 +20,12 @@ from penncloud.services.identity.profiles import Person, Persons
 from penncloud.services.mail.mailbox.cells import SEEN, Entry
 from penncloud.services.mail.mailbox.folders import DRAFTS, SENT
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
-from penncloud.services.mail.sharing.teamwork import ANSWERED_BY, SENT_BY, members_in
+from penncloud.services.mail.sharing.teamwork import (
+    ANSWERED_BY,
+    SENT_BY,
+    members_in,
+    scheduled_replies,
+)
 
 # Fields whose entries are kept, because the same page is often shown again.
 _CACHED_FIELDS: Final = 4000
@@ -68,6 +73,10 @@ class Correspondents:
             (label, tuple(self._people[x] for x in names)) for label, names in found if names
         )
 
+    def scheduled_replies(self, message: MailboxMessage) -> tuple[tuple[Person, int], ...]:
+        """Return which members will answer a message in the mailbox of a group, and when."""
+        return tuple((self._people[name], at) for name, at in scheduled_replies(message.flags))
+
     def _person(self, named: NamedAddress, *, is_external: bool = False) -> Person:
         """Return the person to display for an address.
 
@@ -88,9 +97,10 @@ def _colleagues(message: MailboxMessage, domain: str) -> list[str]:
     shown = [] if entry.is_external else [_sender(entry.sender)]
     if message.folder in (SENT, DRAFTS) or entry.reference == "sent":
         shown += _recipients(entry.to)
-    names = (
-        [] if flags <= _ONLY_SEEN else members_in(flags, SENT_BY) + members_in(flags, ANSWERED_BY)
-    )
+    names: list[str] = []
+    if not flags <= _ONLY_SEEN:
+        names += members_in(flags, SENT_BY) + members_in(flags, ANSWERED_BY)
+        names += (name for name, _ in scheduled_replies(flags))
     for each in shown:
         user, _, its_domain = each.address.rpartition("@")
         if its_domain == domain:

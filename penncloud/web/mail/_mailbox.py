@@ -324,8 +324,11 @@ class MailboxPages(MessagePages):
             "sender": parsed.addresses["from"],
             "to": parsed.addresses["to"],
             "cc": parsed.addresses["cc"],
+            "bcc": parsed.addresses["bcc"],
             "recipient_names": await recipient_names(
-                self._cloud, request.login.name, [*parsed.addresses["to"], *parsed.addresses["cc"]]
+                self._cloud,
+                request.login.name,
+                [each for name in ("to", "cc", "bcc") for each in parsed.addresses[name]],
             ),
             "reply_to": parsed.addresses["reply-to"],
             "headers": parsed.structure.headers,

@@ -23,7 +23,12 @@ from penncloud.services.mail.sharing.shared_mailboxes import (
     MailboxAccess,
     NoSuchMailbox,
 )
-from penncloud.services.mail.sharing.teamwork import ANSWERED_BY, SENT_BY, members_in
+from penncloud.services.mail.sharing.teamwork import (
+    ANSWERED_BY,
+    SENT_BY,
+    members_in,
+    scheduled_replies,
+)
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.mail._layout import sorted_folders
@@ -65,6 +70,13 @@ class MailboxInfo(msgspec.Struct):
     folders: list[MailFolderInfo]
 
 
+class ScheduledReply(msgspec.Struct):
+    """A member's reply that waits to be sent."""
+
+    user: str
+    send_at: datetime
+
+
 class MessageInfo(msgspec.Struct):
     """A message in a folder. In a group's mailbox, `answered_by` and `sent_by` have names of members."""
 
@@ -84,6 +96,7 @@ class MessageInfo(msgspec.Struct):
     answered: bool
     answered_by: list[str]
     sent_by: str | None
+    scheduled_replies: list[ScheduledReply]
 
 
 class MessageText(MessageInfo):
@@ -251,4 +264,8 @@ def message_info(message: MailboxMessage) -> MessageInfo:
         answered=message.is_answered,
         answered_by=members_in(flags, ANSWERED_BY),
         sent_by=next(iter(members_in(flags, SENT_BY)), None),
+        scheduled_replies=[
+            ScheduledReply(name, datetime.fromtimestamp(at, UTC))
+            for name, at in scheduled_replies(flags)
+        ],
     )

@@ -76,7 +76,7 @@ class ParsedMessage:
     raw: bytes
     structure: mime.Structure
     subject: str
-    addresses: Mapping[str, list[NamedAddress]]  # of From, Reply-To, To and Cc; names in lower case
+    addresses: Mapping[str, list[NamedAddress]]  # by the header's name in lower case
     contents: Contents
 
     def shown_parts(self) -> dict[int, Contents]:
@@ -275,7 +275,7 @@ def _parse(message: MailboxMessage, raw: bytes) -> ParsedMessage:
 
 
 def _addresses(headers: Headers) -> dict[str, list[NamedAddress]]:
-    names = ("from", "reply-to", "to", "cc")
+    names = ("from", "reply-to", "to", "cc", "bcc")
     return {name: headers.addresses(name, _MAX_ADDRESSES) for name in names}
 
 

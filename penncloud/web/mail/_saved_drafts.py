@@ -41,11 +41,11 @@ class BeingSent(InvalidMessage):
 
 
 class DraftGone(InvalidMessage):
-    def __init__(self, is_sent: bool) -> None:
-        if is_sent:
-            super().__init__(tr("the message has already been sent"))
-        else:
-            super().__init__(tr("this draft was sent, deleted or replaced elsewhere"))
+    """A form's draft no longer exists. The message says what has become of it."""
+
+
+_SUBMITTED: Final = tr("the message has already been sent or scheduled")
+_GONE: Final = tr("this draft was sent, deleted or replaced elsewhere")
 
 
 @frozen
@@ -190,7 +190,7 @@ class SavedDrafts:
         end = await self._mailbox.additions.delivered.get(_end_mark(draft))
         if end == f"{_SENT} {draft.window}":
             await self._mailbox.editor.delete(DRAFTS, [uid])
-            raise DraftGone(is_sent=True)
+            raise DraftGone(_SUBMITTED)
 
     async def _record_end(self, draft: Draft, how: str) -> None:
         marks = self._mailbox.additions.delivered
@@ -199,7 +199,7 @@ class SavedDrafts:
 
     async def _check_not_ended(self, draft: Draft) -> None:
         if end := await self._mailbox.additions.delivered.find(_end_mark(draft)):
-            raise DraftGone(is_sent=end.value_or("").startswith(_SENT))
+            raise DraftGone(_SUBMITTED if end.value_or("").startswith(_SENT) else _GONE)
 
     async def _is_opened_one_stored(self, draft: Draft, base: Base) -> bool:
         uids = [each for each in draft.opened_uids if base.has_seen("uid", each)]
@@ -211,7 +211,7 @@ class SavedDrafts:
             if version.uid:
                 return version.uid
         await self._check_not_ended(draft)
-        raise DraftGone(is_sent=False)
+        raise DraftGone(_GONE)
 
     async def _merge(self, base: Base, draft: Draft, uid: int) -> Merged | None:
         in_thread = self._context.environment.run_in_thread

@@ -62,9 +62,12 @@ def add_filters(context: WebContext) -> None:
         people = known.recipients(each.entry) if each.is_outgoing else (known.sender(each.entry),)
         senders = conversation and [known.sender(x.entry) for x in conversation.participants]
         deeds = known.done_by(each)
+        replies = known.scheduled_replies(each)
         template: Any = context.templates.get_template("mail/row.html").module
         return _with_digest(
-            template.message_row(each, mail_url, people, deeds, conversation, senders, labels)
+            template.message_row(
+                each, mail_url, people, deeds, replies, conversation, senders, labels
+            )
         )
 
     def rows(

@@ -319,6 +319,26 @@ class OutboxTests(TestCase):
                 items = [i for n in range(8) for i, _ in (await other.due(n, 9))[0]]
                 self.assertEqual([item.domain for item in items], ["a.org"])
 
+    async def test_one_copy_has_the_hidden_recipients_whichever_write_fails(self) -> None:
+        for fail_at in range(1, 24):
+            table = _FailingTable()
+            world = MailWorld(table=table)
+            table.mutations, table.fail_at = 0, fail_at
+            out = evolve(world.submission("bob@penncloud"), bcc="bob@penncloud")
+            try:
+                await world.outbox.send("t", out)
+            except Unavailable:
+                await world.outbox.send("t", out)
+            other = world.queue_of("smtp-1")
+            world.outbox = world.outbox_of(other)
+            for _ in range(2):
+                world.clock.advance(60)
+                await self.work(world, other)
+            for user, folder in (("alice", "sent"), ("bob", "inbox")):
+                (message,), _ = await world.local_delivery.mailbox(user).page(folder)
+                raw = await world.bodies.read_all(message.entry.id, 10_000)
+                self.assertEqual(b"Bcc:" in raw, user == "alice", fail_at)
+
     async def work(self, world: MailWorld, queue: Any) -> None:
         for shard in range(8):
             for item, version in (await queue.due(shard, 9))[0]:

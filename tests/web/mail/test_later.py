@@ -100,6 +100,8 @@ class PageTests(MailCase):
         self.assertEqual(await subjects(self.frontend, "bob"), {})
         await self.wait(30)
         self.assertEqual((await self.bob.get("/mail/inbox/1/attachments/1")).body, b"attached")
+        self.assertNotIn("Bcc", (await self.bob.get("/mail/inbox/1/raw")).text)
+        self.assertIn("Bcc: alice@penncloud", (await self.alice.get("/mail/sent/1/raw")).text)
         answer = await self.alice.post(f"{folder}/1/unschedule", {})
         self.assertEqual(answer.status, 404)
         self.assertIn("has been sent", answer.text)

@@ -54,9 +54,25 @@ class TypedRecipientTests(MailCase):
         self.assertEqual(
             message["to"], '"Bob, Maria" <maria@uni.example>, Kim <kim@xn--mae-6ka.test>'
         )
-        self.assertEqual((message["cc"], message["bcc"]), ('"Doe, Jane" <jane@a.test>', None))
+        self.assertEqual(
+            (message["cc"], message["bcc"]), ('"Doe, Jane" <jane@a.test>', "hidden@a.test")
+        )
         self.assertIn('<div dir="rtl">שלום</div>', message.get_body().get_content())
         self.assertIn("No mail yet", (await self.bob.get("/mail")).text)
+
+    async def test_only_the_copy_in_sent_has_the_hidden_recipients(self):
+        files = [("a.txt", "text/plain", b"x" * 100_000)]
+        await self.write(self.alice, files=files, to="bob", bcc="Jörg <j@x.test>, alice")
+        page = (await self.alice.get("/mail/sent/1")).text
+        self.assertRegex(page, r"<dt>Bcc</dt>\s*<dd>.*Jörg.*j@x.test.*alice@penncloud")
+        self.assertIn("/mail/sent/1", (await self.alice.get("/mail/search?q=bcc:j@x.test")).text)
+        self.assertEqual((await self.alice.get("/mail/sent/1/attachments/1")).body, files[0][2])
+        self.assertNotIn("j@x.test", (await self.alice.get("/mail/sent/1/forward")).text)
+        mail = self.frontend.context.cloud.mail
+        (item,) = [each async for each in mail.queue.all()]
+        self.assertEqual((await mail.mailbox("bob").get("inbox", 1)).entry.id, item.message_id)
+        self.assertNotIn(b"j@x.test", await mail.bodies.read_all(item.message_id, 10_000))
+        self.assertNotIn("sent/alice", await mail.bodies.references(item.message_id))
 
     async def test_draft_keeps_what_is_not_clear_yet(self):
         typed = {

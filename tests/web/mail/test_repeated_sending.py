@@ -98,6 +98,23 @@ class RepeatedSendingTests(WindowCase):
             await window.leave(text="Hi")
             self.assertEqual(await self.uids(), [])
 
+    async def test_a_repetition_for_another_time_is_told_what_has_happened(self):
+        now, hour, monday = ("send", ""), ("schedule", "hour"), ("schedule", "monday")
+        for first, second, text in (
+            (hour, now, "already been scheduled"),
+            (hour, monday, "already been scheduled"),
+            (now, hour, "already been sent"),
+            (monday, monday, "location"),
+        ):
+            window = await self.unsaved()
+            await window.post(first[0], later=first[1])
+            answer = await window.post(second[0], later=second[1])
+            self.assertIn(text, answer.text)
+            self.assertEqual(answer.status, 200 if first == second else 410)
+        await self.process_queue()
+        self.assertEqual(len(await self.uids("sent")), 1)
+        self.assertEqual(await self.frontend.context.cloud.mail.scheduling.count("bob"), 3)
+
     async def test_a_discarded_draft_is_not_called_sent(self):
         window = await self.saved_with_a_file()
         await (await self.open()).post("discard")

@@ -3,6 +3,8 @@
 import json
 import re
 
+from penncloud.services.mail.mailbox.row import LATER
+from tests.harness.jobs import run_due_jobs
 from tests.web.mail.mail_case import MailCase, multipart
 
 INFO = "/mail/@info"
@@ -66,6 +68,49 @@ class SharedMailboxPageTests(MailCase):
             ("/sent", "Sent by"),
         ):
             self.assertRegex((await self.bob.get(INFO + page)).text, f"{text} (<[^>]*>)*bob")
+
+    async def schedule_reply(self):
+        """Schedule a reply by bob, and return its path."""
+        await self.cloud.groups.add("info", "alice")
+        folder = (await self.submit("schedule", text="At nine", later="hour")).header("location")
+        self.assertEqual(await self.marks(), ["Reply scheduled by bob"])
+        return f"{folder}/1"
+
+    async def marks(self):
+        """Return what alice sees of the replies, after all pending work."""
+        await self.cloud.jobs.schedule(LATER, "bob")
+        await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        pattern = r"(?:Reply scheduled|Replied to) by \w+"
+        listed = re.findall(pattern, (await self.alice.get(f"{INFO}/search?q=when")).text)
+        opened = re.findall(pattern, (await self.alice.get(f"{INFO}/inbox/1?alone=1")).text)
+        self.assertEqual(listed, opened)
+        return opened
+
+    async def test_colleagues_see_a_scheduled_reply_until_it_is_sent(self):
+        await self.bob.post(f"{await self.schedule_reply()}/send-now")
+        self.assertEqual(await self.marks(), ["Replied to by bob"])
+
+    async def test_colleagues_see_a_scheduled_reply_until_it_is_canceled(self):
+        await self.bob.post(f"{await self.schedule_reply()}/unschedule")
+        self.assertEqual(await self.marks(), [])
+
+    async def test_a_scheduled_reply_in_the_trash_is_not_shown_until_it_returns(self):
+        folder = (await self.schedule_reply()).split("/")[2]
+        editor = self.cloud.mail.mailbox("bob").editor
+        await editor.move(folder, [1], "trash")
+        self.assertEqual(await self.marks(), [])
+        await editor.move("trash", [1], folder)
+        self.assertEqual(await self.marks(), ["Reply scheduled by bob"])
+
+    async def test_a_scheduled_reply_is_not_shown_after_its_author_has_left(self):
+        await self.schedule_reply()
+        await self.cloud.groups.remove("info", "bob")
+        self.assertEqual(await self.marks(), [])
+
+    async def test_a_scheduled_reply_is_not_shown_after_a_revocation(self):
+        await self.schedule_reply()
+        await self.cloud.mail.scheduling.revoke("bob")
+        self.assertEqual(await self.marks(), [])
 
     async def test_undone_reply_is_a_draft_of_the_group_and_no_answer(self):
         token = (await self.submit("send", text="Oops")).header("location")

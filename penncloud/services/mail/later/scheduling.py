@@ -7,6 +7,9 @@ keyword `SCHEDULED` only tells it from other mail that somebody has moved there.
 The job first claims the plan, and from then on the user cannot cancel. Then it sends with a token that
 follows from the message, so a repetition sends nothing. Then it deletes the message, and last the plan.
 Whatever else ends a plan is first noted in it, so that the job can complete the move to Drafts.
+
+While a reply from a group's address waits, the answered message in the group's mailbox has a keyword. The
+plan notes it before it is set, and is deleted only after it has been removed.
 """
 
 from __future__ import annotations
@@ -47,12 +50,15 @@ from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage, OpenMailbox
 from penncloud.services.mail.mailbox.row import LATER, MAX_AHEAD_S, waiting_folders
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
-from penncloud.services.mail.message.headers import select_fields
+from penncloud.services.mail.message.headers import Headers, select_fields
+from penncloud.services.mail.message.summary import HEAD_BYTES, parse_head
 from penncloud.services.mail.sending.delayed import DISABLED, REVOKED
 from penncloud.services.mail.sending.drafts import AlreadySent, Drafts
 from penncloud.services.mail.sending.notices import Notices
 from penncloud.services.mail.sending.outbox import Outbox, Submission, sent_mark
 from penncloud.services.mail.sending.sending import REFUSALS, InvalidMessage, Recipients, Sending
+from penncloud.services.mail.sending.sent_copies import bcc_text
+from penncloud.services.mail.sharing.teamwork import mark_scheduled_reply, scheduled_reply_keyword
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.services.mail.trace.recorder import Traced
 from penncloud.store.table import Conflict, SubOperation
@@ -69,6 +75,14 @@ _UNCONFIRMED: Final = tr(
 )
 
 
+class _Reply(Stored, frozen=True):
+    """The message in a group's mailbox that a scheduled message answers, and its keyword for that."""
+
+    group: str
+    message_id: str
+    keyword: str
+
+
 class _Plan(Stored, frozen=True, omit_defaults=True):
     """The envelope of a scheduled message. Times are Unix seconds."""
 
@@ -80,6 +94,7 @@ class _Plan(Stored, frozen=True, omit_defaults=True):
     claimed: float | None = None  # when the job began to send it
     end: str | None = None  # why it returns to Drafts; empty if the user has cancelled it
     end_wording: Wording | None = None
+    reply: _Reply | None = None
 
 
 _PLANS: Final = MAILBOX_ROWS.columns(
@@ -149,7 +164,10 @@ class Scheduling:
                 date=send_at,
             )
             await self._common.jobs.expect_change(LATER, user)
-            is_new = await mailbox.additions.add(folder.id, entry, _PLANS[entry.id].put(plan))
+            time_mark = mailbox.additions.delivered.put(_time_mark(user, token), str(send_at))
+            is_new = await mailbox.additions.add(
+                folder.id, entry, _PLANS[entry.id].put(plan), *time_mark
+            )
             if not is_new:
                 await mailbox.references.release_unused("inbox", entry.id)
         traced, detail = Traced(entry.id, message_id, plan.sender), f"For {formatdate(send_at)}"
@@ -162,6 +180,8 @@ class Scheduling:
             raise
         finally:
             await self._common.jobs.schedule(LATER, user)
+        if is_new:
+            await self._show_reply(mailbox, entry.id, plan)
         return bool(is_new)
 
     async def complete_earlier(self, user: str, token: str) -> bool:
@@ -174,6 +194,11 @@ class Scheduling:
             await self._common.jobs.schedule(LATER, user)
         return is_repeated
 
+    async def earlier_time(self, user: str, token: str) -> float | None:
+        """Return the time for which the message with this token was scheduled, if it was."""
+        marked = await self._mailbox(user).additions.delivered.get(_time_mark(user, token))
+        return float(marked) if marked else None
+
     async def folder_id(self, user: str) -> str:
         """Return the folder that lists the user's scheduled messages."""
         return (await self._mailbox(user).folder_list.for_purpose("scheduled")).id
@@ -185,6 +210,8 @@ class Scheduling:
         with suppress(NotScheduled):
             await self._change_waiting(mailbox, id_, end="")
         await self._to_drafts(mailbox, message)
+        if plan := await mailbox.row.get(_PLANS[id_]):
+            await self._mark_reply(plan.reply, is_set=False)
         await mailbox.row.even_if_closed.delete(_PLANS[id_])
         return max(await mailbox.row.keys(PLACES.under(id_).under("i").under(DRAFTS)), default=None)
 
@@ -206,6 +233,40 @@ class Scheduling:
         if plan is None or plan.end is not None:
             raise NotScheduled
         await mailbox.row.write(slot.replace(replace(plan, **fields)))
+
+    # -- replies from a group's mailbox ----------------------------------------------------------
+
+    async def follow_leaving_group(self, user: str) -> None:
+        if await self._mailbox(user).row.has_any(_PLANS):
+            await self._common.jobs.schedule(LATER, user)
+
+    async def _show_reply(self, mailbox: Mailbox[Manage], id_: str, plan: _Plan) -> None:
+        """Tell a group's members about a waiting reply, as long as its author may send as the group."""
+        group = await self._outbox.addresses.sending_group(mailbox.name, plan.sender)
+        if not group:
+            await self._mark_reply(plan.reply, is_set=False)
+            return
+        reply = plan.reply or await self._note_reply(mailbox, id_, group, plan.send_at)
+        await self._mark_reply(reply, is_set=True)
+        now = await mailbox.row.get(_PLANS[id_])
+        if now is None or now.end is not None:  # It was canceled meanwhile.
+            await self._mark_reply(reply, is_set=False)
+
+    async def _note_reply(
+        self, mailbox: Mailbox[Manage], id_: str, group: str, send_at: float
+    ) -> _Reply | None:
+        """Store in a plan what its message answers. Return None if it is no reply, or no longer waits."""
+        with suppress(AlreadySent, NotScheduled, NoSuchMessage):
+            for answered in (await _headers(mailbox, id_)).message_ids("in-reply-to", 1):
+                reply = _Reply(group, answered, scheduled_reply_keyword(mailbox.name, send_at))
+                await self._change_waiting(mailbox, id_, reply=reply)
+                return reply
+        return None
+
+    async def _mark_reply(self, reply: _Reply | None, *, is_set: bool) -> None:
+        if reply is not None:
+            shared = self._mailbox(reply.group)
+            await mark_scheduled_reply(shared, reply.message_id, reply.keyword, is_set=is_set)
 
     # -- when the cause has ended ----------------------------------------------------------------
 
@@ -252,6 +313,7 @@ class Scheduling:
         if slot.value is not None and slot.value.end is None:
             ended = replace(slot.value, end=str(reason), end_wording=wording_of(reason))
             await mailbox.row.even_if_closed.mutate(slot.replace(ended))
+            await self._mark_reply(ended.reply, is_set=False)
 
     # -- the job ---------------------------------------------------------------------------------
 
@@ -280,6 +342,10 @@ class Scheduling:
             # A message outside the folder keeps its plan, because the user can undo the move.
             if is_early and (id_ in waiting or await mailbox.references.has("inbox", id_)):
                 times.append(plan.send_at)
+                if id_ in waiting and DELETED not in waiting[id_].flags:
+                    await self._show_reply(mailbox, id_, plan)
+                else:
+                    await self._mark_reply(plan.reply, is_set=False)
                 continue
             if id_ not in waiting and await _is_in_scheduled(mailbox, id_):
                 times.append(mailbox.row.now())  # It has arrived after the folder was read.
@@ -330,6 +396,7 @@ class Scheduling:
                 except REFUSALS as error:
                     return await self._fail(mailbox, message, message_of(error))
                 await mailbox.editor.delete(message.folder, [message.uid])
+        await self._mark_reply(plan.reply, is_set=False)
         await mailbox.row.even_if_closed.delete(_PLANS[id_])
         return True
 
@@ -345,7 +412,9 @@ class Scheduling:
         sender = await self._sending.checked_sender(user, plan.sender)
         recipients = tuple(map(parse_address, plan.recipients))
         with suppress(NoSuchMessage):  # The user has deleted it at the last moment.
-            await self._outbox.send(_token(id_), Submission(user, sender, recipients, write))
+            bcc = bcc_text(await _headers(mailbox, id_))
+            submission = Submission(user, sender, recipients, write, bcc=bcc)
+            await self._outbox.send(_token(id_), submission)
 
     async def _to_drafts(self, mailbox: Mailbox[Manage], message: MailboxMessage) -> None:
         rewrite = partial(_as_draft, mailbox.row.now())
@@ -374,6 +443,14 @@ class Scheduling:
 
 def _token(id_: str) -> str:
     return f"scheduled {id_}"
+
+
+def _time_mark(user: str, token: str) -> str:
+    return f"time-{sent_mark(user, token)}"
+
+
+async def _headers(mailbox: Mailbox[Manage], id_: str) -> Headers:
+    return parse_head(await mailbox.bodies.read_all(id_, HEAD_BYTES)).headers
 
 
 def _some(addresses: Sequence[str]) -> str:

@@ -251,7 +251,7 @@ class Mailbox(Generic[Checked]):
 
     @asynccontextmanager
     async def storing(
-        self: Mailbox[Edit], content: AsyncIterator[bytes]
+        self: Mailbox[Edit], content: AsyncIterator[bytes], reference: ReferenceKind = "inbox"
     ) -> AsyncIterator[NewEntry]:
         """Store a message body, and yield the new entry, which the `async with` block must add."""
         writer = await self.bodies.open()
@@ -263,9 +263,9 @@ class Mailbox(Generic[Checked]):
         except BaseException:
             await writer.abort()
             raise
-        await writer.finish([mailbox_reference("inbox", self.name)])
+        await writer.finish([mailbox_reference(reference, self.name)])
         summary = await self.environment.run_in_thread(summarize, bytes(head), writer.size)
-        yield NewEntry(writer.message_id, writer.message_id, summary)
+        yield NewEntry(writer.message_id, writer.message_id, summary, reference=reference)
         await writer.settle()
 
     async def folders(self) -> list[FolderStatus]:

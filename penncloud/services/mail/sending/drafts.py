@@ -15,17 +15,16 @@ from attrs import evolve, frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit
-from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import DRAFT, SEEN, Revision
 from penncloud.services.mail.mailbox.editor import StoredVersion
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
-from penncloud.services.mail.message.compose import address_field
 from penncloud.services.mail.message.summary import Summary
 from penncloud.services.mail.queue.items import Item, LeaseLost
 from penncloud.services.mail.sending.outbox import Outbox, TooLarge
+from penncloud.services.mail.sending.sent_copies import with_bcc
 
 _MESSAGE_ID: Final = re.compile(rb"(?<=\r\nMessage-ID: )[^\r\n]*")
 
@@ -112,9 +111,8 @@ async def _draft_content(
     mailbox: Mailbox[Edit], item: Item, message_id: str
 ) -> AsyncIterator[bytes]:
     """Yield a submitted message from `compose` with a new `Message-ID` and the `Bcc` header."""
-    bcc = address_field("Bcc", parse_address_list(item.bcc)) + b"\r\n" if item.bcc else b""
-    content = mailbox.bodies.read(item.message_id)
+    content = with_bcc(mailbox.bodies, item)
     first = await anext(content)  # Pieces are larger than the header section.
-    yield bcc + _MESSAGE_ID.sub(lambda _: message_id.encode(), first, count=1)
+    yield _MESSAGE_ID.sub(lambda _: message_id.encode(), first, count=1)
     async for piece in content:
         yield piece

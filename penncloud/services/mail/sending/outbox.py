@@ -48,8 +48,6 @@ from penncloud.services.mail.addresses.notice_causes import return_address
 from penncloud.services.mail.delivery.forwarding import ListFull, Origin, count_waiting
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox.additions import NewEntry
-from penncloud.services.mail.mailbox.cells import SEEN
-from penncloud.services.mail.mailbox.folders import SENT
 from penncloud.services.mail.mailbox.references import mailbox_reference
 from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.services.mail.message.summary import HEAD_BYTES, Summary, summarize
@@ -65,10 +63,10 @@ from penncloud.services.mail.queue.items import (
     submission_id,
 )
 from penncloud.services.mail.sending.returning_mail import ReturningMail
+from penncloud.services.mail.sending.sent_copies import keep_copy
 from penncloud.services.mail.sending.vacation import VacationReplies
 from penncloud.services.mail.sending_limits import SendingLimits, TooManyRecipients
 from penncloud.services.mail.settings.mail_settings import SenderNames, Vacation
-from penncloud.services.mail.sharing.teamwork import mark_originals, record_sent
 from penncloud.services.mail.storage.bodies import Bodies, BodyWriter, MessageExpired
 from penncloud.services.mail.trace.recorder import MessageTrace, Traced
 from penncloud.services.mail.trace.steps import Event
@@ -128,7 +126,7 @@ class Submission:
     """A message to send: its envelope, and a function that returns the content for a message id.
 
     Mail servers send it after `delay_s`. Without a delay, this server sends it at once. `bcc` contains the
-    hidden recipients as in a header field, for the draft if sending is undone.
+    hidden recipients as in a header field, for the copy in Sent, or the draft if sending is undone.
     """
 
     user: str
@@ -577,17 +575,8 @@ class Outbox:
         return {each: found[each] for each in others if each in found}
 
     async def _keep_copy(self, item: Item, summary: Summary) -> None:
-        token, flags = _sent_token(item.id), frozenset({SEEN})
-        sent = NewEntry(token, item.message_id, summary, reference="sent", flags=flags)
-        mailbox = self._local_delivery.mailbox(item.group or item.user)
-        try:
-            if item.group:
-                await record_sent(mailbox, item.user, sent)
-            else:
-                await mailbox.additions.add(SENT, sent)
-                await mark_originals(mailbox, summary)
-        except MailboxClosed:  # The author has left, but the message is still sent.
-            await mailbox.references.release_unused("sent", item.message_id)
+        token = _sent_token(item.id)
+        await keep_copy(self._local_delivery.mailbox(item.group or item.user), item, summary, token)
         if item.group:
             own = self._local_delivery.mailbox(item.user)
             with suppress(Conflict, MailboxClosed):  # `was_sent` looks for the mark there.
@@ -716,9 +705,9 @@ class SubmittedMessage:
         if address != self.sender:
             self.group = await self._outbox.addresses.sending_group(self.user, address)
 
-    async def send(self, token: str) -> bool:
-        """Send the complete message, see `Outbox.send`."""
-        return await self._outbox.finish(token, self)
+    async def send(self, token: str, bcc: str = "") -> bool:
+        """Send the complete message, see `Outbox.send` and `Submission`."""
+        return await self._outbox.finish(token, self, bcc=bcc)
 
     def abort(self) -> None:
         """Delete the message in the background, unless it is complete."""

@@ -1,4 +1,4 @@
-"""Records which member sent or answered each message in a group mailbox, and keeps one copy in Sent.
+"""Records which member sends or answers each message in a group mailbox, and keeps one copy in Sent.
 
 The names of members are keywords of the messages, such as `$answered-by-ada`. So they are moved, copied,
 exported and reported to mail clients like all flags. Mail clients cannot set or remove them there,
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Set
+from contextlib import suppress
 from typing import Final
 
 from attrs import evolve
@@ -18,10 +19,13 @@ from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import ANSWERED, FORWARDED, MessageFlags, ReferenceKind
 from penncloud.services.mail.mailbox.folders import SENT
 from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.services.mail.message.summary import Summary
 
 ANSWERED_BY: Final = "$answered-by-"
 SENT_BY: Final = "$sent-by-"
+_SCHEDULED_REPLY: Final = "$reply-scheduled-"  # followed by UNIXTIME-by-NAME
+_SCHEDULED_REPLY_PARTS: Final = re.compile(rf"{re.escape(_SCHEDULED_REPLY)}([0-9]{{1,10}})-by-(.+)")
 # Further answers add no name, which keeps the flags of a message short.
 MAX_ANSWERERS: Final = 10
 # Mail clients write In-Reply-To in forwarded messages, too.
@@ -31,6 +35,16 @@ _FORWARD_SUBJECT: Final = re.compile(r"\[?fwd?:", re.IGNORECASE)
 def members_in(flags: Set[str], prefix: str) -> list[str]:
     """Return the names in the keywords with the prefix `ANSWERED_BY` or `SENT_BY`."""
     return sorted(each.removeprefix(prefix) for each in flags if each.startswith(prefix))
+
+
+def scheduled_reply_keyword(user: str, send_at: float) -> str:
+    return f"{_SCHEDULED_REPLY}{int(send_at)}-by-{user}"
+
+
+def scheduled_replies(flags: Set[str]) -> list[tuple[str, int]]:
+    """Return the member and the Unix time of each scheduled reply to a message."""
+    found = filter(None, map(_SCHEDULED_REPLY_PARTS.fullmatch, flags))
+    return sorted((each[2], int(each[1])) for each in found)
 
 
 def changed_by_member(old: frozenset[str], new: frozenset[str], user: str) -> frozenset[str]:
@@ -46,7 +60,8 @@ def without_names(flags: frozenset[str]) -> frozenset[str]:
 
 
 def _names(flags: frozenset[str]) -> frozenset[str]:
-    return frozenset(each for each in flags if each.lower().startswith((ANSWERED_BY, SENT_BY)))
+    prefixes = ANSWERED_BY, SENT_BY, _SCHEDULED_REPLY
+    return frozenset(each for each in flags if each.lower().startswith(prefixes))
 
 
 def _answered(flags: frozenset[str], user: str) -> frozenset[str]:
@@ -78,6 +93,16 @@ async def mark_originals(mailbox: Mailbox[Edit], sent: Summary, member: str = ""
         await _mark(mailbox, sent.in_reply_to, lambda flags: _answered(flags, member))
 
 
+async def mark_scheduled_reply(
+    mailbox: Mailbox[Edit], message_id: str, keyword: str, *, is_set: bool
+) -> None:
+    """Set or remove a `scheduled_reply_keyword` on the message that is answered."""
+    with suppress(MailboxClosed):
+        await _mark(
+            mailbox, [message_id], lambda old: old | {keyword} if is_set else old - {keyword}
+        )
+
+
 async def _mark(
     mailbox: Mailbox[Edit],
     message_ids: Iterable[str],
@@ -93,7 +118,7 @@ async def add_from_program(
 ) -> int | None:
     """Add a message that a member's mail client has uploaded, like `Additions.add`.
 
-    Its copy of a sent message takes the place of ours, which lacks the Bcc header.
+    Its copy of a sent message takes the place of ours, which can lack the Bcc header.
     """
     flags = without_names(new_entry.flags)
     if folder_id == SENT:
