@@ -6,6 +6,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from penncloud.services.base.mail_causes import MailCause
+from penncloud.services.base.notifications import Notification
 from penncloud.services.formats import base64url
 from penncloud.services.formats.check_results import CheckResult
 from penncloud.services.moving.plans.results import announce, find_mover
@@ -62,6 +63,8 @@ def build(world):
     [device] = world.make(ACCOUNT, "GET /api/v1/push/devices").json["devices"]
     world.define(ACCOUNT, device=device["id"])
     _announce_a_check(world)
+    transfer = Notification("leaving/1", "transfer", ACCOUNT.secret, "", "/files/#top")
+    world.servers.wait(world.servers.cloud.notifications.add(OWNER, transfer))
     cause = MailCause((OWNER,))
     world.servers.wait(
         world.servers.cloud.mail.notices.send("nobody@penncloud", "Hi", "", cause=cause)
@@ -144,6 +147,7 @@ TOKENS = [
 NOTIFICATIONS = [
     is_notified("identity", HOLD),
     is_notified("undelivered", HOLD, shows="nobody@"),
+    is_notified("transfer", HOLD),
     does("GET /notifications(|/list|/state|/settings)", WITH_GUEST),
     does("GET /api/v1/notifications(|/settings)", USERS),
     changes(
