@@ -68,7 +68,7 @@ class _ChatPages(Pages):
             return await post_form(self._context, request, access)
         new = request.json(_NewMessage)
         return json_response(
-            request, await self._cloud.chat.messages.post(access, new.text, new.id)
+            request, await self._cloud.chat.messages.post(access, new.text, new.id, is_watched=True)
         )
 
 
