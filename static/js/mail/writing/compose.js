@@ -13,7 +13,8 @@
 // - `newer_ms`, in the response to a save, means that the server ignored the save because it has a newer version. The value is that
 //   version's change time. Autosave advances its own time to it and saves again.
 
-import { RequestFailed, postForm, repeating } from "../../core/http.js";
+import { hasSessionExpired } from "../../app/privacy.js";
+import { RequestFailed, noteSessionEnd, postForm, repeating } from "../../core/http.js";
 import { isComposing, tr } from "../../core/i18n.js";
 import { newId } from "../../core/ids.js";
 import { clickedLink } from "../../core/leaving.js";
@@ -29,10 +30,11 @@ import { applyMerged } from "./merging.js";
 import { MessageText } from "./message-text.js";
 import { confirmSending, forgottenAttachment } from "./reminder.js";
 import { keepAboveKeyboard } from "./screen-keyboard.js";
-import { forgetUnsaved, keepUnsaved, restoreUnsaved } from "./unsaved-message.js";
+import { forgetUnsaved, keepForNextLogin, keepUnsaved, restoreUnsaved } from "./unsaved-message.js";
 
 // Browsers send at most 64 KiB while a page is closed. A character can have three bytes.
 const MAX_FINAL_CHARS = 18_000;
+const LOGGED_OUT = 401;
 const GONE = 410;
 const OUTBOX_URL = "/offline/outbox";
 
@@ -280,9 +282,11 @@ export class ComposeForm {
     const keep = () => (this.#isUnsaved() || (wasUnsaved && !this.#isSubmitted)) && keepUnsaved(this.form, [...this.attachments.unsaved.values()], this.#autosave.changedMs);
     addEventListener("pagehide", keep);
     addEventListener("pagehide", () => this.#leaveForCopy());
+    addEventListener("pagehide", () => this.#keepIfExpired());
     document.addEventListener("visibilitychange", () => {
       keep();
       this.#leaveForCopy();
+      this.#keepIfExpired();
       if (document.visibilityState === "hidden" && this.#isUnsaved() && !this.#hasUploads()) {
         this.#saveOnLeaving().catch(() => {});
       }
@@ -302,11 +306,19 @@ export class ComposeForm {
   #leaveForCopy() {
     const hasMessage = this.isStored || this.isResumed || this.#isUnsaved();
     if (hasMessage && !this.#isSubmitted && offlineSettings.read()) {
-      const message = writtenMessage(`${this.url}/send`, this.#draft(), find("#editor").innerText);
-      const lacksFiles = this.#hasUploads() || this.attachments.unsaved.size > 0;
-      const problem = lacksFiles ? tr("The files that you added last are missing from this message.") : "";
-      begunMessages.save(this.fields.token.value, { ...message, problem });
+      begunMessages.save(this.fields.token.value, this.#forOutbox());
     }
+  }
+
+  /** If the session has expired, keep the unsaved changes for the user's next login. Return whether that was done. */
+  #keepIfExpired() {
+    return this.#isUnsaved() && hasSessionExpired() && keepForNextLogin(this.#forOutbox());
+  }
+
+  #forOutbox() {
+    const message = writtenMessage(`${this.url}/send`, this.#draft(), find("#editor").innerText);
+    const lacksFiles = this.#hasUploads() || this.attachments.unsaved.size > 0;
+    return { ...message, problem: lacksFiles ? tr("The files that you added last are missing from this message.") : "" };
   }
 
   /**
@@ -350,7 +362,11 @@ export class ComposeForm {
         this.#autosave.change(); // An open form never gives up.
       } else if (!signal.aborted) {
         showStatus(tr("Draft not saved"));
-        showProblem(error.status === GONE ? "" : error.message);
+        if (this.#keepIfExpired()) {
+          showProblem(tr("You are no longer logged in. This message waits in this browser until you log in again."));
+        } else {
+          showProblem(error.status === GONE ? "" : error.message);
+        }
       }
     }
   }
@@ -398,6 +414,8 @@ export class ComposeForm {
     } catch (/** @type {any} */ error) {
       if (error.status === GONE) {
         showGone(error.message);
+      } else if (error.status === LOGGED_OUT) {
+        noteSessionEnd();
       }
       throw error;
     }

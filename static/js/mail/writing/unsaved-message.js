@@ -1,6 +1,10 @@
 // Keeps the unsaved changes of a message in the tab while the page is reloaded, and puts them back into the form.
 // Other ways back to the page show the saved draft, which may have been changed elsewhere meanwhile.
+//
+// The end of the session clears the tab's storage. The changes then wait as a draft in the outbox, which only their author sees, and
+// return to the next form that has their token.
 
+import { allActions, enqueue, removeAction } from "../../offline/actions.js";
 import { begunMessages, unsavedMessages as messages } from "../../offline/mail.js";
 import { KIND_FIELDS } from "./answer.js";
 import { fieldsOf, find, findAll } from "./elements.js";
@@ -27,16 +31,42 @@ export function keepUnsaved(form, unsaved, changedMs) {
   messages.save(`:${fieldsOf(form).token.value}`, { ...fields, cloud, uploading, url: location.href, firstUrl, until: Date.now() + FOLLOWING_MS });
 }
 
+/**
+ * Keep a message for the user's next login, and return whether the browser has stored it.
+ * @param {import("../../offline/actions.js").ActionRequest & { problem: string }} message
+ */
+export function keepForNextLogin(message) {
+  try {
+    enqueue({ ...message, id: message.fields.token, isDraft: true });
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** @param {string | null} token */
+const keptForLogin = (token) => allActions().find(({ id, isDraft }) => isDraft && id === token);
+
+/** Return what `keepForNextLogin` has of a form, as `keepUnsaved` would have stored it. @param {HTMLFormElement} form */
+function fromEarlierLogin(form) {
+  // A message that was never saved has its token only in the URL.
+  const action = keptForLogin(fieldsOf(form).token.value) ?? keptForLogin(new URLSearchParams(location.search).get("saved"));
+  return action && { ...action.fields, keep: [action.fields.keep ?? []].flat(), cloud: [], uploading: [] };
+}
+
 /** @param {HTMLFormElement} form */
 export function forgetUnsaved(form) {
   const token = fieldsOf(form).token.value;
+  if (keptForLogin(token)) {
+    removeAction(token);
+  }
   messages.remove(`:${token}`);
   begunMessages.remove(token);
 }
 
 /**
- * Restore unsaved changes into the form after a reload. Return the attachments from Files that have to be added again, or null if nothing
- * was restored.
+ * Restore unsaved changes into the form after a reload or a login. Return the attachments from Files that have to be added again, or
+ * null if nothing was restored.
  * @param {HTMLFormElement} form @returns {Attached[] | null}
  */
 export function restoreUnsaved(form) {
@@ -51,6 +81,7 @@ export function restoreUnsaved(form) {
       messages.remove(name);
     }
   }
+  message ??= fromEarlierLogin(form);
   if (!message) {
     return null;
   }
