@@ -114,19 +114,16 @@ class ManagedShare(Generic[_Access_co]):
 
 @frozen
 class ShareEndedByMove:
-    """A share or link of the entry at `path`, which ends when `item` is moved."""
+    """A share or link of `item` or of something in it, which ends when it is moved."""
 
     item: Item
-    path: str
     access: Share | Link
-    keeps_access: bool = False  # The recipient can open the folder to which it is moved.
+    text: str
 
-    @property
-    def text(self) -> str:
-        text = describe_given(self.access, self.path)
-        if self.keeps_access:
-            return tr("{share}, who still has access in the new folder", share=text)
-        return text
+    def with_kept_access(self) -> ShareEndedByMove:
+        return evolve(
+            self, text=tr("{share}, who still has access in the new folder", share=self.text)
+        )
 
     @property
     def address_start(self) -> str:
@@ -319,7 +316,8 @@ class Sharing:
                 access, path = given.access, given.path or ()
                 limits = access if isinstance(access, Link) else access.terms
                 if (item := moved.get(path[: len(above) + 1])) and not limits.has_expired(now):
-                    endings.append(ShareEndedByMove(item, "/".join(path), access))
+                    text = self._common.renamed.in_message(describe_given(access, "/".join(path)))
+                    endings.append(ShareEndedByMove(item, access, text))
         return await self._with_kept_access(user, endings, target_id) if endings else []
 
     async def _with_kept_access(
@@ -329,7 +327,7 @@ class Sharing:
         target = await self.folder_access_list(user, target_id)
         keepers = {each.user for each in await target.readers(recipients)} if target else set()
         return [
-            evolve(ending, keeps_access=recipient in keepers)
+            ending.with_kept_access() if recipient in keepers else ending
             for ending, recipient in zip(endings, recipients, strict=True)
         ]
 

@@ -60,6 +60,12 @@ class DialogTests(TermsCase):
         await self.share(path="/docs/a.txt", shareWith="sam")
         self.assertNotIn("still ha", await self.after("/file/share", do="unshare", user="sam"))
 
+    async def test_source_has_the_present_name_of_a_renamed_user(self):
+        await self.share()
+        await (await self.admin()).call("POST", "/users/bob/rename", {"name": "robert"})
+        words = await self.after("/file/share", do="unshare", user="robert")
+        self.assertIn("robert still has access: The share of “docs” with robert.", words)
+
     async def test_preview_of_leaving_a_group_knows_the_enclosing_folder(self):
         await self.share(path="/docs/a.txt", shareType=1, shareWith="lab")
         await self.share()

@@ -102,7 +102,8 @@ class AccessList:
         return "edit" if link.lets_edit(self.entry) else "view"
 
     def describe(self, given: Share | Link) -> str:
-        return describe_given(given, "/".join(self.names_of(given)))
+        text = describe_given(given, "/".join(self.names_of(given)))
+        return self._tree.storage.common.renamed.in_message(text)
 
     def sources_of(self, reader: Reader) -> list[str]:
         """Return through what a user has access, in words."""
