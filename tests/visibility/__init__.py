@@ -1,0 +1,1 @@
+"""A seeded, model-based test of who sees what. docs/developing/rights.md describes it."""

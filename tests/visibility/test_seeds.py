@@ -1,0 +1,29 @@
+"""Runs fixed seeds. `python -m tests.visibility` runs others."""
+
+from collections import Counter
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from tests.long import IS_LONG
+from tests.tiers import second_tier
+from tests.visibility.features import FEATURES
+from tests.visibility.runs import name_of, run
+
+# The number of steps for each seed. A new action changes what the seeds of its themes do.
+SHORT_RUNS = {31: 24, 22: 18, 13: 33, 4: 27}
+_FURTHER_SEEDS = range(100, 200 if IS_LONG else 105)
+_FURTHER_STEPS = 40
+
+
+class ShortTests(SynchronousTestCase):
+    def test_cloud_agrees_with_the_model_after_every_kind_of_action(self):
+        taken = sum((run(seed, steps) for seed, steps in SHORT_RUNS.items()), Counter())
+        actions = {name_of(action) for each in FEATURES for action in each.ACTIONS}
+        self.assertEqual(actions - taken.keys(), set(), "Choose other seeds, or more steps.")
+
+
+@second_tier
+class LongTests(SynchronousTestCase):
+    def test_cloud_agrees_with_the_model(self):
+        for seed in _FURTHER_SEEDS:
+            run(seed, _FURTHER_STEPS)
