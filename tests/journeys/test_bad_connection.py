@@ -21,6 +21,7 @@ from tests.tiers import second_tier
 # Drops a file that the browser cannot read, for example because it was deleted meanwhile.
 _DROP_UNREADABLE = """() => {
   DataTransferItem.prototype.webkitGetAsEntry = () => ({
+    name: "x.txt",
     isFile: true,
     file: (resolve, reject) => reject(new DOMException("The file could not be read.")),
   });
@@ -85,7 +86,8 @@ class BadConnectionJourney(MailCase):
         store_files(in_session_of(visitor), {"Letters/": b""})
         page.goto(self.origin(visitor) + "/files/")
         page.evaluate(_DROP_UNREADABLE)
-        expect(page.get_by_role("alert")).to_have_text("The file could not be read.")
+        failed = page.locator('[data-uploads] [data-state="failed"]', has_text="x.txt")
+        expect(failed).to_contain_text("The file could not be read.")
         # The console can report the response later than the page.
         self.enterContext(visitor.ignoring("status of 404"))
         other = visitor.context.new_page()

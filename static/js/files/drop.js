@@ -66,7 +66,7 @@ export const chosenFiles = (input) => [...input.files].map((file) => ({ file, pa
 
 /**
  * Call `onDrop` for every drop, with a promise of [{ file, path }], and the id of the folder below the pointer, if any. `path` has
- * the names of the file's parent folders. An empty folder is { name, path }, and what cannot be read { name, path, isUnreadable }.
+ * the names of the file's parent folders. An empty folder is { name, path }, and what cannot be read { name, path, problem }.
  */
 export function acceptDrops(hint, onDrop) {
   let depth = 0; // The page gets dragenter and dragleave for each element, also for nested ones.
@@ -114,7 +114,7 @@ export function acceptDrops(hint, onDrop) {
 async function collect(entries, path = []) {
   const found = [];
   for (const entry of entries) {
-    found.push(await contents(entry, path).catch(() => [{ name: entry.name, path, isUnreadable: true }]));
+    found.push(await contents(entry, path).catch((error) => [{ name: entry.name, path, problem: error.message || error.name }]));
   }
   return found.flat();
 }

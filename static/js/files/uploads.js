@@ -22,18 +22,18 @@ const MAX_ROWS = 100;
 // A click leads to "beforeunload" within this time, unless it starts a download or stays on the page.
 const LEAVING_MS = 1000;
 // What the next page needs of an upload.
-const MOVED = ["id", "file", "folder", "path", "name", "place", "isUnreadable", "state", "sent", "text", "begunWith", "answer"];
+const MOVED = ["id", "file", "folder", "path", "name", "place", "problem", "state", "sent", "text", "begunWith", "answer"];
 
 class Upload {
   /** It goes to the folder at `path` below `folder`. Without a `file`, it is an empty folder. */
-  constructor({ file, name = file.name, path, isUnreadable }, folder, folders) {
+  constructor({ file, name = file.name, path, problem }, folder, folders) {
     this.id = newId(); // It stays the same when the upload is repeated.
     this.file = file;
     this.folder = folder;
     this.path = path;
     this.name = name;
     this.place = [folder, ...path, name].join("/").toUpperCase();
-    this.isUnreadable = isUnreadable;
+    this.problem = problem; // why the browser cannot read it
     this.folders = folders;
     this.state = "waiting"; // sending, paused, done, failed, cancelled
     this.sent = 0;
@@ -114,8 +114,8 @@ export class Uploads extends EventTarget {
     for (const each of found) {
       const upload = new Upload(each, folder, folders);
       this.queue.push(upload);
-      if (upload.isUnreadable) {
-        this.fail(upload, tr("Cannot be read on this device"));
+      if (upload.problem) {
+        this.fail(upload, upload.problem);
       } else if (upload.file?.size > this.limit) {
         this.fail(upload, tr("Larger than {size}", { size: sizeText(this.limit) }));
       }
@@ -368,7 +368,7 @@ export class Uploads extends EventTarget {
     const bar = row.querySelector("progress");
     bar.max = upload.file?.size || 1;
     bar.value = upload.state === "done" ? bar.max : upload.sent;
-    row.querySelector("[data-retry]").hidden = upload.state !== "failed" || Boolean(upload.isUnreadable);
+    row.querySelector("[data-retry]").hidden = upload.state !== "failed" || Boolean(upload.problem);
     row.querySelector("[data-pause]").hidden = upload.state !== "sending" || !upload.begunWith;
     row.querySelector("[data-resume]").hidden = upload.state !== "paused";
     row.querySelector("[data-cancel]").hidden = upload.state === "done";
