@@ -41,7 +41,7 @@ class CertificateClient:
 
     async def fetch(self) -> PublicCertificate | None:
         """Return the certificate of the cloud, if any. Raises CertificateUnavailable, Unavailable."""
-        frontend = self._frontends.next()
+        frontend = self._frontends.next_running()
         if frontend is None:
             return await self._read_locally()
         headers = [

@@ -89,7 +89,7 @@ class LbNode:
         if self._registration is None:
             return "not started"
         return self._registration.readiness_error() or (
-            "" if self._web.frontends.available else "no frontend is available"
+            "" if self._web.frontends.running() else "no frontend is available"
         )
 
     def reload(self, role: Role) -> frozenset[str]:

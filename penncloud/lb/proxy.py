@@ -47,7 +47,7 @@ from penncloud.platform.http.http_server import ClientChannel
 from penncloud.platform.http.public_address import RELAY_HEADER, SAYS_HTTPS
 from penncloud.platform.http.websockets import WebSocketRelay, affinity_key
 from penncloud.platform.monitoring import tracing
-from penncloud.rpc.registration import BALANCER_HOST_HEADER
+from penncloud.rpc.registration import BALANCER_HOST_HEADER, SERVING_TARGET
 from penncloud.store.client.directory import NodeInfo
 
 # Id of the client's frontend. It is not a secret and not trusted.
@@ -182,6 +182,8 @@ class Proxy:
         machine.
         """
         frontends = self.frontends
+        if head.target == SERVING_TARGET and not frontends.available:
+            return frontends.next_running(failed) or frontends.stalled(failed)
         if (key := affinity_key(head)) and (common := frontends.choose_common(key, failed)):
             return common
         chosen = frontends.choose(_assigned_id(head), head.first(b"Authorization"), failed)

@@ -62,8 +62,7 @@ class ProxySite(BalancerSite):
 
     def _choose(self, head: Head) -> NodeInfo | None:
         """Return the frontend for a request, or None if the balancer answers it."""
-        is_own = head.target.partition(b"?")[0] == b"/healthz" and head.target != SERVING_TARGET
-        if is_own or not (self.proxy.frontends.available or self.proxy.frontends.stalled()):
+        if head.target.partition(b"?")[0] == b"/healthz" and head.target != SERVING_TARGET:
             return None
         try:
             requested_host(head)

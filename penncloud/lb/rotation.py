@@ -159,6 +159,15 @@ class Frontends(ServerRotation):
         node = self._nodes.get(frontend_id)
         return node is not None and node.state in ("live", "suspected")
 
+    def running(self) -> list[NodeInfo]:
+        """Return the frontends that serve their present clients, including the disabled ones."""
+        return [node for node in self._nodes.values() if self.is_running(node.id)]
+
+    def next_running(self, excluded: Collection[str] = ()) -> NodeInfo | None:
+        """Return a frontend for a request that is not from a new client. Prefer an enabled one."""
+        others = (node for node in self.running() if node.id not in excluded)
+        return self.next(excluded) or next(others, None)
+
     def choose(
         self, assigned_id: str, credentials: bytes = b"", failed: Collection[str] = ()
     ) -> NodeInfo | None:
@@ -166,7 +175,8 @@ class Frontends(ServerRotation):
 
         assigned_id: the client's present frontend; "" if the client sent no cookie.
         credentials: the Authorization header. Sync clients have it in every request and often keep no
-        cookies: they get the same frontend each time by rendezvous hashing.
+        cookies: they get the same frontend each time by rendezvous hashing. They do not count as new
+        clients, so a disabled frontend serves them if there is no other.
         failed: frontends that this request was already sent to.
         """
         return self._choose(
@@ -179,8 +189,7 @@ class Frontends(ServerRotation):
         It is chosen even if it has missed heartbeats.
         """
         excluded = [*failed, *self.backing_off()]
-        running = [x for x in self._nodes.values() if x.enabled and self.is_running(x.id)]
-        return _rendezvous(key, [node for node in running if node.id not in excluded])
+        return _rendezvous(key, [x for x in self.running() if x.enabled and x.id not in excluded])
 
     def _choose(
         self, assigned_id: str, credentials: bytes, excluded: Collection[str]
@@ -189,7 +198,8 @@ class Frontends(ServerRotation):
             return self._nodes[assigned_id]
         if not credentials:
             return self.next(excluded)
-        return _rendezvous(credentials, [x for x in self.available if x.id not in excluded])
+        candidates = self.available or self.running()
+        return _rendezvous(credentials, [x for x in candidates if x.id not in excluded])
 
 
 def _rendezvous(key: bytes, candidates: Sequence[NodeInfo]) -> NodeInfo | None:

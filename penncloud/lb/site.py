@@ -141,7 +141,7 @@ class Balancer(Resource):
         _set_common_headers(request)
         try:
             host = requested_host(request.head)
-            lacks_frontend = request.uri == SERVING_TARGET and not self._frontends.available
+            lacks_frontend = request.uri == SERVING_TARGET and not self._frontends.running()
             if request.path == b"/healthz" and not lacks_frontend:
                 self.count("health")
                 request.setHeader(b"content-type", b"text/plain; charset=utf-8")
@@ -150,7 +150,7 @@ class Balancer(Resource):
         except BadRequest as error:
             self.count("bad_request")
             return error_page(request, 400, tr("Bad request"), as_sentence(message_of(error)))
-        frontend = self._frontends.next() if self._redirects else None
+        frontend = self._choose(request) if self._redirects else None
         if frontend is None:
             is_probe = request.getHeader(b"user-agent") == PROBE_AGENT
             self.count("health" if is_probe else "unavailable")
@@ -159,6 +159,12 @@ class Balancer(Resource):
             return error_page(request, 503, tr("The cloud is not available"), reason, RETRY_AFTER_S)
         self.count("redirect")
         return redirect(request, 307, url_at(frontend, host, target))
+
+    def _choose(self, request: ClientRequest) -> NodeInfo | None:
+        # Apps come here with each request, so they do not count as new clients.
+        if request.getHeader(b"authorization"):
+            return self._frontends.next_running()
+        return self._frontends.next()
 
     def count(self, outcome: str) -> None:
         self._responses(outcome).inc()

@@ -179,7 +179,7 @@ class WorkerFront:
         return certificate
 
     def _check_readiness(self) -> None:
-        if not self.is_ready and self._front.frontends.available and not self._awaits_certificate:
+        if not self.is_ready and self._front.frontends.running() and not self._awaits_certificate:
             self.is_ready = True
             self._on_ready()
 

@@ -154,6 +154,19 @@ class ConnectedTests(ProxyCase):
         self.directory.set(replace(other.info(), state="dead"))
         self.assertIn(b" 503 ", await self.again(client, get("/hi"), b"</html>"))
 
+    async def test_disabling_the_last_frontend_stops_only_new_clients(self):
+        await self.start()
+        self.announce(enabled=False)
+        client = await self.client()
+        for known in (OURS, "Authorization: Bearer token"):
+            self.assertIn(b" 200 ", await self.again(client, get("/hi", known), b"\r\n\r\n"))
+            client = await self.client()
+        self.assertIn(b"has disabled all", await self.again(client, get("/hi"), b"</html>"))
+        # Otherwise the machine would lose its DNS records or its floating address.
+        probe = await self.again(await self.client(), get("/healthz?store"), b"\r\n\r\n")
+        self.assertIn(b" 200 ", probe)
+        self.assertNotIn("frontend", self.node.readiness_error())
+
     async def test_a_stalled_frontend_is_better_than_none(self):
         await self.start(machine="machine-1")
         client = await self.client()

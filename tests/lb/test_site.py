@@ -127,6 +127,13 @@ class SiteTests(SynchronousTestCase):
         self.frontends.update([http(1, enabled=False)])
         self.assertIn(b"has disabled all web servers", self.get().body)
 
+    def test_apps_and_probes_reach_the_last_frontend_after_it_was_disabled(self) -> None:
+        self.frontends.update([http(1, enabled=False)])
+        head = b"GET /dav/ HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer token\r\n\r\n"
+        self.assertEqual(self.ask(head).code, 307)
+        self.assertEqual(self.get(b"/healthz?store").code, 200)
+        self.assertEqual(self.get().code, 503)
+
     def test_invalid_hosts(self) -> None:
         """The response is 400 (RFC 9112, 3.2) and does not repeat the host."""
         self.frontends.update([http(1)])
