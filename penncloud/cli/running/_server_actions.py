@@ -15,31 +15,40 @@ from typing import Final
 from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 
-from penncloud.cli._cluster import get_cluster
+from penncloud.cli._cluster import get_cluster, get_directory
 from penncloud.cli._command import actor
 from penncloud.cli._connector import connector_of
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.audit.log import AuditLog
-from penncloud.services.cluster.admin import Action, audited_action, last_server_warning
+from penncloud.services.cluster.admin import (
+    Action,
+    StoppedServers,
+    audited_action,
+    last_server_warning,
+)
 from penncloud.store.client.connect import started
-from penncloud.store.client.directory import ServerDirectory
+from penncloud.store.client.directory import ClusterView, ServerDirectory
 from penncloud.store.table import Unavailable
 
 # Servers have to be stopped also when no coordinator answers.
 _TIMEOUT_S: Final = 2.0
 
 
+async def _view_in_time(environment: Environment, directory: ServerDirectory) -> ClusterView | None:
+    try:
+        viewing = Deferred.fromCoroutine(directory.view())
+        return await viewing.addTimeout(_TIMEOUT_S, environment.reactor)
+    except (Unavailable, DeferredTimeout):
+        return None
+
+
 async def may_stop(
     environment: Environment, directory: ServerDirectory, node_id: str, *, is_confirmed: bool
 ) -> bool:
     """Warn if this is the last frontend or load balancer. Ask for confirmation only on a terminal."""
-    try:
-        viewing = Deferred.fromCoroutine(directory.view())
-        view = await viewing.addTimeout(_TIMEOUT_S, environment.reactor)
-    except (Unavailable, DeferredTimeout):
-        return True
-    if not (warning := last_server_warning(view, node_id)):
+    view = await _view_in_time(environment, directory)
+    if view is None or not (warning := last_server_warning(view, node_id)):
         return True
     print(f"Warning: {warning}", file=sys.stderr)
     if is_confirmed or not (sys.stdin and sys.stdin.isatty() and sys.stderr.isatty()):
@@ -63,7 +72,10 @@ async def may_stop(
 async def audited(
     arguments: argparse.Namespace, environment: Environment, action: Action
 ) -> AsyncIterator[None]:
-    """Record an action on the server `arguments.id`, unless the store stays unavailable."""
+    """Record an action on the server `arguments.id`, unless the store stays unavailable.
+
+    A stopped server is marked, so that it does not count as failed.
+    """
     async with AsyncExitStack() as stack:
         # KeyError, OSError: the user of a container need not have a name.
         with suppress(PennCloudError, KeyError, OSError):
@@ -73,4 +85,11 @@ async def audited(
             audit = AuditLog(table, environment)
             stack.push_async_callback(audit.stop)
             await stack.enter_async_context(audited_action(audit, name, action, arguments.id))
+            if action == "stop":
+                directory = get_directory(arguments, environment, get_cluster(arguments))
+                async with started(directory):
+                    view = await _view_in_time(environment, directory)
+                if view is not None:
+                    stopping = StoppedServers(table).stopping(view, arguments.id)
+                    await stack.enter_async_context(stopping)
         yield

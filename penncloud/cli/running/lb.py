@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from typing import Any
 
 import msgspec
@@ -12,6 +13,7 @@ from penncloud.cli._command import DONE, add_command, add_group, add_json_option
 from penncloud.cli.running._server_actions import audited
 from penncloud.platform.environment import Environment
 from penncloud.rpc.endpoints import address_text
+from penncloud.services.cluster.admin import last_frontend_warning
 from penncloud.store.client.directory import NoSuchNode, ServerDirectory
 
 
@@ -67,5 +69,7 @@ async def set_enabled(directory: ServerDirectory, node_id: str, enabled: bool) -
     view = await directory.view()
     if all(node.id != node_id or node.role != "http" for node in view.nodes):
         raise NoSuchNode(f"no web frontend {node_id}")
+    if not enabled and (warning := last_frontend_warning(view, node_id)):
+        print(f"Warning: {warning}", file=sys.stderr)
     await directory.set_enabled(node_id, enabled)
     return DONE

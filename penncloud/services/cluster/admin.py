@@ -8,7 +8,7 @@ are recorded in the audit log.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from typing import Final, Literal, Protocol
 
 import msgspec
@@ -97,7 +97,7 @@ class Overview:
 class Effect:
     """The consequences of an action on a server, as sentences. Destructive actions need a confirmation.
 
-    `warning` is set if the action makes the admin console unreachable, so that it cannot be undone there.
+    `warning` is set if the action can make the admin console unreachable. It says how to undo the action.
     """
 
     lines: list[str]
@@ -184,11 +184,7 @@ def describe_effect(
             ]
             if others:
                 lines.append(tr("New users are sent to {servers}.", servers=Listed.of(others)))
-            else:
-                lines.append(
-                    tr("No other frontend is live and enabled, so new users cannot log in.")
-                )
-            return Effect(lines, not others)
+            return Effect(lines, not others, last_frontend_warning(view, node_id))
         case "restart" if server.workers:
             count = len({worker.number for worker in server.workers})
             text = (
@@ -214,6 +210,19 @@ def describe_effect(
             tr("No data is lost. {server} stays stopped until you start it.", server=node_id)
         )
     return Effect(lines, True, warning)
+
+
+def last_frontend_warning(view: ClusterView, node_id: str) -> str:
+    """Return a warning if disabling this frontend leaves none for new users, or ""."""
+    others = (x for x in view.nodes if x.role == "http" and x.id != node_id)
+    if any(each.state == "live" and each.enabled for each in others):
+        return ""
+    return tr(
+        "No other frontend is live and enabled, so new users cannot log in. That includes you "
+        "after you close your browser. To undo this, enable {server} in the admin console, or run "
+        "“penncloud lb enable {server}” on a machine of the cloud.",
+        server=node_id,
+    )
 
 
 def last_server_warning(view: ClusterView, node_id: str) -> str:
@@ -299,6 +308,8 @@ def _failure_text(server: str, action: Action, error: Exception) -> str:
 def _effect_of_stop(view: ClusterView, server: Server, others: list[str]) -> list[str]:
     if server.role == "storage":
         return _effect_on_tablets(view, server)
+    if server.role == "coordinator":
+        return _effect_on_majority(view, server)
     if server.role == "http" and others:
         return [
             tr("Its users are moved to {servers}.", servers=Listed.of(others)),
@@ -313,18 +324,47 @@ def _effect_of_stop(view: ClusterView, server: Server, others: list[str]) -> lis
         "smtp": tr("No mail is received from or sent to other domains."),
         "imap": tr("Mail clients cannot connect."),
         "lb": tr("PennCloud cannot be reached at the address of the load balancer."),
-        "coordinator": tr(
-            "Service status is not updated, and storage servers that start get no tablets. "
-            "Running services are not affected."
-        ),
     }
     return [effects.get(server.role, tr("No other service can take over its work."))]
+
+
+def _effect_on_majority(view: ClusterView, server: Server) -> list[str]:
+    coordinators = [each for each in list_servers(view) if each.role == "coordinator"]
+    voters = set(view.voters) or {each.id for each in coordinators}
+    live = {each.id for each in coordinators if each.state == "live"} - {server.id}
+    count = len(voters & live)
+    if 2 * count <= len(voters):
+        return [
+            trn(
+                "{count} of {total} coordinators remains, which is not a majority.",
+                "{count} of {total} coordinators remain, which is not a majority.",
+                count,
+                total=len(voters),
+            ),
+            tr(
+                "Service status is not updated, and storage servers that start get no tablets. "
+                "Running services are not affected."
+            ),
+            tr("A primary that fails is not replaced."),
+        ]
+    lines: list[str] = [
+        trn(
+            "{count} of {total} coordinators remains, which is a majority.",
+            "{count} of {total} coordinators remain, which is a majority.",
+            count,
+            total=len(voters),
+        )
+    ]
+    if any(each.id == server.id and each.role == "leader" for each in view.coordinators):
+        lines.append(tr("They elect a new leader."))
+    return lines
 
 
 def _effect_on_tablets(view: ClusterView, server: Server) -> list[str]:
     live = {node.id for node in view.nodes if node.state == "live"} - {server.id}
     tablets = [tablet for tablet in view.tablets if server.id in tablet.members]
-    lost = [tablet for tablet in tablets if live.isdisjoint(tablet.members)]
+    replicas = {x.id: len(live.intersection(x.members).difference(x.unusable)) for x in tablets}
+    lost = [tablet for tablet in tablets if not replicas[tablet.id]]
     remaining = [tablet for tablet in tablets if tablet not in lost]
     lines: list[str] = []
     if lost:
@@ -336,6 +376,14 @@ def _effect_on_tablets(view: ClusterView, server: Server) -> list[str]:
                 tablets=_list_tablets(lost),
             )
         )
+    elif remaining:
+        lines.append(
+            trn(
+                "At least {count} replica of each of its tablets remains.",
+                "At least {count} replicas of each of its tablets remain.",
+                min(replicas.values()),
+            )
+        )
     if remaining:
         lines.append(
             trn(
@@ -344,6 +392,10 @@ def _effect_on_tablets(view: ClusterView, server: Server) -> list[str]:
                 len(remaining),
                 tablets=_list_tablets(remaining),
             )
+        )
+    if led := sum(tablet.primary == server.id for tablet in remaining):
+        lines.append(
+            trn("{count} tablet gets a new primary.", "{count} tablets get a new primary.", led)
         )
     return lines or [tr("It stores no tablets.")]
 
@@ -377,20 +429,34 @@ class StoppedServers:
         self._row = STOPPED_ROW.open(table).with_deadline(_TIMEOUT_S)
         self._known: dict[str, int] = {}
 
-    async def incarnations(self) -> dict[str, int]:
-        """Map each stopped server's id to its incarnation. If the store is down, use the last result."""
+    async def among(self, nodes: Sequence[NodeInfo]) -> set[str]:
+        """Return the ids of those that were stopped. If the store is down, use the last result."""
+        if not nodes:
+            return set()
         with contextlib.suppress(PennCloudError):
             page = await self._row.with_deadline(_READ_TIMEOUT_S).page(_STOPPED, _MAX_STOPPED)
             self._known = {each.key: each.value for each in page}
-        return self._known
+        return {node.id for node in nodes if self._known.get(node.id) == node.incarnation}
 
     async def add(self, node_id: str, incarnation: int) -> None:
+        self._known[node_id] = incarnation
         with contextlib.suppress(PennCloudError):
             await self._row.put(_STOPPED[node_id], incarnation)
 
-    async def remove(self, node_id: str) -> None:
-        with contextlib.suppress(PennCloudError):
-            await self._row.delete(_STOPPED[node_id])
+    @contextlib.asynccontextmanager
+    async def stopping(self, view: ClusterView, node_id: str) -> AsyncIterator[None]:
+        """Record that the body stops a server, unless it raises PennCloudError."""
+        # Before the stop, because it can make the store unavailable.
+        for node in view.nodes:
+            if node.id == node_id:
+                await self.add(node_id, node.incarnation)
+        try:
+            yield
+        except PennCloudError:
+            self._known.pop(node_id, None)
+            with contextlib.suppress(PennCloudError):
+                await self._row.delete(_STOPPED[node_id])
+            raise
 
 
 @define
@@ -413,12 +479,9 @@ class Administration:
         """Return the current or the last known state. Raises Unavailable if no state is known yet."""
         view, stale = await self._current_view()
         age_s = self.environment.reactor.seconds() - self._viewed_at_s
-        has_dead = any(node.state == "dead" for node in view.nodes)
-        stopped = await self.stopped.incarnations() if has_dead else {}
+        stopped = await self.stopped.among([node for node in view.nodes if node.state == "dead"])
         servers = [
-            msgspec.structs.replace(server, state="stopped")
-            if server.state == "dead" and stopped.get(server.id) == server.incarnation
-            else server
+            msgspec.structs.replace(server, state="stopped") if server.id in stopped else server
             for server in list_servers(view, stale)
         ]
         return Overview(servers, view.tablets, age_s, stale)
@@ -503,14 +566,8 @@ class Administration:
 
     async def _stop(self, node_id: str) -> None:
         view, _ = await self._current_view()
-        incarnations = {node.id: node.incarnation for node in view.nodes}
-        # Before the stop, because it can make the store unavailable.
-        await self.stopped.add(node_id, incarnations.get(node_id, 0))
-        try:
+        async with self.stopped.stopping(view, node_id):
             await self.control.stop(node_id)
-        except PennCloudError:
-            await self.stopped.remove(node_id)
-            raise
 
     async def _current_view(self) -> tuple[ClusterView, bool]:
         """Return the state of the cluster and whether it is stale.

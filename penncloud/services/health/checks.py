@@ -30,6 +30,7 @@ from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.migrations import DataTooNew
+from penncloud.services.cluster.admin import StoppedServers
 from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.cluster.history import DiskUse
@@ -124,6 +125,7 @@ class Checks:
         self._smtp = smtp
         self._now = common.environment.now
         self._clock = clock = common.environment.reactor
+        self._stopped = StoppedServers(common.table)
         self._view = CachedCall(clock, self._read_view)
         self._reports = CachedCall(clock, self._read_reports)
         self._networks = CachedCall(clock, self._read_networks)
@@ -253,8 +255,9 @@ class Checks:
     async def _check_servers(self) -> Result:
         view = await self.view()
         lost = cluster_findings.lost_machines(view.nodes)
+        stopped = await self._stopped.among([node for node in view.nodes if node.state == "dead"])
         return Result(
-            cluster_findings.check_cluster(view, self._common.cluster.replication_factor),
+            cluster_findings.check_cluster(view, self._common.cluster.replication_factor, stopped),
             {node.id for machine in lost for node in machine.nodes}
             | cluster_findings.effects_of_lost_machines(view)
             # A coordinator that is down does not make too few of them enough.
@@ -268,6 +271,10 @@ class Checks:
 
     async def _check_reports(self) -> Result:
         nodes, reports = await self.reports()
+        # A server that is being stopped closes its metrics port before it counts as dead.
+        silent = [node for node in nodes if node.id in reports and reports[node.id].error]
+        stopped = await self._stopped.among(silent)
+        reports = {id_: report for id_, report in reports.items() if id_ not in stopped}
         findings = server_findings.check_servers(list(reports.values()), version())
         findings += load_findings.check_load(list(reports.values()))
         return Result(findings, {node.id for node in nodes} - reports.keys())

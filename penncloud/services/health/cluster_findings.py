@@ -5,7 +5,7 @@ Each check returns *findings*: results with a severity, a description and advice
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -23,18 +23,21 @@ COPYING: Final = "copying"
 DOWN: Final = "down"
 # The ids of the warnings that last until missing copies are restored.
 MISSING_COPIES: Final = ("tablets:degraded", "copies", "lag")
+_ENTRANCES: Final = ("lb", "http")
 _LAG_WARN: Final = 10_000
 _SERVERS_PAGE: Final = "/admin/servers"
 _TABLETS_PAGE: Final = "/admin/tablets"
 
 
-def check_cluster(view: ClusterView, replication_factor: int) -> list[Finding]:
-    """Check servers, coordinators and tablets."""
-    findings = [*_check_nodes(view)]
+def check_cluster(
+    view: ClusterView, replication_factor: int, stopped: Collection[str] = ()
+) -> list[Finding]:
+    """Check servers, coordinators and tablets. An administrator has stopped the servers in `stopped`."""
+    findings = [*_check_nodes(view, stopped)]
     # A cloud that stores its data in PostgreSQL has no coordinators.
     if view.coordinators:
         is_single = len({(node.host, node.pid) for node in view.nodes}) == 1 < len(view.nodes)
-        findings += _check_coordinators(view, 1 if is_single else 3)
+        findings += _check_coordinators(view, 1 if is_single else 3, stopped)
         findings += _check_tablets(view, 1 if is_single else replication_factor)
     effects = effects_of_lost_machines(view)
     return [each for each in findings if each.id not in effects]
@@ -102,7 +105,9 @@ def _growth_advice(view: ClusterView) -> str:
     return tr("add a third machine with `penncloud node invite`, or dismiss this warning")
 
 
-def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
+def _check_coordinators(
+    view: ClusterView, minimum: int, stopped: Collection[str]
+) -> Iterable[Finding]:
     count = len(view.coordinators)
     leaders = [each.id for each in view.coordinators if each.role == "leader"]
     dead = {node.id for node in view.nodes if node.role == "coordinator" and node.state == "dead"}
@@ -121,7 +126,8 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
         )
     elif dead:
         advice = tr("run `penncloud node start {server}`", server=min(dead))
-        level: Level = "bad" if len(dead) >= (count - 1) // 2 and count > 1 else "warn"
+        has_no_spare = len(dead) >= (count - 1) // 2 and count > 1
+        level: Level = "bad" if has_no_spare and not dead.issubset(stopped) else "warn"
         yield Finding(
             level=level,
             subject=_COORDINATORS,
@@ -146,7 +152,7 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
         )
 
 
-def _check_nodes(view: ClusterView) -> Iterable[Finding]:
+def _check_nodes(view: ClusterView, stopped: Collection[str]) -> Iterable[Finding]:
     nodes = view.nodes
     missing = [node for node in nodes if node.state in ("dead", "suspected")]
     if len(missing) == len(nodes):
@@ -156,6 +162,9 @@ def _check_nodes(view: ClusterView) -> Iterable[Finding]:
     available = {node.role for node in nodes if node not in missing}
 
     def level_of(node: NodeInfo) -> Level:
+        if node.id in stopped:
+            # Unavailable tablets and a missing leader have their own findings.
+            return "bad" if node.role in _ENTRANCES and node.role not in available else "warn"
         return "bad" if node.role == "storage" or node.role not in available else "warn"
 
     lost = lost_machines(nodes)
@@ -198,6 +207,9 @@ def _check_nodes(view: ClusterView) -> Iterable[Finding]:
                 server=node.id,
                 host=node.host,
             )
+            if node.id in stopped:
+                text = tr("stopped by an administrator {duration} ago", duration=duration)
+                advice = tr("run `penncloud node start {server}`", server=node.id)
             yield Finding(
                 level=level_of(node),
                 subject=node.id,

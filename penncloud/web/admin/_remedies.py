@@ -116,7 +116,9 @@ def remedy_for(advice: str, servers: Sequence[Server], user: str) -> Remedy | No
     if found := _START.search(advice):
         return _start([each for each in servers if each.id == found[1]])
     if re.match("start the (missing )?storage servers", advice):
-        return _start([x for x in servers if x.role == "storage" and x.state == "dead"])
+        return _start(
+            [x for x in servers if x.role == "storage" and x.state in ("dead", "stopped")]
+        )
     if found := _PASSWORD.search(advice):
         if found[1] == user:
             return Remedy(tr("Change password"), "/account#password", "")

@@ -8,6 +8,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.audit.log import AuditLog
+from penncloud.services.cluster.admin import StoppedServers
 from penncloud.store.client.directory import NodeInfo
 from tests.harness.environment import environment
 from tests.harness.memory_connector import MemoryConnector
@@ -55,7 +56,19 @@ class LastServerTests(SynchronousTestCase):
     def test_it_has_the_audit_entry_of_the_console(self):
         self.stop("http-1", Terminal())
         [entry] = self.successResultOf(AuditLog(self.table, environment(Clock())).page()).entries
-        self.assertEqual(entry.row[2:], ("stop", "http-1", "done"))
+        self.assertEqual(entry.row[2:], ("stop", "http-1", "done", ""))
+
+    def test_the_server_counts_as_stopped_on_purpose(self):
+        self.stop("http-1", Terminal())
+        nodes = self.connector.directory.current.nodes
+        self.assertEqual(self.successResultOf(StoppedServers(self.table).among(nodes)), {"http-1"})
+
+    def test_disabling_the_last_frontend_names_the_way_back(self):
+        self.stop("http-1", Terminal())
+        self.assertEqual(self.connector.call("lb", "disable", "http-1"), 0)
+        self.assertEqual(sys.stderr.getvalue(), "")
+        self.assertEqual(self.connector.call("lb", "disable", "http-2"), 0)
+        self.assertIn("penncloud lb enable http-2", sys.stderr.getvalue())
 
     def test_it_works_without_the_store(self):
         self.table.unavailable = True

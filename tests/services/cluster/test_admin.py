@@ -106,7 +106,28 @@ class DescribeEffectTests(SynchronousTestCase):
         for other in (node("http-2", "dead"), node("http-2", enabled=False)):
             effect = describe_effect(self.view(node("http-1"), other), "http-1", "disable", "")
             self.assertTrue(effect.destructive)
-            self.assertIn("new users cannot log in", effect.lines[-1])
+            self.assertIn("new users cannot log in", effect.warning)
+            self.assertIn("penncloud lb enable http-1", effect.warning)
+
+    def test_the_fewest_remaining_replicas_are_counted(self) -> None:
+        nodes = [node(f"storage-{number}") for number in (1, 2, 3)]
+        tablets = [tablet(0, "storage-1", "storage-2", "storage-3")]
+        effect = describe_effect(self.view(*nodes, tablets=tablets), "storage-1", "stop", "")
+        self.assertEqual(effect.lines[0], "At least 2 replicas of each of its tablets remain.")
+        tablets.append(tablet(1, "storage-1", "storage-2", "storage-4"))
+        view = self.view(*nodes, node("storage-4", "dead"), tablets=tablets)
+        effect = describe_effect(view, "storage-1", "stop", "")
+        self.assertEqual(effect.lines[0], "At least 1 replica of each of its tablets remains.")
+
+    def test_a_majority_of_the_coordinators_remains_or_not(self) -> None:
+        voters = [f"coordinator-{number}" for number in (1, 2, 3)]
+        for state, text in (
+            ("live", "2 of 3 coordinators remain, which is a majority."),
+            ("dead", "1 of 3 coordinators remains, which is not a majority."),
+        ):
+            nodes = [node(voters[0]), node(voters[1]), node(voters[2], state)]
+            view = ClusterView(nodes, [], [], voters=voters)
+            self.assertEqual(describe_effect(view, voters[0], "stop", "").lines[0], text)
 
     def test_every_role_has_a_description(self) -> None:
         for role in ("lb", "http", "smtp", "coordinator", "storage"):

@@ -227,6 +227,18 @@ class ClusterTests(SynchronousTestCase):
         levels = [found[server.id].level for server in dead]
         self.assertEqual(levels, ["warn", "bad", "bad"])
 
+    def test_a_server_that_was_stopped_on_purpose_is_critical_only_by_its_consequences(
+        self,
+    ) -> None:
+        stopped = {"storage-3", "coordinator-3", "smtp-1", "http-1"}
+        nodes = [*healthy().nodes, node("smtp", 1), node("http", 1)]
+        nodes = [replace(each, state="dead") if each.id in stopped else each for each in nodes]
+        for state, critical in (("degraded", []), ("unavailable", ["tablets:unavailable"])):
+            view = replace(healthy(), nodes=nodes, tablets=[tablet(1, state)])
+            found = check_cluster(view, 3, stopped)
+            self.assertEqual([x.id for x in found if x.level == "bad"], ["http-1:down", *critical])
+        self.assertIn("stopped by an administrator", found[0].text)
+
     def test_nothing_runs(self) -> None:
         found = self.found(ClusterView([node("http", 1, "dead")], [], []))
         self.assertEqual(found["servers"].level, "bad")

@@ -20,6 +20,11 @@ class OverviewTests(OverviewCase):
         self.patch(_overview, "MAX_COUNTED", 2)
         self.assertIn("<strong>2+<", await self.page())
 
+    async def test_a_server_that_was_stopped_on_purpose_is_a_warning(self):
+        self.add_dead("storage")
+        await self.frontend.context.administration.stopped.add("storage-2", 0)
+        self.assertEqual((await self.problems())["storage-2:down"]["level"], "warn")
+
     async def test_one_sentence_and_then_each_problem_with_what_to_do(self):
         page = await self.page()
         self.assertEqual(text_of(page, "summary"), "All is well.")
