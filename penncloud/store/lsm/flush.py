@@ -251,6 +251,7 @@ class Flusher(BackgroundWorker[_Job]):
             if meta:
                 store.discard(meta_path(meta))
             raise
+        store.metrics.checkpoints.inc()
         if table is not None:
             tablet.tables.insert(0, table)
             store.metrics.flushed_bytes.inc(table.size_bytes)

@@ -94,6 +94,7 @@ class Counters:
             return Counter(f"penncloud_lsm_{name}_total", description, registry=registry)
 
         self.stalls = counter("stalls", "Appends that had to wait for a flush")
+        self.checkpoints = counter("checkpoints", "Checkpoints created by flushes")
         self.flushed_bytes = counter("flushed_bytes", "Bytes written by flushes")
         self.compacted_bytes = counter("compacted_bytes", "Bytes written by compactions")
         self.logged_bytes = counter("logged_bytes", "Bytes written to the log")
