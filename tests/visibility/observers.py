@@ -12,6 +12,7 @@ from tests.visibility.client import Client
 from tests.visibility.model import GUEST, VISITOR
 from tests.visibility.world import PREFIX, World, decode_mail
 
+_MAX_PREVIEWS = 20
 _MARKER = re.compile(rf"{PREFIX}\d+x")
 _LITERAL = re.compile(r"BODY\[\] \{(\d+)\}\r\n")
 
@@ -43,7 +44,8 @@ def search(client: Client, kind: str, expected: set[str], has_mail=False) -> Ite
 
 def preview(client: Client, urls: list[str]) -> View:
     """Ask for the previews that the client would see if somebody posted these links in chat."""
-    requests = [f"POST /chat/previews {json.dumps({'links': [url]})}" for url in urls]
+    batches = [urls[at : at + _MAX_PREVIEWS] for at in range(0, len(urls), _MAX_PREVIEWS)]
+    requests = [f"POST /chat/previews {json.dumps({'links': each})}" for each in batches]
     return View("previews of links", [client.ask(each).body for each in requests])
 
 

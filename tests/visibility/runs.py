@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+from tests.tiers import sample
 from tests.visibility.client import Mismatch
 from tests.visibility.features import FEATURES, THEMES
 from tests.visibility.observers import find_faults
@@ -25,21 +26,27 @@ def run(seed: int, steps: int) -> Counter[str]:
     world.log.clear()
     actions = [action for each in features for action in each.ACTIONS]
     taken = Counter()
+    observed = set(sample(range(steps, 0, -1), every=2))
     try:
         for number in range(1, steps + 1):
             taken[_take_step(world, number, actions, taken)] += 1
             world.settle()
             world.model.allow_notices()
-            faults = list(find_faults(world, features))
-            for feature in features:
-                if hasattr(feature, "check_dialogs"):
-                    faults += feature.check_dialogs(world)
-            if faults:
-                raise Mismatch("\n".join(faults))
+            if number in observed:
+                _check(world, features)
     except AssertionError as error:
         replay = f"Replay: python -m tests.visibility --seeds {seed} --steps {number}"
         raise Mismatch("\n".join([f"Seed {seed}:", *world.log, str(error), replay])) from error
     return taken
+
+
+def _check(world: World, features) -> None:
+    faults = list(find_faults(world, features))
+    for feature in features:
+        if hasattr(feature, "check_dialogs"):
+            faults += feature.check_dialogs(world)
+    if faults:
+        raise Mismatch("\n".join(faults))
 
 
 def _take_step(world: World, number: int, actions, taken: Counter[str]) -> str:

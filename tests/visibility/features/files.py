@@ -249,7 +249,9 @@ def check_dialogs(world):
         owners = people.members(node.owner) & world.active_users
         if node.is_in_trash or not owners:
             continue
-        page = BeautifulSoup(_dialog(world.clients[min(owners)], node).body, "html.parser")
+        client = world.clients[min(owners)]
+        yield from _check_readers(world, client, node)
+        page = BeautifulSoup(_dialog(client, node).body, "html.parser")
         text = " ".join(each.get_text(" ") for each in page.select(".people .person"))
         candidates = {*people.users, *people.groups, GUEST}
         listed = {each for each in candidates if re.search(rf"\b{each}\b", text)}
@@ -258,6 +260,19 @@ def check_dialogs(world):
             listed.add(VISITOR)
         if listed != node.principals:
             yield f"share dialog of {node.name}: {sorted(listed)}, not {sorted(node.principals)}"
+
+
+def _check_readers(world, client, node):
+    """The API lists each person who can open a node now. A release without that route is not asked."""
+    answer = client.ask(f"GET /api/v1/access?path={path_of(node)}")
+    if answer.status == 404 and "no_such_file" not in answer.body:
+        return
+    listed = {each.get("address", each["user"]) for each in answer.json["people"]}
+    if answer.json["links"]:
+        listed.add(VISITOR)
+    readers = node.readers - world.model.people.disabled
+    if listed != readers:
+        yield f"API of the access to {node.name}: {sorted(listed)}, not {sorted(readers)}"
 
 
 ACTIONS = (
