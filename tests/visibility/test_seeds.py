@@ -10,7 +10,13 @@ from tests.visibility.features import FEATURES
 from tests.visibility.runs import name_of, run
 
 # The number of steps for each seed. A new action changes what the seeds of its themes do.
-SHORT_RUNS = {31: 24, 22: 18, 13: 33, 4: 27}
+SHORT_RUNS = {
+    6: 25,  # checks the dialog of a file in a shared folder
+    9: 27,  # imports a namesake before the first person has logged in
+    12: 15,  # replies to the post of a list
+    28: 31,
+    93: 15,  # makes a meeting private whose attendee shares their calendar
+}
 _FURTHER_SEEDS = range(100, 200 if IS_LONG else 105)
 _FURTHER_STEPS = 40
 
