@@ -20,7 +20,7 @@ from attrs import asdict, define, field
 
 from bench.kv.failover import gap_s
 from bench.kv.load import Measured, Spec, middle
-from bench.kv.systems import SYSTEMS, PennCloud, System, SystemUnavailable
+from bench.kv.systems import MODES, SYSTEMS, PennCloud, System, SystemUnavailable
 
 LOADS = {"put": 0.0, "get": 1.0, "90/10": 0.9, "50/50": 0.5}
 # Client processes: one is too slow for the fastest server, more take CPU from the servers.
@@ -40,7 +40,24 @@ class Figures:
     p50_ms: list[float] = field(factory=list)
     p99_ms: list[float] = field(factory=list)
     cpu_s: list[float] = field(factory=list)
+    checkpoints_per_s: list[float] = field(factory=list)
     failed: int = 0
+
+
+@define
+class Usage:
+    """The CPU time of all servers, and the checkpoints of one of PennCloud's storage servers."""
+
+    cpu_s: float
+    checkpoints: float
+
+    @classmethod
+    def of(cls, system: System) -> Usage:
+        cpu_s = sum(server.cpu_s() for server in system.servers.values())
+        return cls(cpu_s, system.checkpoints() if isinstance(system, PennCloud) else 0)
+
+    def since(self, earlier: Usage) -> Usage:
+        return Usage(self.cpu_s - earlier.cpu_s, self.checkpoints - earlier.checkpoints)
 
 
 @define
@@ -58,7 +75,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.kv", description=__doc__)
     add = parser.add_argument
     add("--quick", action="store_true", help="measure only a few points")
-    add("--systems", default=",".join(SYSTEMS))
+    add("--systems", default="penncloud,etcd,redis", help=f"of {','.join(SYSTEMS)}")
     add("--sizes", default="", help="bytes of a value, e.g. 100,4096,65536")
     add("--clients", default="", help="e.g. 1,16,64,256")
     add("--loads", default="", help=f"of {','.join(LOADS)}")
@@ -131,7 +148,7 @@ def _names(arguments: argparse.Namespace) -> list[str]:
     """Return the clusters to measure. With several numbers of tablets, each has its own."""
     names = []
     for name in arguments.systems.split(","):
-        if name == "penncloud" and "," in arguments.tablets:
+        if name in MODES and "," in arguments.tablets:
             names += [f"{name}-{count}" for count in arguments.tablets.split(",")]
         else:
             names.append(name)
@@ -140,12 +157,12 @@ def _names(arguments: argparse.Namespace) -> list[str]:
 
 def _make(arguments: argparse.Namespace, name: str, root: Path) -> System:
     kind, _, tablets = name.partition("-")
-    if kind != "penncloud":
+    if kind not in MODES:
         return SYSTEMS[kind](root)
     # A configuration file can have its own number of tablets.
     has_file = any(option.startswith("--config") for option in arguments.option)
     count = int(tablets or arguments.tablets or (0 if has_file else _TABLETS))
-    return PennCloud(root, name=name, options=list(arguments.option), tablets=count)
+    return PennCloud(root, name=name, options=list(arguments.option), mode=kind, tablets=count)
 
 
 # -- measuring -----------------------------------------------------------------------------------
@@ -175,20 +192,21 @@ def _measure(
 
 
 def _one(system: System, point: Point, keys: int, seconds: float, figures: Figures) -> None:
-    done, latencies, cpu_s, failed = _load(system, point, keys, seconds)
+    done, latencies, used, failed = _load(system, point, keys, seconds)
     if not done:
         raise SystemUnavailable(f"{system.name} answers nothing at {point}")
     figures.per_s.append(done / seconds)
     figures.p50_ms.append(_percentile(latencies, 0.5) * 1e3)
     figures.p99_ms.append(_percentile(latencies, 0.99) * 1e3)
-    figures.cpu_s.append(cpu_s / done * 1e3)
+    figures.cpu_s.append(used.cpu_s / done * 1e3)
+    figures.checkpoints_per_s.append(used.checkpoints / seconds)
     figures.failed += failed
 
 
 def _load(
     system: System, point: Point, keys: int, seconds: float, fill: bool = False
-) -> tuple[int, Counter[int], float, int]:
-    """Operations, their latencies by bucket, CPU-seconds of all servers, failures."""
+) -> tuple[int, Counter[int], Usage, int]:
+    """Operations, their latencies by bucket, what the servers have used for them, failures."""
     targets, tablets = system.targets()
     warm_s = min(1.0, seconds / 2)
     clients = 16 if fill else point.clients
@@ -197,7 +215,7 @@ def _load(
     for number in range(loaders):
         share = clients // loaders + (number < clients % loaders)
         spec = Spec(
-            system.name.partition("-")[0],
+            "penncloud" if isinstance(system, PennCloud) else system.name,
             targets,
             share,
             point.size,
@@ -223,9 +241,10 @@ def _load(
             child.stdin.write("\n")
             child.stdin.flush()
         time.sleep(warm_s)
-        before = sum(server.cpu_s() for server in system.servers.values())
-        time.sleep(seconds)
-        cpu_s = sum(server.cpu_s() for server in system.servers.values()) - before
+        end = time.monotonic() + seconds
+        before = Usage.of(system)
+        time.sleep(max(0, end - time.monotonic()))
+        used = Usage.of(system).since(before)
         told = []
         for child in children:
             assert child.stdout is not None
@@ -239,7 +258,7 @@ def _load(
     latencies: Counter[int] = Counter()
     for one in told:
         latencies.update({int(key): count for key, count in one.latencies.items()})
-    return sum(one.done for one in told), latencies, cpu_s, sum(one.failed for one in told)
+    return sum(one.done for one in told), latencies, used, sum(one.failed for one in told)
 
 
 def _percentile(latencies: Counter[int], share: float) -> float:
@@ -302,6 +321,10 @@ def _print(
     failures = {f"{name} at {point}": f.failed for (name, point), f in found.items() if f.failed}
     if failures:
         print("\n! with failed operations: " + ", ".join(f"{k}: {v}" for k, v in failures.items()))
+    for (name, at), figures in found.items():
+        if per_s := statistics.median(figures.checkpoints_per_s):
+            apart = statistics.median(figures.per_s) / per_s
+            print(f"\n{name} at {at}: a checkpoint every {apart:,.0f} operations")
     print(
         "\nPeak memory of the largest server: "
         + ", ".join(f"{name} {max(values):.0f} MB" for name, values in memory.items())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -25,6 +26,12 @@ from tests.waiting import PATIENCE_S
 
 _HERE = Path(__file__).parent.parent.parent
 _TWISTD = "from twisted.scripts.twistd import run; run()"
+# The variants of PennCloud, with the options of their storage servers.
+MODES = {
+    "penncloud": [],
+    "async": ["--cluster-replication=async"],
+    "checkpoints": ["--checkpoint-writes=10"],
+}
 
 
 class SystemUnavailable(Exception):
@@ -155,13 +162,17 @@ class PennCloud(_Cluster):
 
     name: str = "penncloud"
     ports: dict[str, int] = field(factory=dict)
+    metrics_ports: dict[str, int] = field(factory=dict)
     options: list[str] = field(factory=list)
+    mode: str = "penncloud"
     # 0: as the configuration says.
     tablets: int = 0
 
     def start(self) -> None:
         names = [f"{role}-{n}" for role in ("coordinator", "storage") for n in (1, 2, 3)]
-        self.ports = dict(zip(names, _ports(6), strict=True))
+        ports = _ports(9)
+        self.ports = dict(zip(names, ports[:6], strict=True))
+        self.metrics_ports = dict(zip(names[3:], ports[6:], strict=True))
         coordinators = ",".join(self.coordinators())
         for name, port in self.ports.items():
             role = name.partition("-")[0]
@@ -169,12 +180,23 @@ class PennCloud(_Cluster):
             command += [f"--id={name}", f"--port={port}", f"--data-dir={self.root / name / 'data'}"]
             if role == "coordinator" and self.tablets:
                 command.append(f"--initial-tablets={self.tablets}")
+            if role == "storage":
+                command += [f"--metrics-port={self.metrics_ports[name]}", *MODES[self.mode]]
             self._add(name, [*command, f"--cluster-coordinators={coordinators}", *self.options])
         self._start_all()
         self._served_map()
 
     def coordinators(self) -> list[str]:
         return [f"127.0.0.1:{port}" for name, port in self.ports.items() if name[0] == "c"]
+
+    def checkpoints(self) -> float:
+        """Return how many checkpoints a storage server has made, on average."""
+        request = b"GET /metrics HTTP/1.0\r\n\r\n"
+        pages = [_ask(port, request, b"\0") for port in self.metrics_ports.values()]
+        counts = re.findall(rb"\npenncloud_lsm_checkpoints_total (\S+)", b"".join(pages))
+        if not counts:
+            raise SystemUnavailable(f"{self.name} does not report its checkpoints")
+        return sum(map(float, counts)) / len(counts)
 
     def _served_map(self) -> list[tuple[int, str]]:
         """Wait for a map whose primaries all answer. On a busy machine, a failover can happen at any time."""
@@ -290,7 +312,7 @@ class Redis(_Cluster):
 
 
 SYSTEMS: dict[str, type[PennCloud | Etcd | Redis]] = {
-    "penncloud": PennCloud,
+    **dict.fromkeys(MODES, PennCloud),
     "etcd": Etcd,
     "redis": Redis,
 }

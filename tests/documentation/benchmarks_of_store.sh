@@ -4,5 +4,5 @@ ln -s /usr/bin/python3 /usr/local/bin/python
 
 python -m bench.engine --cells 1000 --runs 1 --stores ours,sqlite3
 python -m bench.idle --tablets 1 --seconds 0.1 --settle 0 --set http.workers=0
-python -m bench.kv --quick --systems penncloud --clients 1 --loads get --failovers 0 --tablets 3 --keys 100 --seconds 0.2
+python -m bench.kv --quick --systems penncloud,async,checkpoints --clients 1 --loads put --failovers 0 --tablets 3 --keys 100 --seconds 0.2
 python -m bench.write_path --clients 1 --seconds 0.01
