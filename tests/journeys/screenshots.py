@@ -48,6 +48,13 @@ _NEWCOMERS: Final = """name,email,groups
 Mary Somerville,mary@mail.example,"lab, board"
 Alan Turing,alan@mail.example,lab
 """
+_SCROLL_TO_FAILOVER: Final = """() => {
+    const trace = document.getElementById("trace");
+    const failover = [...trace.querySelectorAll("[data-kind=PRIMARY]")].at(-1);
+    if (!failover || !trace.querySelector("[data-kind=PRIMARY] ~ [data-kind=COMMIT]")) return false;
+    trace.scrollTop += failover.getBoundingClientRect().top - trace.getBoundingClientRect().top;
+    return true;
+}"""
 # So that the pages load quickly.
 _MAX_PICTURE_BYTES: Final = 200 * 1024
 _SIZES: Final = {"": {"width": 1280, "height": 800}, "-phone": {"width": 390, "height": 844}}
@@ -144,8 +151,6 @@ class ManualPictures:
         self._save("invite")
         self._open("/admin/users", 590)
         self._save("users")
-        self._open("/admin/servers")
-        self._save("machines")
 
         self._open("/admin/backups", 650)
         page.get_by_label("Target").first.fill(str(backups))
@@ -153,9 +158,6 @@ class ManualPictures:
         page.get_by_role("link", name="I have saved it").click()
         expect(page.locator("#backup-state")).to_contain_text("Intact")
         self._save("backups")
-        self._open("/admin")
-        expect(page.get_by_text("Still checking")).to_be_hidden()
-        self._save("admin")
 
         self._open("/admin/dns?section=provider", 960)
         form = page.locator("#dns-preview")
@@ -166,6 +168,24 @@ class ManualPictures:
         form.get_by_role("button", name="Preview changes").click()
         expect(page.get_by_role("button", name="Apply changes")).to_be_visible()
         self._save("mail-setup")
+
+    def take_cluster(self, cluster: VisitedCluster) -> None:
+        """Take the diagram after a storage server has stopped, with its failover and a write in the trace."""
+        page = self._page
+        self._open("/admin/servers", 800)
+        trace = page.locator("#trace")
+        expect(trace).to_contain_text("tracing")
+        self._save("machines", page.locator("#machines"))
+        page.evaluate("scrollTo(0, 0)")
+        cluster.penncloud("node", "stop", "storage-2")
+        expect(page.locator('[data-server="storage-2"]')).to_contain_text("Stopped")
+        cluster.penncloud("kv", "put", "greetings", "en", "Hello")
+        page.wait_for_function(_SCROLL_TO_FAILOVER)
+        page.get_by_role("button", name="Pause").click()
+        page.evaluate(_SCROLL_TO_FAILOVER)
+        expect(page.locator("#messages b")).to_have_count(0)
+        self._save("admin")
+        cluster.penncloud("node", "start", "storage-2")
 
     def _open(self, path: str, height: int = 760) -> None:
         self._page.set_viewport_size({"width": 1280, "height": height})
@@ -226,8 +246,9 @@ class ReviewPictures:
         page.goto(base + "/admin/servers/storage-2/stop")
         page.locator("#confirm").fill("storage-2")
         page.get_by_role("button", name="Stop storage-2").click()
-        expect(page.locator('tr[data-server="storage-2"]')).to_contain_text("Stopped")
+        expect(page.locator('[data-server="storage-2"]')).to_contain_text("Stopped")
         self._take(page, base + "/admin", "admin")
+        self._take(page, base + "/admin/servers", "services")
         self._queue_mail()
         for name, path in (
             ("users", "users"),
@@ -332,6 +353,7 @@ def main() -> None:
             cluster.penncloud("settings", f"--set=http.host_names={_DOMAIN}")
             console = ManualPictures(_log_in(cluster, browser, "admin"), target)
             console.take_admin_pages(name_server, root / "backups")
+            console.take_cluster(cluster)
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ are recorded in the audit log.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Final, Literal, Protocol
 
 import msgspec
@@ -28,6 +28,7 @@ from penncloud.services.base.records import INTEGER, RowKind
 from penncloud.services.cluster.removal_preview import nodes_named, preview_removal
 from penncloud.store.client.directory import (
     ClusterView,
+    CoordinatorInfo,
     NodeInfo,
     NoSuchNode,
     ServerDirectory,
@@ -91,6 +92,7 @@ class Overview:
     tablets: list[TabletInfo]
     age_s: float
     stale: bool
+    coordinators: list[CoordinatorInfo]
 
 
 @frozen
@@ -373,7 +375,7 @@ def _effect_on_tablets(view: ClusterView, server: Server) -> list[str]:
                 "{count} tablet becomes unavailable: {tablets}. Their data cannot be read or written.",
                 "{count} tablets become unavailable: {tablets}. Their data cannot be read or written.",
                 len(lost),
-                tablets=_list_tablets(lost),
+                tablets=_list_tablets(lost, _name_with_range),
             )
         )
     elif remaining:
@@ -390,7 +392,7 @@ def _effect_on_tablets(view: ClusterView, server: Server) -> list[str]:
                 "{count} tablet loses one replica: {tablets}.",
                 "{count} tablets lose one replica: {tablets}.",
                 len(remaining),
-                tablets=_list_tablets(remaining),
+                tablets=_list_tablets(remaining, lambda x: tr("tablet {number}", number=x.id)),
             )
         )
     if led := sum(tablet.primary == server.id for tablet in remaining):
@@ -400,15 +402,16 @@ def _effect_on_tablets(view: ClusterView, server: Server) -> list[str]:
     return lines or [tr("It stores no tablets.")]
 
 
-def _list_tablets(tablets: list[TabletInfo]) -> str:
-    texts = [
-        tr(
-            "tablet {number} (row hashes {range})",
-            number=tablet.id,
-            range=hash_range(tablet.lo, tablet.hi),
-        )
-        for tablet in tablets[:_MAX_LISTED_TABLETS]
-    ]
+def _name_with_range(tablet: TabletInfo) -> str:
+    return tr(
+        "tablet {number} (row hashes {range})",
+        number=tablet.id,
+        range=hash_range(tablet.lo, tablet.hi),
+    )
+
+
+def _list_tablets(tablets: list[TabletInfo], name: Callable[[TabletInfo], str]) -> str:
+    texts = [name(tablet) for tablet in tablets[:_MAX_LISTED_TABLETS]]
     if len(tablets) > len(texts):
         texts.append(trn("and {count} more", "and {count} more", len(tablets) - len(texts)))
     return Listed.of(texts, ", ")
@@ -484,7 +487,7 @@ class Administration:
             msgspec.structs.replace(server, state="stopped") if server.id in stopped else server
             for server in list_servers(view, stale)
         ]
-        return Overview(servers, view.tablets, age_s, stale)
+        return Overview(servers, view.tablets, age_s, stale, view.coordinators)
 
     async def server_ids(self) -> dict[str, str]:
         """Return the ids of the known servers by address (host:port)."""

@@ -17,5 +17,6 @@ machines          notices a machine that has failed, and knows which one is bein
 alerts            decides when a problem is new or over
 announcements     sends alerts by mail and as notifications
 watch             the job, which checks, records the history and announces
+recent_trace      keeps the latest events of the replication trace for the console
 feature           declares the checks and alerts
 """

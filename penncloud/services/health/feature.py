@@ -12,6 +12,7 @@ from penncloud.services.base.notifications import Source
 from penncloud.services.common import Common
 from penncloud.services.health.announcements import HealthNotifications
 from penncloud.services.health.checks import Checks
+from penncloud.services.health.recent_trace import RecentTrace
 from penncloud.services.health.status import HEALTH, Health, Setup
 from penncloud.services.health.thefts import FOLLOW_THEFTS, THEFTS_ROW, Thefts
 from penncloud.services.health.watch import WATCH, Watch
@@ -33,6 +34,14 @@ class HealthFeature(Feature):
         self._common = common
         self.health = Health(common, Checks(common, common.http))
         self._setup = Setup(common, self.health)
+        # With PostgreSQL, there are no servers to trace.
+        self.trace: RecentTrace | None = None
+        if common.directory is not None and not common.cluster.store.url:
+            self.trace = RecentTrace(common.environment, common.directory)
+
+    async def stop(self) -> None:
+        if self.trace is not None:
+            await self.trace.stop()
 
     def offers(self) -> Sequence[object]:
         return (self._setup,)

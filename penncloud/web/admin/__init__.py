@@ -115,6 +115,7 @@ def _mount_machines(get: _Route, post: _Route, context: WebContext) -> None:
     get("/admin")(overview.show)
     post("/admin/warnings/<action>")(overview.change)
     get("/admin/servers")(cluster.servers)
+    get("/admin/servers/trace")(cluster.trace)
     get("/admin/removal/<name>")(cluster.removal)
     get("/admin/servers/<node_id>/<action>")(cluster.ask)
     post("/admin/servers/<node_id>/<action>")(cluster.act)

@@ -1,7 +1,8 @@
 """Admin pages: servers, tablets, cells, actions on servers, and adding a machine.
 
 Each action has a confirmation page that describes its effect. Destructive actions require typing the
-server's name. The pages work without scripts; `js/admin/admin.js` updates the table of servers.
+server's name. The pages work without scripts; `js/admin/servers.js` updates the diagram, and shows
+the confirmation in a dialog.
 """
 
 from __future__ import annotations
@@ -31,9 +32,13 @@ from penncloud.services.cluster.machine_invitations import (
     NewInvitation,
     NotInvited,
 )
+from penncloud.services.health.feature import HealthFeature
+from penncloud.services.health.recent_trace import TracePage
 from penncloud.store.client.directory import Worker
 from penncloud.store.coordinator.machines import by_machine
 from penncloud.store.table import InvalidRequest
+from penncloud.store.trace import WRITE_KINDS
+from penncloud.web.admin._diagram import STATES, boxes_by_role, clock_time, facts_of
 from penncloud.web.admin._layout import AdminPages, without_backticks
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
@@ -50,30 +55,51 @@ _ROLES: Final = {
     "storage": tr("Storage server"),
     "agent": tr("Agent"),
 }
-# Colour and text.
-_STATES: Final = {
-    "live": ("good", tr("Running")),
-    "suspected": ("warn", tr("Not responding")),
-    "dead": ("bad", tr("Offline")),
-    "drained": ("off", tr("Drained")),
-    "stopped": ("off", tr("Stopped")),
-}
 _TABLET_TONES: Final = {"ok": "good", "degraded": "warn", "damaged": "bad", "unavailable": "bad"}
 
 
 class ClusterPages(AdminPages):
     async def servers(self, request: WebRequest) -> bytes:
-        return self._page(request, "servers", **await self._server_values(request))
+        values = await self._server_values(request)
+        return self._page(
+            request,
+            "servers",
+            boxes=boxes_by_role(values["overview"]),
+            fallback_url=self._fallback_url(request, values["overview"]),
+            **values,
+        )
+
+    async def trace(self, request: WebRequest) -> str:
+        """Return the events of the trace after a cursor, as a fragment."""
+        trace = self._cloud.feature(HealthFeature).trace
+        page = trace.read(request.query.text("after", "")) if trace else TracePage([], "")
+        return self._context.part(
+            "admin/trace_events.html",
+            page=page,
+            write_kinds=WRITE_KINDS,
+            clock_time=clock_time,
+            facts_of=facts_of,
+        )
+
+    def _fallback_url(self, request: WebRequest, overview: Overview) -> str:
+        """Return where a browser that was redirected to this frontend can go on if it fails, or ""."""
+        own_id = self._context.config.id
+        roles = {
+            x.role for x in overview.servers if x.state == "live" and x.enabled and x.id != own_id
+        }
+        if request.is_proxied or not roles >= {"lb", "http"}:
+            return ""
+        return f"{self._context.config.lb_url.rstrip('/')}/admin/servers"
 
     async def _server_values(self, request: WebRequest) -> dict[str, Any]:
-        """Return what `server_table.html` needs."""
+        """Return what the overview and the diagram both need."""
         overview = await self._context.administration.overview()
         return {
             "overview": overview,
             "machines": by_machine(overview.servers),
             "freshness": self._status_text(overview),
             "roles": _ROLES,
-            "states": _STATES,
+            "states": STATES,
             "workers_text": workers_text,
             "done": _done(request) or self.done.get(request.query.text("done", ""), ""),
         }
@@ -156,11 +182,12 @@ class ClusterPages(AdminPages):
     async def act(self, request: WebRequest, node_id: str, action: str) -> bytes:
         """Execute a confirmed action on a server."""
         wanted, confirmation = _action(action), request.form().text("confirm", "")
+        back = "/admin" if request.form().text("from", "") == "overview" else "/admin/servers"
         try:
             if await self._context.administration.request(
                 request.login.name, node_id, wanted, confirmation
             ):
-                return see_other(request, f"/admin?done={wanted}&server={node_id}")
+                return see_other(request, f"{back}?done={wanted}&server={node_id}")
         except NotConfirmed:
             return await self.ask(
                 request, node_id, wanted, tr("The name does not match. Nothing was changed.")

@@ -58,7 +58,6 @@ class OverviewPages(ClusterPages):
             sentence=_sentence,
             people=people,
             max_counted=MAX_COUNTED,
-            shows_servers=bool(request.query.text("server", "")),
             graphs=graphs,
             releases=releases,
             remedy_for=partial(remedy_for, servers=known, user=request.login.name),

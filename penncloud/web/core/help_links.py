@@ -113,7 +113,7 @@ BY_TEMPLATE: Final = {
     "admin/overview": "running/monitor",
     "admin/recovery_key": "running/backup#keep-the-recovery-key-safe",
     "admin/rooms": "using/invitations#book-a-room",
-    "admin/servers": "running/machines",
+    "admin/servers": "running/monitor#watch-the-cluster",
     "admin/tablets": "running/repair#a-tablet-is-degraded-damaged-or-unavailable",
     "admin/user": "running/accounts",
     "app/": "using/phone#share-from-other-apps",

@@ -124,6 +124,7 @@ OPERATIONS = [
     only("GET /admin/cells(|/value?row=Z3JvdXBz&col=bGFi)", reveals=True),
     only(f"GET {V1}/(overview|servers|history|queue|jobs|backups|configuration)"),
     only("GET /admin/removal/smtp-1"),
+    only("GET /admin/servers/trace"),
     only("(GET|POST) /admin/servers/smtp-1/restart confirm=smtp-1"),
     only(f"POST {V1}/servers/smtp-1/restart?confirm=smtp-1"),
     only(ACCEPT),

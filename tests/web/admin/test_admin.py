@@ -11,7 +11,13 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.store.client.directory import ClusterView, NodeInfo, TabletInfo, Worker
+from penncloud.store.client.directory import (
+    ClusterView,
+    CoordinatorInfo,
+    NodeInfo,
+    TabletInfo,
+    Worker,
+)
 from tests.web.frontend import Browser, start_frontend
 
 
@@ -61,6 +67,7 @@ class AdminPagesTests(TestCase):
         for path in (
             "/admin",
             "/admin/servers",
+            "/admin/servers/trace",
             "/admin/tablets",
             "/admin/cells",
             "/admin/cells/value?row=YQ&col=YQ",
@@ -76,7 +83,7 @@ class AdminPagesTests(TestCase):
     async def test_servers(self) -> None:
         """Each server has only the actions that are possible in its state."""
         browser = await self.admin()
-        page = (await browser.get("/admin")).text
+        page = (await browser.get("/admin/servers")).text
         for text in (
             "storage-1",
             "127.0.0.1:8700",
@@ -93,11 +100,25 @@ class AdminPagesTests(TestCase):
             [does for id_, does in actions if id_ == "http-2"], ["restart", "stop", "disable"]
         )
 
+    async def test_diagram_shows_who_leads_and_who_catches_up(self) -> None:
+        ids = ("coordinator-1", "coordinator-2", "storage-1", "storage-2", "storage-3")
+        nodes = [NodeInfo(each[:-2], each, "127.0.0.1", 1, 1, "live") for each in ids]
+        coordinators = [
+            CoordinatorInfo(ids[0], "127.0.0.1", 1, 1, "follower", 4),
+            CoordinatorInfo(ids[1], "127.0.0.1", 1, 1, "leader", 4),
+        ]
+        tablet = TabletInfo(1, 0, 2**32, 1, ids[3], [ids[2], ids[3]], {}, "degraded", [ids[4]])
+        self.frontend.directory.current = ClusterView(nodes, coordinators, [tablet])
+        page = (await (await self.admin()).get("/admin/servers")).text
+        statuses = re.findall(r'(?s)data-server=".*?class="state \w+">(.*?)<', page)
+        self.assertEqual(statuses, ["Follower", "Leader", "Secondary", "Primary", "Catching up"])
+        self.assertIn("Raft term 4", page)
+
     async def test_abbreviation_in_a_role(self) -> None:
         imap = NodeInfo("imap", "imap-1", "127.0.0.1", 1143, 15, "live")
         self.frontend.directory.current = ClusterView([imap], [], [])
         browser = await self.admin()
-        self.assertIn("IMAP server", (await browser.get("/admin")).text)
+        self.assertIn("IMAP server", (await browser.get("/admin/servers")).text)
 
     async def test_degraded_tablets(self) -> None:
         """The page shows the number of degraded tablets, and joining and leaving replicas."""
@@ -136,6 +157,7 @@ class AdminPagesTests(TestCase):
         answer = await browser.post("/admin/servers/storage-1/stop", {"confirm": "storage-1"})
         self.assertEqual(answer.status, 303)
         self.assertEqual(self.frontend.control.calls, [("stop", "storage-1")])
+        self.assertRegex(answer.header("location"), r"^/admin/servers\?")
         followed = await browser.get(answer.header("location"))
         self.assertIn("Stopped storage-1.", followed.text)
         self.assertIn("storage-1", (await browser.get("/admin/audit")).text)
