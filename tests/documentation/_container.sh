@@ -56,7 +56,7 @@ eventually() {
 # The default timeouts can be too short on a busy machine.
 penncloud() {
     case "$*" in
-    ca* | down* | install* | raft* | setup* | *--timeout*) command penncloud "$@" ;;
+    ca* | down* | install* | lsm* | raft* | setup* | *--timeout*) command penncloud "$@" ;;
     *) command penncloud "$@" --timeout="$PATIENCE_S" ;;
     esac
 }

@@ -250,6 +250,7 @@ class CompletenessTests(SynchronousTestCase):
     def test_all_commands(self) -> None:
         """Every documented command is executed, or there is a reason why not."""
         documents = {ROOT / "README.md", *DOCS.rglob("*.md")}
+        documents.remove(DOCS / "running/tour.md")  # test_tour.py executes it
         documents -= {DOCS / name for name in PAGES}  # test_documents.py parses their examples
         found = {command for path in documents for command, _ in commands(path.read_text())}
         self.assertGreater(len(found), 100)

@@ -7,6 +7,7 @@ import os
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
+from urllib.parse import unquote_to_bytes
 
 import msgspec
 
@@ -41,7 +42,13 @@ def add_to(commands: Any) -> None:
     actions = add_group(commands, "lsm", "inspect the files of a storage server")
 
     def add(
-        name: str, summary: str, command: _Command, *, lock: bool = True, details: str = ""
+        name: str,
+        summary: str,
+        command: _Command,
+        *,
+        lock: bool = True,
+        details: str = "",
+        example: str = "",
     ) -> argparse.ArgumentParser:
         parser = add_command(
             actions,
@@ -49,13 +56,21 @@ def add_to(commands: Any) -> None:
             summary,
             lambda arguments: _run(command, arguments, lock),
             details=details or "The server must not be running.",
-            example=f"penncloud lsm {name} penncloud-data/storage-1",
+            example=f"penncloud lsm {name} penncloud-data/storage-1 {example}".strip(),
         )
         parser.add_argument("path", metavar="DIR", help="data directory of a storage server")
         return parser
 
     add_json_option(add("inspect", "list tablets, their files and the log", inspect))
     add("verify", "verify all checksums; the exit code is 1 if a file is damaged", verify)
+    find_ = add(
+        "find",
+        "show how a read finds a cell: memtable, Bloom filters and tables",
+        find,
+        example="greetings en",
+    )
+    find_.add_argument("row", metavar="ROW", help="percent-encoded, as `lsm dump` prints it")
+    find_.add_argument("col", metavar="COL")
     dump_ = add("dump", "print all cells as JSON, one per line", dump)
     dump_.add_argument("--tablet", type=int, metavar="N", help="print only the cells of a tablet")
     quarantine_ = add(
@@ -137,6 +152,14 @@ def verify(disk: Disk, _arguments: argparse.Namespace) -> int:
         print(f"DAMAGED: {problem}")
     print(f"verified {report.tables} tables, {report.cells} cells, {report.records} log records")
     return FAILED if report.problems else DONE
+
+
+def find(disk: Disk, arguments: argparse.Namespace) -> int:
+    row = unquote_to_bytes(os.fsencode(arguments.row))
+    col = unquote_to_bytes(os.fsencode(arguments.col))
+    rows = [(each.tablet, each.place, each.result) for each in tool.find(disk, row, col)]
+    print(format_table(("TABLET", "PLACE", "RESULT"), rows))
+    return DONE
 
 
 def dump(disk: Disk, arguments: argparse.Namespace) -> int:

@@ -1,4 +1,4 @@
-"""Offline inspection of a storage server's directory: list its content, verify its files, and print cells.
+"""Offline inspection of a storage server's directory: list its content, verify it, and find and print cells.
 
 The directory is not changed. Damaged files are reported, and the other ones are still read.
 """
@@ -13,12 +13,13 @@ from attrs import define, field, frozen
 from penncloud.platform.disks.disk import Disk
 from penncloud.platform.errors import ConfigurationError, DiskError
 from penncloud.store.lsm.block import reference_of, version_of
+from penncloud.store.lsm.bloom import probe_of
 from penncloud.store.lsm.cache import BlockCache
 from penncloud.store.lsm.entry import PutReference
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged, TableDamaged, TabletDamaged
-from penncloud.store.lsm.keys import HASH_SPACE, hash_key, pack, unpack
+from penncloud.store.lsm.keys import HASH_SPACE, hash_key, hash_of, pack, unpack
 from penncloud.store.lsm.manifest import Manifest, TableRef, decode_manifest
-from penncloud.store.lsm.memtable import Memtable
+from penncloud.store.lsm.memtable import Memtable, Slot, Tombstone
 from penncloud.store.lsm.record import DiskRecord
 from penncloud.store.lsm.recovery import Replay, TabletTail
 from penncloud.store.lsm.store import (
@@ -63,6 +64,15 @@ class Inspection:
     segments: tuple[int, ...]
     log_bytes: int
     unused_files: tuple[str, ...]
+
+
+@frozen
+class ReadStep:
+    """A place in which a read looks for a cell, and what it finds there."""
+
+    tablet: int
+    place: str
+    result: str
 
 
 @define
@@ -246,6 +256,51 @@ def _verify_cell(path: str, key: bytes, version: int, newest: int) -> None:
         raise TableDamaged(
             path, 0, f"cell of version {version} is newer than the checkpoint ({newest})"
         )
+
+
+def find(disk: Disk, row: bytes, col: bytes) -> list[ReadStep]:
+    """Return the steps of reading a cell: the memtable, and then the tables from the newest to the oldest.
+
+    Raises ConfigurationError if the server lacks the row's tablet, StoreDamaged, NewerFormat, DiskError.
+    """
+    key = pack(row, col)
+    tails = _read_log(disk, _manifest(disk)).replay.tails
+    numbers = [n for n, each in tails.items() if each.state.lo <= hash_of(key) < each.state.hi]
+    if not numbers:
+        raise ConfigurationError("this server has no replica of the row's tablet")
+    tablet = max(numbers)
+    memtable = Memtable(0)
+    memtable.apply(pending.entry for pending in tails[tablet].entries)
+    slot = memtable.get(key)
+    steps = [ReadStep(tablet, "memtable, from the log", _describe(slot))]
+    for ref in tails[tablet].state.tables:
+        if slot is not None:
+            steps.append(ReadStep(tablet, table_path(ref.file), "not read, because it is older"))
+            continue
+        table = Table(disk, table_path(ref.file), ref.file, BlockCache(_CACHE_BYTES))
+        try:
+            slot, result = _look_up(table, key)
+        finally:
+            table.release()
+        steps.append(ReadStep(tablet, table.path, result))
+    return steps
+
+
+def _look_up(table: Table, key: bytes) -> tuple[Slot | None, str]:
+    if not table.properties.first_key <= key <= table.properties.last_key:
+        return None, "skipped: outside its range of keys"
+    if not table.block_bytes(key, probe_of(key)):
+        return None, "skipped: the Bloom filter says no"
+    slot = table.get(key, probe_of(key))
+    return slot, f"the Bloom filter says maybe; {_describe(slot)}"
+
+
+def _describe(slot: Slot | None) -> str:
+    if slot is None:
+        return "not found"
+    if isinstance(slot, Tombstone):
+        return f"deleted at version {slot.version}"
+    return f"found version {slot.version}"
 
 
 def dump(disk: Disk, tablet: int | None = None) -> Iterator[tuple[int, ScannedCell]]:

@@ -57,6 +57,17 @@ class LsmCommandTests(TestCase):
         (tablet,) = json.loads(self._call("inspect", self.path, "--json")[1])["tablets"]
         self.assertEqual((tablet["hi"], tablet["cells"], tablet["damaged"]), (HASH_SPACE, 1, None))
 
+    def test_find_shows_the_places_that_a_read_tries(self):
+        def results(col):
+            lines = self._call("find", self.path, "row%3B", col)[1].splitlines()[1:]
+            return [line.rpartition("  ")[2] for line in lines]
+
+        self.assertEqual(results("c2"), ["found version 2", "not read, because it is older"])
+        self.assertEqual(
+            results("c1"), ["not found", "the Bloom filter says maybe; found version 1"]
+        )
+        self.assertEqual(results("c3"), ["not found", "skipped: outside its range of keys"])
+
     def test_verify(self) -> None:
         """The exit code is 1 if a file is damaged."""
         self.assertEqual(self._call("verify", self.path)[0], 0)
