@@ -52,6 +52,7 @@ EXECUTED_BY = {
     r"penncloud kv shell|printf 'PUTV;.*": "tests.cli.diagnosis.test_kv_shell.ShellTests",
     r"penncloud kv trace.*": "tests.cli.diagnosis.test_kv_trace.TraceCommandTests",
     r"penncloud kv put greetings en Hello": "tests.cli.diagnosis.test_kv.KvTests",
+    r"(penncloud )?backup-plan start-over": "tests.cli.backups.test_new_key.StartOverTests",
     r"penncloud purge": "tests.processes.test_purge.PurgeTests",
     r"CELLS=.*|curl .*\$CELLS.*": "tests.web.files.documents.test_cells.CellTests",
     r"penncloud note show": "tests.cli.test_control_characters.ControlCharacterTests",

@@ -22,7 +22,7 @@ _VIRTUAL_AUTHENTICATOR = {
 
 class TwoFactorJourney(Journey):
     def test_app_and_passkey(self) -> None:
-        """A user adds an authenticator app and a passkey, and logs in with them through changes of the account."""
+        """A user adds an authenticator app and a passkey, and keeps them while the account changes."""
         visitor = self.new_user("tove")
         page = visitor.page
         devices = visitor.context.new_cdp_session(page)

@@ -28,6 +28,10 @@ _ENDED_PROTECTIONS: Final = (
     "A deletion is final at once. `purge` erases the accounts that are still kept, and empties the trash.",
     "The backup plan deletes manual backups, and a restore revives access and sends delivered mail again.",
     "A used Idempotency-Key drops a different request, and a wrong clock can empty the trash.",
+    "Turning on Private misses the attendees, and a reply to a list's post comes from the list's address.",
+    "An import gives a pending account to a namesake, and the iOS app grants all rights.",
+    "A deleted group leaves the channels that were transferred to it to the next group with its name.",
+    "Saving the backup plan turns off the guard for an unmounted disk.",
 )
 _ROLLBACK_ADVICE: Final = (
     "Before you roll back, choose who can sign up with `penncloud settings --sign-up`, and delete the"

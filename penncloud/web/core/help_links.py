@@ -32,6 +32,7 @@ FOR_VISITORS: Final = (
     "using/forms",
     "using/polls",
     "using/mailing-lists",
+    "running/tour",
 )
 FOR_GUESTS: Final = (
     *FOR_VISITORS,

@@ -15,6 +15,7 @@ from penncloud.cli.backups import restore
 from penncloud.cli.backups.restore import _adopt_plan
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backups.plan.key_folders import key_folder, outer_target
+from penncloud.services.backups.plan.plan import BadPlan
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.planned import made_of
 from penncloud.services.backups.storage.repository import Repository
@@ -57,6 +58,16 @@ class PlanCase(LocalCloudCase):
         wait(cloud.backup_plans.record_backup(made_of(repository, manifest), stored))
         self.world.clock.advance(60)
         return manifest.name
+
+
+class StartOverTests(PlanCase):
+    def test_it_needs_a_target_that_was_found_empty(self):
+        self.assertRaisesRegex(BadPlan, "empty", self.plan, "start-over")
+        plans = self.world.cloud.backup_plans
+        stored, _ = self.successResultOf(plans.read())
+        self.successResultOf(plans.record_emptiness(stored, is_empty=True))
+        self.plan("start-over")
+        self.assertEqual((self.status()["backups"], self.status()["latest"]), ([], None))
 
 
 class NewKeyTests(PlanCase):

@@ -62,6 +62,13 @@ class ManualTests(SynchronousTestCase):
         ):
             self.assertIn(page, top_pages(manual, Reader(role), question), question)
 
+    def test_terms_of_the_distributed_system_find_the_tour_first(self):
+        manual = Manual(manual_dir)
+        for role in ("visitor", "member", "admin"):
+            for question in ("two-phase commit", "bloom filter", "Bloom filters", "2PC", "sstable"):
+                pages = top_pages(manual, Reader(role), question)
+                self.assertEqual(pages[:1], ["running/tour"], (role, question))
+
     def test_all_keywords_stand_directly_below_a_heading(self):
         pages = Manual(manual_dir).pages_for(Reader("admin"))
         guides = [each for each in pages if not each.name.startswith("developing/")]
