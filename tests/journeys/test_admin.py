@@ -20,6 +20,11 @@ from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
 
+def choose_action(page: Page, action: str, server: str) -> None:
+    page.locator(f'[data-server="{server}"]').click()
+    page.get_by_role("link", name=f"{action} {server}", exact=True).click()
+
+
 @second_tier
 class ServersJourney(Journey):
     """Stopping and starting the servers of the store."""
@@ -37,15 +42,17 @@ class ServersJourney(Journey):
         page = admin.page
         page.get_by_role("link", name="Admin").first.click()
         page.get_by_text("Show all services").click()
-        for server in ("lb-1", "http-1", "http-2", "smtp-1", "coordinator-1", "storage-3"):
-            expect(page.locator(f'tr[data-server="{server}"]')).to_contain_text("Running")
-        pid = page.locator('tr[data-server="storage-1"] [data-pid]').inner_text()
+        for server in ("lb-1", "http-1", "http-2", "smtp-1"):
+            expect(page.locator(f'[data-server="{server}"]')).to_contain_text("Running")
+        expect(page.locator(".coordinators .lead")).to_contain_text("Leader")
+        expect(page.locator("#trace")).to_contain_text("tracing 6 of 6 servers")
+        pid = page.locator("#menu-storage-1 [data-pid]").text_content()
         self.assertEqual(int(pid), self.cluster.pid("storage-1"))
         self.check_page(admin)
 
         victim = self.holder_of(b"user/admin")
-        page.get_by_role("link", name=f"Stop {victim}", exact=True).click()
-        expect(page.locator("#effect")).to_contain_text("lose one replica")
+        choose_action(page, "Stop", victim)
+        expect(page.locator("#effect")).to_contain_text("At least 2 replicas")
         self.check_page(admin)
         with admin.ignoring("422"):
             page.locator("#confirm").fill("storage-9")
@@ -54,13 +61,20 @@ class ServersJourney(Journey):
         self.addCleanup(self.cluster.penncloud, "node", "start", victim)
         page.locator("#confirm").fill(victim)
         page.get_by_role("button", name=f"Stop {victim}").click()
-        row = page.locator(f'tr[data-server="{victim}"]')
+        row = page.locator(f'[data-server="{victim}"]')
         expect(row).to_contain_text("Stopped")
         self.assertEqual(self.cluster.state(victim), "dead")
+        expect(row).to_be_focused()
+        expect(page.locator("#trace [data-kind=PRIMARY]").first).to_contain_text(victim)
+        expect(page.locator("#trace [data-kind=COMMIT]").first).to_be_attached()
+        page.get_by_label("Show writes").uncheck()
+        expect(page.locator("#trace [data-kind=COMMIT]").first).to_be_hidden()
+        self.check_page(admin)
+        page.goto(self.origin(admin) + "/admin")
         problem = page.locator(f'[data-finding="{victim}:down"]')
         start = problem.get_by_role("button", name=f"Start {victim}")
         expect(start).to_be_visible()
-        expect(page.locator("#summary")).to_contain_text("critical")
+        expect(problem).to_contain_text("Warning")
         page.get_by_role("button", name="Dismiss the warning about machines").click()
         expect(page.locator("#other-checks")).to_contain_text("1 warning dismissed")
 
@@ -74,7 +88,7 @@ class ServersJourney(Journey):
         wait_until(lists_cells, "the cells cannot be read", PATIENCE_S)
         self.assertIn("storage-", reader.html.partition('id="cells"')[2])
         start.click()
-        expect(page.locator(f'tr[data-server="{victim}"]')).to_contain_text("Running")
+        expect(page.locator("#machines")).not_to_contain_text("Stopped")
         expect(problem).to_have_count(0)
 
         page.goto(self.origin(admin) + "/admin/audit?kind=actions")
@@ -91,19 +105,19 @@ class ServersJourney(Journey):
         page.goto(self.cluster.frontend_url(1) + "/admin/servers")
         expect(page.locator("#freshness")).to_contain_text("running")
         for name in ("coordinator-1", "coordinator-2"):
-            page.get_by_role("link", name=f"Stop {name}").click()
+            choose_action(page, "Stop", name)
             self.addCleanup(self.cluster.penncloud, "node", "start", name)
             page.locator("#confirm").fill(name)
             page.get_by_role("button", name=f"Stop {name}").click()
             if name == "coordinator-1":
-                expect(page.locator('tr[data-server="coordinator-1"]')).to_contain_text("Stopped")
+                expect(page.locator('[data-server="coordinator-1"]')).to_contain_text("Stopped")
                 expect(page.locator("#freshness")).to_contain_text("running")
         expect(page.locator("#freshness")).to_contain_text("Out of date")
         self.check_page(admin)
         for name in ("coordinator-2", "coordinator-1"):
             self._start(page, name)
         expect(page.locator("#freshness")).to_contain_text("running")
-        expect(page.locator('tr[data-server="storage-1"]')).to_contain_text("Running")
+        expect(page.locator(".coordinators .lead")).to_contain_text("Leader")
 
     def holder_of(self, row: bytes) -> str:
         """The storage server that serves a row."""
@@ -120,8 +134,9 @@ class ServersJourney(Journey):
         return [(texts[2], texts[3]) for texts in cells]
 
     def _start(self, page: Page, server: str) -> None:
-        page.get_by_role("link", name=f"Start {server}", exact=True).click()
+        choose_action(page, "Start", server)
         page.get_by_role("button", name=f"Start {server}", exact=True).click()
+        expect(page.locator("#notices")).to_contain_text(f"Started {server}.")
 
 
 class AdminJourney(Journey):
@@ -157,17 +172,17 @@ class AdminJourney(Journey):
         admin = self.administrator()
         page = admin.page
         page.goto(self.cluster.frontend_url(1) + "/admin/servers")
-        page.get_by_role("link", name="Disable http-2").click()
+        choose_action(page, "Disable", "http-2")
         self.addCleanup(self.cluster.penncloud, "lb", "enable", "http-2")
         page.get_by_role("button", name="Disable http-2").click()
-        row = page.locator('tr[data-server="http-2"]')
+        row = page.locator('[data-server="http-2"]')
         expect(row.get_by_text("Disabled", exact=True)).to_be_visible()
         expect(row).not_to_contain_text("Offline")
         frontends = partial(frontends_of_new_visitors, self.cluster)
         # The load balancer can learn of the change later than the console.
         wait_until(lambda: frontends() == {"http-1"}, "http-2 still gets visitors", PATIENCE_S)
         self.assertEqual(frontends(), {"http-1"})
-        page.get_by_role("link", name="Enable http-2").click()
+        choose_action(page, "Enable", "http-2")
         page.get_by_role("button", name="Enable http-2").click()
         expect(row.get_by_text("Disabled", exact=True)).to_be_hidden()
 
@@ -178,7 +193,7 @@ class AdminJourney(Journey):
         page = admin.page
         page.goto(self.cluster.frontend_url(2) + "/admin/servers")
         before = self.cluster.pid("http-2")
-        page.get_by_role("link", name="Restart http-2").click()
+        choose_action(page, "Restart", "http-2")
         page.locator("#confirm").fill("http-2")
         page.get_by_role("button", name="Restart http-2").click()
         expect(page).not_to_have_url(re.compile("/restart$"))

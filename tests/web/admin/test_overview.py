@@ -13,10 +13,10 @@ from tests.web.admin.overview_case import OverviewCase, text_of
 
 
 class OverviewTests(OverviewCase):
-    async def test_people_and_health_come_before_the_folded_servers(self):
+    async def test_people_and_health_come_before_the_machines(self):
         await self.cloud.groups.create("lab", members=["ada"])
         order = r'(?s)Users</span> <strong>3<.*Groups</span> <strong>1<.*id="summary".*'
-        self.assertRegex(await self.page(), order + r'<details class="health">.*data-pid')
+        self.assertRegex(await self.page(), order + 'data-machine="machine-1"')
         self.patch(_overview, "MAX_COUNTED", 2)
         self.assertIn("<strong>2+<", await self.page())
 
@@ -28,7 +28,7 @@ class OverviewTests(OverviewCase):
     async def test_one_sentence_and_then_each_problem_with_what_to_do(self):
         page = await self.page()
         self.assertEqual(text_of(page, "summary"), "All is well.")
-        self.assertRegex(page, r'(?s)data-machine="machine-1".*data-server="smtp-1"')
+        self.assertRegex(page, r'(?s)data-machine="machine-1".*smtp-1')
         self.add_dead("smtp")
         self.add_dead("storage")
         page, summary = await self.page(), "it has 1 critical problem and 1 warning."

@@ -17,7 +17,7 @@ DAY_S = 86400
 
 class ReleaseTests(OverviewCase):
     async def test_the_overview_has_the_release(self):
-        self.assertIn(f"running · release {version()}, ", text_of(await self.page(), "servers"))
+        self.assertIn(f"running · release {version()}, ", text_of(await self.page(), "machines"))
 
     async def test_status_has_the_release(self):
         view, now = self.frontend.directory.current, date_of(version()) + 3.5 * DAY_S
