@@ -107,6 +107,7 @@ LINK_RIGHT: Final = "link-right"
 REMINDED: Final = "reminded"  # "1" once somebody has `reader_reminders` in it
 TITLE: Final = "title"  # only in `CalendarView.personal`, like the next
 DESCRIPTION: Final = "description"
+BOOKING_PREFIX: Final = "booking-"  # of the UID of an event that a visitor has booked
 # Between the owner and the name in the key of a shared calendar.
 SEPARATOR: Final = "~"
 MAX_OCCURRENCES: Final = 20_000
@@ -808,6 +809,8 @@ class CalendarView(Generic[_Checked_co]):
             data = content.times_only().data
         else:
             data = seen_by(data, self.whose)
+            if not self.user and stored.uid.startswith(BOOKING_PREFIX):
+                data = _without_booker(data)
         etag, notes = stored.etag + self._suffix, {} if is_masked else stored.notes
         header = None if is_masked else stored.header
         return Item(
@@ -828,6 +831,14 @@ class CalendarView(Generic[_Checked_co]):
     @property
     def _suffix(self) -> str:
         return "" if self.can_read else _TIMES_ONLY
+
+
+def _without_booker(data: bytes) -> bytes:
+    """Return a booking for a public link. Its title is "PAGE: NAME", and the name can contain anything."""
+    calendar = CalendarObject(data).calendar.copy()
+    for event in calendar.named("VEVENT"):
+        event.set_text("SUMMARY", event.text("SUMMARY").partition(": ")[0])
+    return calendar.encode()
 
 
 def is_private(trashed: Trashed, user: str) -> bool:

@@ -11,10 +11,10 @@ from penncloud.platform.stored import Stored
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import INTEGER, TEXT, UNKNOWN, Identity, RowKind, json_of
 from penncloud.services.calendars.cells import CALENDAR_ROWS
-from penncloud.services.calendars.view import SEPARATOR
+from penncloud.services.calendars.view import BOOKING_PREFIX, SEPARATOR
 
 LINK_PATH: Final = "/book/"
-UID_PREFIX: Final = "booking-"
+UID_PREFIX: Final = BOOKING_PREFIX
 
 MAINTENANCE: Final = JobKind(
     "booking-maintenance",
