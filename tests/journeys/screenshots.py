@@ -172,7 +172,7 @@ class ManualPictures:
     def take_cluster(self, cluster: VisitedCluster) -> None:
         """Take the diagram after a storage server has stopped, with its failover and a write in the trace."""
         page = self._page
-        self._open("/admin/servers", 800)
+        self._open("/admin/servers", 724)
         trace = page.locator("#trace")
         expect(trace).to_contain_text("tracing")
         self._save("machines", page.locator("#machines"))
