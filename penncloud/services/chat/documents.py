@@ -41,6 +41,9 @@ class ChannelAudiences(AudienceSource):
         members = [each async for each in self._channels.members(access.channel)]
         return sorted(members, key=lambda each: each not in access.channel.managers)
 
+    async def shows_members(self, key: str, user: str) -> bool:
+        return await self.includes(key, user)
+
     async def stamp(self, key: str) -> AccessStamp:
         access = await find_access(self._table, SYSTEM, key)
         return await access_stamp(self._table, key, access.channel.group) if access else NO_STAMP

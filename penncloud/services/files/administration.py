@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from attrs import frozen
+from attrs import evolve, frozen
 
+from penncloud.services.base.rights import SYSTEM
 from penncloud.services.common import Common
 from penncloud.services.files.home.teams import Team
 from penncloud.services.files.public_forms import (
@@ -51,7 +52,7 @@ class FileAdministration:
         await get_account(self._common.table, user)
         listed = await self._sharing.access_list(user, await self._files.home(user).lookup(path))
         await self._common.audit.record(actor, "list access", f"{user}: {path_text(path)}")
-        return await public_access(self._common, listed)
+        return await public_access(self._common, evolve(listed, viewer=SYSTEM))
 
     async def share(
         self, actor: str, user: str, path: Sequence[str], names: Sequence[str], *, can_edit: bool
@@ -72,9 +73,8 @@ class FileAdministration:
         entry = await self._files.home(user).lookup(path)
         name = await stored_name(self._common.guests, recipient)
         await self._sharing.delete_share(user, id_of_share(entry, name))
-        kept = await self._sharing.remaining_access(
-            await self._sharing.access_list(user, entry), name
-        )
+        listed = await self._sharing.access_list(user, entry)
+        kept = await self._sharing.remaining_access(evolve(listed, viewer=SYSTEM), name)
         target = f"{user}: {path_text(path)}" + (f" ({kept})" if kept else "")
         await self._common.audit.record(actor, f"end share with {recipient}", target)
         return kept

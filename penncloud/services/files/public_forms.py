@@ -81,10 +81,15 @@ class LinkWithAccess(msgspec.Struct):
 
 
 class FileAccess(msgspec.Struct):
-    """Everybody who can open a file or folder now."""
+    """Everybody who can open a file or folder now.
+
+    `unlisted` has the shares whose people you may not see: with groups and channels that you are not in, and
+    with the attendees of events. `people` leaves out the access that they give.
+    """
 
     people: list[PersonWithAccess]
     links: list[LinkWithAccess]
+    unlisted: list[AccessSource]
 
 
 class Deleted(msgspec.Struct):
@@ -159,7 +164,8 @@ async def public_access(common: Common, listed: AccessList) -> FileAccess:
         )
         for x in listed.working_links
     ]
-    return FileAccess(people, links)
+    unlisted = [_share_source(listed, each) for each in await listed.unlisted_shares()]
+    return FileAccess(people, links, unlisted)
 
 
 def _sources(listed: AccessList, reader: Reader) -> list[AccessSource]:

@@ -219,7 +219,7 @@ class Sharing:
         """Return who can open an entry that a user may share. Raises NotYours."""
         origin, _ = await self.origin(user, entry)
         folder = await self._files.home(user).folder(entry.folder or ROOT)
-        return await read_access_list(self._files.tree(origin.owner), folder, entry)
+        return await read_access_list(user, self._files.tree(origin.owner), folder, entry)
 
     async def folder_access_list(self, user: str, folder_id: str) -> AccessList | None:
         """Return who can open a folder, or None if it is gone or the user may not know that."""
@@ -244,9 +244,13 @@ class Sharing:
                 else ""
             )
         members = await group_members(self._common.table, recipient)
+        if listed.viewer is not SYSTEM and listed.viewer not in members:
+            members = ()
         readers = await listed.readers(members or [recipient])
         if not readers:
-            return ""
+            unlisted = list(map(listed.describe, await listed.unlisted_shares()))
+            sources = Listed.of(unlisted, "; ")
+            return tr("Access may remain: {sources}.", sources=sources) if unlisted else ""
         people = await self._common.people.get_many(each.user for each in readers[:_MAX_NAMED])
         names = [each.label for each in people.values()]
         if not members:

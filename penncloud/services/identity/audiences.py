@@ -32,6 +32,10 @@ class AudienceSource(Protocol):
         Those who are most responsible for it come first, such as the managers.
         """
 
+    async def shows_members(self, key: str, user: str) -> bool:
+        """Return whether a user may know all `members`."""
+        return False
+
     async def stamp(self, key: str) -> AccessStamp:
         """Return a stamp that changes whenever somebody may have left the set of people `key`."""
 
@@ -63,6 +67,10 @@ class Audiences:
     async def members(self, name: str) -> Collection[str]:
         source, key = self._find(name)
         return await source.members(key)
+
+    async def shows_members(self, name: str, user: str) -> bool:
+        source, key = self._find(name)
+        return await source.shows_members(key, user)
 
     async def stamp(self, name: str) -> AccessStamp:
         source, key = self._find(name)

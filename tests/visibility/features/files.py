@@ -263,14 +263,20 @@ def check_dialogs(world):
 
 
 def _check_readers(world, client, node):
-    """The API lists each person who can open a node now. A release without that route is not asked."""
+    """The API lists who can open a node now, except through a group that the client is not in.
+
+    A release without that route is not asked.
+    """
     answer = client.ask(f"GET /api/v1/access?path={path_of(node)}")
     if answer.status == 404 and "no_such_file" not in answer.body:
         return
     listed = {each.get("address", each["user"]) for each in answer.json["people"]}
     if answer.json["links"]:
         listed.add(VISITOR)
-    readers = node.readers - world.model.people.disabled
+    people = world.model.people
+    foreign = {name for name, members in people.groups.items() if client.actor not in members}
+    known = [node.reached_by(each) for each in node.all_grants if each.principal not in foreign]
+    readers = people.members(node.owner).union(*known) - people.disabled
     if listed != readers:
         yield f"API of the access to {node.name}: {sorted(listed)}, not {sorted(readers)}"
 

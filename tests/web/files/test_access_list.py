@@ -5,6 +5,8 @@ import random
 from datetime import date
 from urllib.parse import quote
 
+from msgspec import to_builtins
+
 from penncloud.services.base.consequences import Action
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.home.addresses import Address
@@ -59,6 +61,24 @@ class DialogTests(TermsCase):
             )
         await self.share(path="/docs/a.txt", shareWith="sam")
         self.assertNotIn("still ha", await self.after("/file/share", do="unshare", user="sam"))
+
+    async def test_members_of_a_foreign_group_stay_hidden(self):
+        await self.cloud.groups.create("club", members=["sam"])
+        await self.share(shareType=1, shareWith="club")
+        listed = await self.api("ann").call("GET", "/access?path=/docs/a.txt")
+        self.assertEqual([each["user"] for each in listed["people"]], ["ann"])
+        self.assertEqual([each["recipient"] for each in listed["unlisted"]], ["club"])
+        for name in ("club", "sam", "bob"):
+            words = await self.words("ann", f"{self.dialog}&removed={name}")
+            self.assertIn("Access may remain: The share of “docs” with club.", words)
+            self.assertNotIn("still ha", words)
+        found = await self.cloud.file_admin.access("admin", "ann", ["docs", "a.txt"])
+        self.assertEqual([each.user for each in found.people], ["ann", "sam"])
+
+    async def test_foreign_group_is_not_matched_with_known_readers(self):
+        await self.cloud.groups.create("club", members=["sam"])
+        await self.share(shareWith="sam")
+        self.assertNotIn("still ha", await self.words("ann", f"{self.dialog}&removed=club"))
 
     async def test_source_has_the_present_name_of_a_renamed_user(self):
         await self.share()
@@ -170,7 +190,11 @@ class RandomTreeTests(TermsCase):
     async def check_files(self):
         for names, entry in await self.entries():
             if not entry.is_folder:
-                listed = await self.api("ann").call("GET", f"/access?path={quote('/'.join(names))}")
+                listed = to_builtins(await self.cloud.file_admin.access("admin", "ann", names))
+                seen = await self.api("ann").call("GET", f"/access?path={quote('/'.join(names))}")
+                self.assertLessEqual({each["recipient"] for each in seen["unlisted"]}, {"club"})
+                if not seen["unlisted"]:
+                    self.assertEqual(seen, listed)
                 owner = "lab" if names[0] == "lab" else "ann"
                 rights = {each["user"]: each["can_edit"] for each in listed["people"]}
                 self.assertEqual(rights, await self.real_rights(owner, entry), names)

@@ -3,6 +3,9 @@
 A share or link of a folder covers everything in it, so the answer has those of all enclosing folders. The
 shares only suggest candidates: `access_along` decides for each of them with `Grants`, which also checks
 their requests. Likewise, `link_state` decides for links here and for their visitors.
+
+Anybody can share with a group, but only its members may know who is in it. So `readers` leaves out the access
+that comes from `unlisted_shares`.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from attrs import field, frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather, gather_limited
-from penncloud.services.base.rights import Read, Right
+from penncloud.services.base.rights import SYSTEM, Actor, Read, Right
 from penncloud.services.files.shares.links import Link, link_state, with_limits
 from penncloud.services.files.shares.shares import Share, Shares
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, stored_id
@@ -52,10 +55,11 @@ class Reader:
 class AccessList:
     """The shares and links of an entry and of its enclosing folders, including those that do not work.
 
-    `path` leads from the top to the entry, with the ids and names that the asking user sees.
+    `viewer` has asked for it. `path` leads from the top to the entry, with the ids and names that they see.
     `group` is set in a team folder.
     """
 
+    viewer: Actor
     entry: Entry
     path: Sequence[tuple[str, str]]
     group: Group | None
@@ -113,12 +117,25 @@ class AccessList:
         return [describe_team(self.owner) if self.group else tr("Owner"), *shares]
 
     async def readers(self, among: Collection[str] | None = None) -> list[Reader]:
-        """Return everybody who can open the entry after logging in, by name. Each takes a few reads."""
-        names = await self.candidates()
+        """Return the people who can open the entry after logging in, by name. Each takes a few reads."""
+        names, unlisted = await both(self.candidates(), self.unlisted_shares())
+        shares = [each for each in self.shares if each not in unlisted]
         if among is not None:
             names.intersection_update(among)
-        found = await gather_limited(_USERS_AT_ONCE, map(self._reader, sorted(names)))
-        return list(filter(None, found))
+        readers = (self._reader(name, shares) for name in sorted(names))
+        return list(filter(None, await gather_limited(_USERS_AT_ONCE, readers)))
+
+    async def unlisted_shares(self) -> list[Share]:
+        """Return the working shares with groups, channels and events whose people `viewer` may not know."""
+        return [each for each in self.working_shares if not await self._shows_users(each)]
+
+    async def _shows_users(self, share: Share) -> bool:
+        if self.viewer is SYSTEM or not share.is_group:
+            return True
+        if share.audience:
+            audiences = self._tree.storage.grants.audiences
+            return await audiences.shows_members(share.audience, self.viewer)
+        return self.viewer in await self._users_of(share)
 
     async def candidates(self) -> set[str]:
         """Return the names of all `readers`, and possibly some more."""
@@ -130,15 +147,18 @@ class AccessList:
             return await self._tree.storage.grants.audiences.members(share.audience)
         return await group_members(self._tree.table, share.user) if share.is_group else [share.user]
 
-    async def _reader(self, user: str) -> Reader | None:
+    async def _reader(self, user: str, shares: Sequence[Share]) -> Reader | None:
+        """Return a user's access as the owner, as a team member, or through some of `shares`."""
         ids = [stored_id(entry_id) for entry_id, _ in self.path] or [ROOT]
         access, can_log_in = await both(
             access_along(self._tree.storage.grants, self.owner, ids, user), self._can_log_in(user)
         )
+        by_key = {(each.entry_id, each.user): each for each in shares}
+        grants = {(x.item, x.grantee): x for x in access.grants if (x.item, x.grantee) in by_key}
+        access = Access(access.inherent, tuple(grants.values()))
         if not access.right or not can_log_in:
             return None
-        applying = {(each.item, each.grantee) for each in access.grants}
-        return Reader(user, access, [x for x in self.shares if (x.entry_id, x.user) in applying])
+        return Reader(user, access, [share for key, share in by_key.items() if key in grants])
 
     async def _can_log_in(self, user: str) -> bool:
         if is_guest(user):
@@ -148,7 +168,9 @@ class AccessList:
         return account is not None and not account.disabled
 
 
-async def read_access_list(tree: Tree[Read], folder: Folder, entry: Entry) -> AccessList:
+async def read_access_list(
+    viewer: Actor, tree: Tree[Read], folder: Folder, entry: Entry
+) -> AccessList:
     """Return who can open an entry of `tree`. It and its folder are as the owner or a member sees them."""
     path = () if entry.id == ROOT else (*folder.path, (entry.id, entry.name))
     depths = {stored_id(entry_id): depth for depth, (entry_id, _) in enumerate(path)}
@@ -159,6 +181,7 @@ async def read_access_list(tree: Tree[Read], folder: Folder, entry: Entry) -> Ac
     links = await gather(with_limits(table, x) for x in links if x.entry_id in depths)
     states = await gather(link_state(table, tree.user, account, x, tree.now()) for x in links)
     return AccessList(
+        viewer=viewer,
         entry=entry,
         path=path,
         group=None if account else await find_group(table, tree.user),

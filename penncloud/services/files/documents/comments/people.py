@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.base.rights import SYSTEM
 from penncloud.services.common import Common
 from penncloud.services.files.documents.access import Guest, User, Visitor
 from penncloud.services.files.documents.comments.rows import Author, Comment, Thread
@@ -81,7 +82,7 @@ def _as_author(account: Account) -> Author:
 async def guests_of(trees: Trees, address: Address) -> set[str]:
     """Return the guests with whom a file is shared, also through a folder or a channel."""
     tree = trees.tree(address.owner)
-    listed = await read_access_list(tree, *await tree.find_id(address.entry_id))
+    listed = await read_access_list(SYSTEM, tree, *await tree.find_id(address.entry_id))
     return set(filter(is_guest, await listed.candidates()))
 
 
