@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -110,12 +110,13 @@ def _children_cpu_s() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
-def time_up(trial: Trial) -> Times:
+def time_up(trial: Trial, prefix: Sequence[str] = ()) -> Times:
+    """`prefix` is a command that runs the rest of its arguments."""
     cluster = RunningCluster(str(trial.directory / "data"))
     with name_server() as dns_port:
         options = [f"--data={cluster.layout.root}", f"--set=smtp.resolver=127.0.0.1:{dns_port}"]
         try:
-            trial.run("scripts/up", "--detach", *port_options(free_base_port()), *options)
+            trial.run(*prefix, "scripts/up", "--detach", *port_options(free_base_port()), *options)
             opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
             opener.open(f"{cluster.url}login", timeout=120).close()
             script = trial.times()

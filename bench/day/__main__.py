@@ -39,7 +39,7 @@ from penncloud.platform.resources import raise_descriptor_limit
 
 def main() -> int:
     arguments = _parse_arguments()
-    signal.signal(signal.SIGTERM, _terminate)
+    signal.signal(signal.SIGTERM, terminate)
     raise_descriptor_limit()
     organisation = Organisation(arguments.users, arguments.messages, arguments.files)
     errors = 0
@@ -54,7 +54,7 @@ def main() -> int:
         for setup in arguments.setups.split(","):
             outcomes = {}
             for revision in revisions:
-                directory = _prepare(organisation, setup, revision, root.absolute())
+                directory = prepare(organisation, setup, revision, root.absolute())
                 if arguments.prepare:
                     continue
                 print(f"\n## {setup}, {revision.name}\n", flush=True)
@@ -97,13 +97,13 @@ def _parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def _terminate(*_: object) -> None:
+def terminate(*_: object) -> None:
     # `timeout` sends the signal twice, and the second one would interrupt the cleanup.
     signal.signal(signal.SIGTERM, lambda *_: None)
     sys.exit("terminated")
 
 
-def _prepare(organisation: Organisation, setup: str, revision: Revision, root: Path) -> Path:
+def prepare(organisation: Organisation, setup: str, revision: Revision, root: Path) -> Path:
     """Create the data that `root` lacks, and return its directory."""
     if revision is not WORKING_TREE:
         root /= revision.name

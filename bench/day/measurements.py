@@ -54,11 +54,11 @@ class Outcome:
 
 async def measure_load(day: Day, servers: Servers, users: int, seconds: float) -> Outcome:
     """Print latencies and CPU time with all users, and then the CPU time of each kind of activity."""
-    arrival = await _run(day, servers, _arrive(day, users))
-    work = await _run(day, servers, day.work(seconds))
+    arrival = await run_phase(day, servers, arrive(day, users))
+    work = await run_phase(day, servers, day.work(seconds))
     _print_latencies(work.record)
     _print_processes(work, servers)
-    jobs = await _run(day, servers, asyncio.to_thread(run_requested_jobs, servers))
+    jobs = await run_phase(day, servers, asyncio.to_thread(run_requested_jobs, servers))
     figures = {
         "connecting, CPU s": arrival.total_cpu_s,
         "work, CPU s": work.total_cpu_s,
@@ -73,7 +73,7 @@ async def measure_load(day: Day, servers: Servers, users: int, seconds: float) -
 
 async def _measure_costs(day: Day, servers: Servers) -> Outcome:
     """Run each activity alone. Its cost includes what the programs do in response, but not idling."""
-    idle = await _run(day, servers, asyncio.sleep(_IDLE_S))
+    idle = await run_phase(day, servers, asyncio.sleep(_IDLE_S))
     idle_load = idle.total_cpu_s / idle.seconds
     figures = {"idle, CPU ms per second": 1000 * idle_load}
     errors = 0
@@ -82,7 +82,7 @@ async def _measure_costs(day: Day, servers: Servers) -> Outcome:
             times, running = 1, day.run_event(name)
         else:
             times, running = _REPETITIONS, day.repeat(name, _REPETITIONS)
-        phase = await _run(day, servers, running)
+        phase = await run_phase(day, servers, running)
         figures[f"{name}, CPU ms"] = 1000 * (phase.total_cpu_s - idle_load * phase.seconds) / times
         errors += phase.record.error_count
     return Outcome(figures, errors)
@@ -95,8 +95,8 @@ async def measure_capacity(
     phases: dict[int, Phase] = {}
 
     async def passes(users: int) -> bool:
-        arrival = await _run(day, servers, _arrive(day, users))
-        phases[users] = await _run(day, servers, day.work(seconds))
+        arrival = await run_phase(day, servers, arrive(day, users))
+        phases[users] = await run_phase(day, servers, day.work(seconds))
         # Programs that could not connect would make the step easier.
         for kind, errors in arrival.record.errors.items():
             phases[users].record.errors[kind] += errors
@@ -117,12 +117,12 @@ async def measure_capacity(
     return Outcome({"users that meet the target": found.passed or 0}, errors=0)
 
 
-async def _arrive(day: Day, users: int) -> None:
+async def arrive(day: Day, users: int) -> None:
     await day.set_staff(users)
     await day.warm_up()
 
 
-async def _run(day: Day, servers: Servers, work: Awaitable[None]) -> Phase:
+async def run_phase(day: Day, servers: Servers, work: Awaitable[None]) -> Phase:
     # A full collection would stop all clients, and count as latency.
     gc.collect()
     gc.freeze()
