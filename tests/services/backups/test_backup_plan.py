@@ -349,6 +349,14 @@ class AutomaticBackupTests(BackupTestCase):
             self.assertEqual(repository.names(), [status.latest.name])
         self.assertEqual(self.names(), earlier)
 
+    def test_key_that_is_shown_opens_the_next_backup_after_the_target_is_corrected(self):
+        self.start()
+        self.run_now(self.plans.remove("admin"))
+        mistyped = replace(self.plan, target=f"{self.plan.target}x")
+        key = self.run_now(self.plans.set("admin", mistyped))
+        self.run_now(self.plans.set("admin", self.plan))
+        self.assertEqual(self.after(60).plan.target, key_folder(self.plan.target, key.id))
+
     def test_backup_waits_for_another_writer(self):
         self.start()
         other = Repository(self.root, self.recovery_key)

@@ -442,10 +442,11 @@ def _required(stored: StoredPlan | None) -> StoredPlan:
 
 
 def _state_for(plan: Plan, cells: _Cells) -> State:
-    """Return the state of a plan with a new target, or of one that turns backups on again."""
+    """Return the state after a change of the target, or after backups are turned on again."""
     latest = cells.state.latest
     was_automatic = cells.stored is None and latest is not None and latest.is_automatic
-    return State(latest, is_target_known=was_automatic and _is_in_target(latest, plan))
+    is_target_known = was_automatic and _is_in_target(latest, plan)
+    return State(latest, is_target_known=is_target_known, is_key_new=cells.state.is_key_new)
 
 
 def _is_in_target(made: Made | None, plan: Plan) -> bool:
