@@ -7,11 +7,13 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.jobs.runner import JobRunner
+from penncloud.services.calendars import leaving
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.leaving import STALE_INVITATIONS
 from penncloud.services.calendars.scheduling.incoming import read_message
 from penncloud.services.calendars.scheduling.reception import Origin
-from penncloud.services.mail.sending_limits import SendingLimits
+from penncloud.services.collections.collections import ObjectTooLarge
+from penncloud.services.mail.sending_limits import SendingLimits, TooManyToday
 from penncloud.store.table import Unavailable
 from tests.rights.attempts import world
 from tests.rights.rows.calendars import event
@@ -145,6 +147,37 @@ class FinishingTests(DeletionCase):
         self.assertEqual(len(self.copies(COLLEAGUE, "good")), 1)
         for address in ("/admin/deletions", "/api/v1/deletions/owner", "/admin/audit"):
             self.assertIn("owner/default/bad.ics", self.send(ADMIN, f"GET {address}").body)
+
+    def test_a_meeting_that_cannot_be_transferred_is_canceled(self):
+        self.organize(OWNER, "large", OUTSIDER)
+        add_missing = leaving.add_missing
+
+        async def add_small(view, puts, **options):
+            if any(each.uid == "large" for each in puts):
+                raise ObjectTooLarge("too large")
+            return await add_missing(view, puts, **options)
+
+        self.patch(leaving, "add_missing", add_small)
+        self.delete(OWNER, COLLEAGUE)
+        self.serve()
+        self.assertTrue(self.flushLoggedErrors(ObjectTooLarge))
+        self.assert_finished(OWNER)
+        self.assertEqual(self.mailed_methods(), [b"CANCEL", b"REQUEST"])
+
+    def test_a_cancellation_that_is_not_sent_is_reported(self):
+        self.organize(OWNER, "review", OUTSIDER)
+
+        async def refuse(*_):
+            raise TooManyToday(100, 0)
+
+        self.patch(SendingLimits, "count_recipients", refuse)
+        self.delete(OWNER)
+        self.serve()
+        self.assert_finished(OWNER)
+        self.assertEqual(
+            self.deletion(OWNER).skipped,
+            ("calendars/owner/default/review.ics: not all participants have been told",),
+        )
 
     def test_a_failing_feature_does_not_keep_the_data_of_the_others(self):
         async def fail(_owner):

@@ -143,6 +143,7 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
     items: dict[str, str] = {}
     keys: dict[str, str] = {}
     meetings: list[tuple[CalendarView[Manage], str]] = []
+    skipped: set[str] = set()
     for view in await _with_own_objects(calendars, owner):
         with speaking(await common.locales.of(heir)):
             own = translate(view.shown_title)[: MAX_TITLE_CHARACTERS - 40]
@@ -162,9 +163,9 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
                 if ORGANIZER in item.notes:
                     meetings.append((view, item.name))
             if len(puts) == _AT_ONCE:
-                await _add(common, view, target, puts)
+                skipped |= await _add(common, view, target, puts)
                 puts = []
-        await _add(common, view, target, puts)
+        skipped |= await _add(common, view, target, puts)
         old, new = view.collection, target.collection
         if new.name != DEFAULT:  # whose other events are not for these people
             items |= {old.id: new.id, busy_item(old): busy_item(new)}
@@ -174,7 +175,8 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         await documents.rename_audience(audience_name(old_key), audience_name(new_key))
     # The heir continues these meetings. If they stayed here, deleting the owner would cancel them.
     for view, name in meetings:
-        await retry_on_conflict(view.write)([Delete(name)])
+        if _label(view, name) not in skipped:
+            await retry_on_conflict(view.write)([Delete(name)])
 
 
 async def _is_out_of_reach(
@@ -282,14 +284,20 @@ async def _end_assignment(
 
 async def _add(
     common: Common, source: CalendarView[Manage], target: CalendarView[Manage], puts: list[Put]
-) -> None:
+) -> set[str]:
+    """Copy events and tasks to `target`. Return the labels of those that were skipped."""
+    skipped = set()
     for batch in batches(puts):
         try:
             await add_missing(target, batch, ignores_quota=True)
         except BadObject:
             for put in batch:
-                async with skipping(common.table, source.owner, _label(source, put.name)):
+                label = _label(source, put.name)
+                skipped.add(label)
+                async with skipping(common.table, source.owner, label):
                     await add_missing(target, [put], ignores_quota=True)
+                    skipped.remove(label)
+    return skipped
 
 
 def _label(view: CalendarView[Manage], name: str) -> str:

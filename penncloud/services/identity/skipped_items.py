@@ -39,8 +39,13 @@ async def skipping(table: Table, owner: str, item: str) -> AsyncIterator[None]:
             raise
         _log.failure("the deletion of {owner} skips {item}", owner=owner, item=item)
         reason = str(error) if isinstance(error, PennCloudError) else type(error).__name__
-        line = f"{item}: {reason}"[:_MAX_CHARS].encode(errors="replace").decode()
-        await DELETION_ROW.open(table).update(DELETIONS[owner], lambda old: _with_line(old, line))
+        await list_as_skipped(table, owner, item, reason)
+
+
+async def list_as_skipped(table: Table, owner: str, item: str, reason: str) -> None:
+    """Add an item to `Deletion.skipped`, if the owner is being deleted. See `skipping` for `item`."""
+    line = f"{item}: {reason}"[:_MAX_CHARS].encode(errors="replace").decode()
+    await DELETION_ROW.open(table).update(DELETIONS[owner], lambda old: _with_line(old, line))
 
 
 def _with_line(deletion: Deletion | None, line: str) -> Deletion | None:

@@ -55,6 +55,7 @@ from penncloud.services.common import Common
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.identity.profiles import find_zone
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.identity.skipped_items import list_as_skipped
 from penncloud.store.table import PutCell
 
 SENDING: Final = JobKind(
@@ -69,6 +70,7 @@ MAX_IN_REQUEST: Final = 30
 MAX_BYTES_IN_REQUEST: Final = 500_000
 # With more undelivered changes of an owner, each request delivers one, so that the backlog cannot grow.
 MAX_WAITING_CHANGES: Final = 20
+_NOT_TOLD: Final = "not all participants have been told"
 
 
 class Letter(Stored):
@@ -352,6 +354,10 @@ class Dispatch:
         with suppress(NoSuchCollection, BadObject):
             view = await self._calendars.as_owner(owner, pending.calendar)
             await _mark_failed(view, pending.name, problems)
+        # Somebody who is being deleted cannot read the notification below.
+        item = f"{FEATURE}/{owner}/{pending.calendar}/{pending.name}"
+        for each in dict.fromkeys((owner, pending.actor)):
+            await list_as_skipped(self._common.table, each, item, _NOT_TOLD)
         address, reason = next(iter(problems.items()))
         name = texts.title_of(message.components[0])
         title = tr("“{title}” has not reached {address}", title=name, address=address)
