@@ -33,6 +33,9 @@ def observe(world, client):
         owners = sorted({each.owner for each in contacts})
         books = [client.ask(f"REPORT /addressbooks/{x}/default {QUERY}").body for x in owners]
         yield View("CardDAV", books, expected)
+        keys = ["default", *(f"{each}~default" for each in owners)]
+        exports = [client.get(f"/contacts/books/{key}/export") for key in keys]
+        yield View("exports of contacts", exports, expected)
 
 
 ACTIONS = (add_contact, delete_contact)
