@@ -44,7 +44,7 @@ class ServersJourney(Journey):
         page.get_by_text("Show all services").click()
         for server in ("lb-1", "http-1", "http-2", "smtp-1"):
             expect(page.locator(f'[data-server="{server}"]')).to_contain_text("Running")
-        expect(page.locator(".coordinators .lead")).to_contain_text("Leader")
+        expect(page.locator(".coordinators .box.lead")).to_contain_text("Leader")
         expect(page.locator("#trace")).to_contain_text("tracing 6 of 6 servers")
         pid = page.locator("#menu-storage-1 [data-pid]").text_content()
         self.assertEqual(int(pid), self.cluster.pid("storage-1"))
@@ -67,6 +67,11 @@ class ServersJourney(Journey):
         expect(row).to_be_focused()
         expect(page.locator("#trace [data-kind=PRIMARY]").first).to_contain_text(victim)
         expect(page.locator("#trace [data-kind=COMMIT]").first).to_be_attached()
+        page.get_by_role("button", name="Pause").click()
+        count = page.locator("#trace li").count()
+        self.cluster.penncloud("kv", "put", "paused", "column", "value")
+        self.assertEqual(page.locator("#trace li").count(), count)
+        page.get_by_role("button", name="Resume").click()
         page.get_by_label("Show writes").uncheck()
         expect(page.locator("#trace [data-kind=COMMIT]").first).to_be_hidden()
         self.check_page(admin)
@@ -117,7 +122,7 @@ class ServersJourney(Journey):
         for name in ("coordinator-2", "coordinator-1"):
             self._start(page, name)
         expect(page.locator("#freshness")).to_contain_text("running")
-        expect(page.locator(".coordinators .lead")).to_contain_text("Leader")
+        expect(page.locator(".coordinators .box.lead")).to_contain_text("Leader")
 
     def holder_of(self, row: bytes) -> str:
         """The storage server that serves a row."""
@@ -195,8 +200,10 @@ class AdminJourney(Journey):
         before = self.cluster.pid("http-2")
         choose_action(page, "Restart", "http-2")
         page.locator("#confirm").fill("http-2")
-        page.get_by_role("button", name="Restart http-2").click()
-        expect(page).not_to_have_url(re.compile("/restart$"))
+        with admin.ignoring("ERR_CONNECTION"):
+            page.get_by_role("button", name="Restart http-2").click()
+            expect(page).not_to_have_url(self.cluster.frontend_url(2) + "/admin/servers")
+        expect(page).to_have_url(re.compile("/admin/servers$"))
         self.check_page(admin)
         wait_until(lambda: self.cluster.pid("http-2") != before, "a new http-2", PATIENCE_S)
         live = self.cluster.state

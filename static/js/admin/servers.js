@@ -19,14 +19,21 @@ let boxId = "";
 
 async function update() {
   const isUpdated = await updateStatus((part) => part.querySelector(":popover-open") !== null);
-  const diagram = /** @type {HTMLElement} */ (document.getElementById("diagram"));
   failures = isUpdated ? 0 : failures + 1;
   if (!isUpdated) {
-    diagram.classList.add("stale");
+    document.getElementById("diagram")?.classList.add("stale");
   }
-  if (failures >= MAX_FAILURES && diagram.dataset.fallback && navigator.onLine) {
+  if (failures >= MAX_FAILURES) {
     failures = 0;
-    location.assign(diagram.dataset.fallback);
+    leaveFrontend();
+  }
+}
+
+/** Continue at the load balancer, unless the page's requests already pass through it. */
+function leaveFrontend() {
+  const url = document.getElementById("diagram")?.dataset.fallback;
+  if (url && navigator.onLine) {
+    location.assign(url);
   }
 }
 
@@ -58,7 +65,11 @@ async function act(form) {
   }
   // The confirmation, or the text of an error page.
   showNotice((page.querySelector(".done") ?? page.querySelector("main p"))?.textContent ?? response.statusText);
-  await update();
+  if (response.headers.has("refresh")) {
+    setTimeout(leaveFrontend, INTERVAL_MS); // The action ends this page's frontend.
+  } else {
+    await update();
+  }
 }
 
 /** @param {Error} error */

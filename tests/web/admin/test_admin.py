@@ -10,6 +10,7 @@ from twisted.internet import reactor
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
+from penncloud.platform.config import Cluster, Store
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.client.directory import (
     ClusterView,
@@ -113,6 +114,16 @@ class AdminPagesTests(TestCase):
         statuses = re.findall(r'(?s)data-server=".*?class="state \w+">(.*?)<', page)
         self.assertEqual(statuses, ["Follower", "Leader", "Secondary", "Primary", "Catching up"])
         self.assertIn("Raft term 4", page)
+
+    async def test_postgresql_has_no_trace(self) -> None:
+        await self.frontend.stop()
+        cluster = Cluster(store=Store(url="postgresql:///cloud"))
+        self.frontend = start_frontend(reactor, cluster=cluster)
+        browser = await self.admin()
+        page = (await browser.get("/admin/servers")).text
+        self.assertIn("stores its data in PostgreSQL", page)
+        self.assertNotRegex(page, 'id="trace"|Coordinators|Tablets')
+        self.assertNotIn("<li", (await browser.get("/admin/servers/trace")).text)
 
     async def test_abbreviation_in_a_role(self) -> None:
         imap = NodeInfo("imap", "imap-1", "127.0.0.1", 1143, 15, "live")
