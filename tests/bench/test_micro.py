@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -15,13 +16,8 @@ PHASE = "servers"
 MIB = 1024 * 1024
 
 
-def groups():
-    return set(Path("/sys/fs/cgroup").rglob("penncloud-bench-*"))
-
-
 class MicroCase(SynchronousTestCase):
     def setUp(self):
-        self.earlier = groups()
         self.stack = ExitStack()
         self.addCleanup(self.stack.close)
         try:
@@ -50,10 +46,12 @@ class InstanceTests(MicroCase):
         self.assertEqual(process.stdout.readline(), b"1\n")
         self.instance.sample()
         self.assertGreater(self.instance.peak_bytes, 30 * MIB)
-        own = groups() - self.earlier
+        names = re.findall(r"penncloud-bench-\w+", Path(f"/proc/{process.pid}/cgroup").read_text())
+        groups = [group for name in names for group in Path("/sys/fs/cgroup").rglob(name)]
+        self.assertTrue(groups)
         self.stack.close()
         self.assertEqual(process.wait(), -9)
-        self.assertEqual(groups() & own, set())
+        self.assertEqual([group for group in groups if group.exists()], [])
 
 
 @second_tier
