@@ -75,6 +75,15 @@ class ColleagueTests(AbsenceCase):
         self.assertEqual(await self.days(), [8, 15, 22, 29])
         self.assertEqual(await self.answers("bob"), {"bob": "NEEDS-ACTION"})
 
+    async def test_dates_that_are_added_after_a_short_rest_arrive(self):
+        await self.invite("RRULE:FREQ=WEEKLY;COUNT=3")
+        await self.leave(SECOND)
+        await self.change(rule="FREQ=WEEKLY;COUNT=4")
+        self.assertEqual(await self.told(), [YES, NO, NO, YES])
+        self.assertEqual(await self.days(), [8, 29])
+        await self.change(title="Retro")
+        self.assertEqual(await self.days(), [8, 29])
+
     async def test_one_of_two_single_invitations_is_declined(self):
         people = self.people("ada", "bob")
         overrides = [

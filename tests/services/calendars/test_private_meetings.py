@@ -69,6 +69,13 @@ class PrivacyTests(CopyCase):
         await self.put("ada", vevent(*self.people("ada"), "CLASS:PRIVATE"))
         self.assertTrue(await self.is_hidden())
 
+    async def test_it_reaches_an_attendee_whom_an_earlier_edit_has_removed(self):
+        await self.invite()
+        await self.put("ada", vevent(*self.people("ada")))
+        self.assertFalse(await self.is_hidden())
+        await self.set_private("ada", True)
+        self.assertTrue(await self.is_hidden())
+
     async def test_it_reaches_a_copy_in_the_trash(self):
         await self.feature.sharing.share(await self.calendars.open("bob"), ["cy"], "write")
         await self.invite()

@@ -12,7 +12,7 @@ from itertools import islice
 from math import inf
 from typing import Final
 
-from attrs import evolve, frozen
+from attrs import astuple, evolve, frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical import series_changes
@@ -32,7 +32,7 @@ from penncloud.services.calendars.scheduling.versions import changed_exclusions,
 MAX_ANSWERED: Final = 100
 _MAX_REMEMBERED: Final = 200
 # Keys of `Item.notes`, in the order of the fields of `Absences`.
-_NOTES: Final = ("deleted", "deleted-from", "declined-from")
+_NOTES: Final = ("deleted", "deleted-from", "declined-from", "deleted-until")
 
 
 @frozen
@@ -40,12 +40,14 @@ class Absences:
     """The occurrences that an attendee has deleted, as keys.
 
     singles: those that were deleted on their own. rests: those that were deleted with the following ones.
-    long_rests: the `rests` for which the series itself is declined.
+    long_rests: the `rests` for which the series itself is declined. ends: the last occurrence of each other
+    rest.
     """
 
     singles: tuple[str, ...] = ()
     rests: tuple[str, ...] = ()
     long_rests: tuple[str, ...] = ()
+    ends: tuple[str, ...] = ()
 
     @classmethod
     def read(cls, notes: Mapping[str, str], copy: CalendarObject | None) -> Absences:
@@ -55,7 +57,7 @@ class Absences:
         return cls(*(_missing(notes.get(name, "").split(), copy) for name in _NOTES))
 
     def write(self, notes: dict[str, str]) -> None:
-        for name, keys in zip(_NOTES, (self.singles, self.rests, self.long_rests), strict=True):
+        for name, keys in zip(_NOTES, astuple(self, recurse=False), strict=True):
             notes.pop(name, None)
             if keys:
                 notes[name] = " ".join(sorted(set(keys))[-_MAX_REMEMBERED:])
@@ -66,8 +68,10 @@ class Absences:
         key = first_cut_off(old, new)
         if not key:
             return evolve(self, singles=singles)
-        if self.long_rests or len(_rest(old, key)) <= MAX_ANSWERED:
+        if self.long_rests:
             return Absences(singles, (*self.rests, key), self.long_rests)
+        if len(rest := _rest(old, key)) <= MAX_ANSWERED:
+            return Absences(singles, (*self.rests, key), (), (*self.ends, rest[-1].key))
         if len(list(islice(new.occurrences(now_s, inf), MAX_ANSWERED + 1))) > MAX_ANSWERED:
             raise BadEvent(
                 tr(
@@ -81,7 +85,14 @@ class Absences:
     def after_update(self, copy: CalendarObject, updated: CalendarObject) -> Absences:
         """Return the absences that outlast an organizer's update. A new time is a new invitation."""
         before, after = copy.series.first, updated.series.first
-        return self if before and after and not is_moved(before, after) else Absences()
+        if not before or not after or is_moved(before, after):
+            return Absences()
+        if self.long_rests or not (self.rests and self.ends):
+            return self
+        rest, end = _rest(updated, min(self.rests)), _position(updated, max(self.ends))
+        declined = [each.key for each in rest if each.position <= end]
+        # The dates that the organizer has added were never declined, so the series must reach them.
+        return self if len(declined) == len(rest) else Absences((*self.singles, *declined))
 
     def applied_to(self, updated: CalendarObject, asked: Collection[float]) -> CalendarObject:
         """Return an updated copy without the deleted occurrences, except those at the positions `asked`."""

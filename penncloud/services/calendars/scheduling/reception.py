@@ -7,7 +7,7 @@ organizer, even if it has the same UID, unless a colleague takes over from one w
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, Literal
 
@@ -232,7 +232,13 @@ class Reception(CalendarReceiver):
 
     async def pass_on_privacy(self, author: str, event: CalendarObject) -> None:
         """Make the attendees' copies of a meeting private, without a message. `author` has made it so."""
-        local = filter(self._addresses.post.is_local, invited(event))
+        await self.hide_copies(author, event, invited(event))
+
+    async def hide_copies(
+        self, author: str, event: CalendarObject, addresses: Iterable[str]
+    ) -> None:
+        """Make the copies of a meeting private that the users at these addresses have."""
+        local = filter(self._addresses.post.is_local, addresses)
         routes = await self._addresses.routes(local, author)
         for user in sorted({user for each in routes.values() for user in each.users}):
             copy = await self.find(user, event.uid)

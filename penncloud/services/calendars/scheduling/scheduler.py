@@ -110,6 +110,9 @@ from penncloud.store.table import Unavailable
 
 # An invitation can name one user with any number of plus tags.
 _MAX_ALIASES: Final = 4
+# The key in `Item.notes` of the addresses in this cloud that are no longer invited, but keep a canceled copy.
+_UNINVITED: Final = "former-attendees"
+_MAX_UNINVITED: Final = 100
 # Keys of `Item.notes`.
 _STAMP: Final = "stamp"  # the DTSTAMP of its last message, in Unix seconds
 _FORMER: Final = "former-organizer"  # the address from which the current organizer has taken over
@@ -209,6 +212,7 @@ class Scheduling:
             if letters and await self._has_left(view, notes[ORGANIZER]):
                 notes[_FORMER] = former = notes[ORGANIZER]
                 draft, letters = await self._take_over(change, old, new, stamp_s)
+            await self._follow_former_attendees(change, old, draft)
         else:
             letters = await self._as_attendee(change, old, draft, stamp_s)
         if new and draft:
@@ -221,6 +225,21 @@ class Scheduling:
             token = self._common.environment.entropy(8).hex()
             change.operations.append(pending_cell(content.uid, stamp_s, token, pending))
             await self._common.jobs.expect_change(SENDING, view.owner)
+
+    async def _follow_former_attendees(
+        self, change: Change, old: CalendarObject | None, draft: CalendarObject | None
+    ) -> None:
+        """Remember who is no longer invited, and hide their canceled copies when the meeting is private."""
+        if old is None or draft is None:
+            return
+        former = change.notes.pop(_UNINVITED, "").split()
+        if draft.is_private:
+            await self.reception.hide_copies(change.view.user, old, former)
+            return
+        current = outgoing.invited(draft)
+        local = filter(self.addresses.post.is_local, outgoing.invited(old))
+        if former := [x for x in dict.fromkeys((*former, *local)) if x not in current]:
+            change.notes[_UNINVITED] = " ".join(former[-_MAX_UNINVITED:])
 
     def _is_renamed(self, old: str, new: str) -> bool:
         """Return whether two addresses are names of one user. Attendees and rooms know only the first."""
