@@ -3,7 +3,6 @@
 import json
 import re
 
-from penncloud.services.mail.mailbox.row import LATER
 from tests.harness.jobs import run_due_jobs
 from tests.web.mail.mail_case import MailCase, multipart
 
@@ -78,7 +77,6 @@ class SharedMailboxPageTests(MailCase):
 
     async def marks(self):
         """Return what alice sees of the replies, after all pending work."""
-        await self.cloud.jobs.schedule(LATER, "bob")
         await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
         pattern = r"(?:Reply scheduled|Replied to) by \w+"
         listed = re.findall(pattern, (await self.alice.get(f"{INFO}/search?q=when")).text)
@@ -101,6 +99,11 @@ class SharedMailboxPageTests(MailCase):
         self.assertEqual(await self.marks(), [])
         await editor.move("trash", [1], folder)
         self.assertEqual(await self.marks(), ["Reply scheduled by bob"])
+
+    async def test_a_scheduled_reply_is_not_shown_after_a_mail_app_has_deleted_it(self):
+        folder = (await self.schedule_reply()).split("/")[2]
+        await self.cloud.mail.mailbox("bob").editor.delete(folder, [1])
+        self.assertEqual(await self.marks(), [])
 
     async def test_a_scheduled_reply_is_not_shown_after_its_author_has_left(self):
         await self.schedule_reply()

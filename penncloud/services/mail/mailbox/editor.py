@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -39,7 +40,7 @@ from penncloud.services.mail.mailbox.cells import (
     message_size,
 )
 from penncloud.services.mail.mailbox.folder_list import DELETED_FOLDERS, FolderList
-from penncloud.services.mail.mailbox.folders import INBOX, JUNK
+from penncloud.services.mail.mailbox.folders import INBOX, JUNK, purpose_of
 from penncloud.services.mail.mailbox.former_places import forget_places, leave_place
 from penncloud.services.mail.mailbox.labels import LabelList
 from penncloud.services.mail.mailbox.marks import (
@@ -51,10 +52,10 @@ from penncloud.services.mail.mailbox.marks import (
     marked,
 )
 from penncloud.services.mail.mailbox.references import RELEASED, References
-from penncloud.services.mail.mailbox.row import MailboxRow
+from penncloud.services.mail.mailbox.row import LATER, MailboxRow
 from penncloud.services.mail.mailbox.sorting_requests import request_sorting
 from penncloud.services.mail.mailbox.threads import Threads, stop_threading, uids_of
-from penncloud.store.table import AppendCell, Conflict, SubOperation
+from penncloud.store.table import AppendCell, Conflict, StorageFailed, SubOperation, Unavailable
 
 # Messages that one mutation changes. Moving so many out of Junk can take all of its operations.
 FLAGS_PER_MUTATION: Final = 80
@@ -278,6 +279,7 @@ class Editor:
                 adapts_flags=adapts_flags,
                 rewrite=rewrite,
             )
+        await self._follow_scheduled(folder_id, target)
         return new_uids
 
     async def copy(
@@ -353,7 +355,14 @@ class Editor:
             entries = await self._delete_batch(folder_id, batch)
             deleted += entries
             await self._references.release_deleted(entries.values())
+        await self._follow_scheduled(folder_id)
         return deleted
+
+    async def _follow_scheduled(self, *changed_folders: str) -> None:
+        """Let a group's members see at once that a scheduled reply is canceled, or waits again."""
+        if "scheduled" in map(purpose_of, changed_folders):
+            with suppress(Unavailable, StorageFailed):  # The upkeep requests it, too.
+                await self._row.jobs.schedule(LATER, self._row.owner)
 
     @retry_on_conflict
     async def _delete_batch(self, folder_id: str, uids: Sequence[int]) -> dict[int, Entry]:
