@@ -398,6 +398,19 @@ class RenamedUserTests(SynchronousTestCase):
         self.assertIn("Mail to fresh@penncloud is rejected.", texts)
 
 
+class CalendarShareTests(SynchronousTestCase):
+    def test_whoever_can_read_the_events_keeps_the_busy_times(self):
+        world = LeavingWorld()
+        cloud, feature = world.cloud, world.cloud.feature(CalendarsFeature)
+        world.run(world.add_users())
+        world.run(cloud.groups.create("club", members=["leavy", "other"]))
+        view = world.run(cloud.calendars.as_owner("heir"))
+        world.run(feature.sharing.share(view, ["club"], "busy"))
+        world.run(feature.sharing.share(view, ["other"], "read"))
+        found = world.run(feature.consequences(Action.removal("club", ["leavy", "other"])))
+        self.assertEqual([each.subject.rpartition("/")[2] for each in found], ["leavy"])
+
+
 class RefusalTests(SynchronousTestCase):
     def test_the_preview_raises_what_the_action_raises(self):
         world = LeavingWorld()

@@ -27,7 +27,7 @@ _YEAR_S: Final = 366 * 86400
 async def calendar_consequences(
     common: Common, calendars: Calendars, links: LinkSource, action: Action
 ) -> AsyncIterator[Consequence]:
-    shares = ShareConsequences(common, FEATURE, partial(_titles, calendars))
+    shares = ShareConsequences(common, FEATURE, partial(_titles, calendars), _including_items)
     transferred = await _transferred_items(common, calendars, action)
     for found in (
         shares.given(action, transferred.__contains__),
@@ -83,6 +83,11 @@ async def _titles(calendars: Calendars, owner: str, items: Collection[str]) -> d
         for view in views
         for item in (view.collection.id, busy_item(view.collection))
     }
+
+
+async def _including_items(_owner: str, item: str) -> list[str]:
+    """Return the items whose shares include an item. A share of the events also shows the busy times."""
+    return sorted({item, item.partition(":")[0]})
 
 
 async def _transferred_items(common: Common, calendars: Calendars, action: Action) -> set[str]:

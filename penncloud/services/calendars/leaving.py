@@ -30,12 +30,12 @@ from penncloud.services.calendars.ical.todo_details import with_former_assignee
 from penncloud.services.calendars.importing import add_missing
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name, inherited_key
 from penncloud.services.calendars.scheduling.dispatch import Dispatch
-from penncloud.services.calendars.scheduling.reception import INVITED
 from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.view import (
     AUTHOR,
     COLOR,
     COMPONENTS,
+    INVITED,
     LINK,
     ORGANIZER,
     SOURCE,
