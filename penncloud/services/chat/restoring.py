@@ -80,7 +80,8 @@ class ChannelRestore:
             restoration.remark(title, remark)
 
     async def _check_unused(self, group: Group) -> None:
-        if await self._of_groups.has_messages(group.name):
+        own = await self._of_groups.find(group.name)
+        if own and await channel_row(self._common.table, own.id).first(MESSAGES):
             raise CannotRestore("the group has a new channel with messages; delete that first")
 
     async def _find_in_trash(self, group: Group, *ids: str) -> str:

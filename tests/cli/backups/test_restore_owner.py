@@ -87,6 +87,22 @@ class WholeOwnerTests(ChatCase):
         self.release("lab")
         self.create_lab(*members)
 
+    def test_a_transferred_channel_does_not_keep_the_own_one_from_returning(self):
+        self.create_lab("berta")
+        self.say("Plan", "berta", channel="lab")
+        self.do(self.cloud.groups.update("lab", has_folder=True))
+        self.do(self.cloud.groups.create("team", members=["carl"]))
+        self.do(self.cloud.groups.update("team", has_channel=True))
+        self.say("Old", "carl", channel="team")
+        self.do(self.cloud.deletions.start_group("team", "lab", actor="admin"))
+        self.do(self.cloud.deletions.complete("team"))
+        restore = self.back_up()
+        self.do(self.cloud.groups.update("lab", has_channel=False))
+        self.do(self.chat.admin.delete("admin", "lab"))
+        self.do(self.cloud.groups.update("lab", has_channel=True))
+        restore("--user=lab")
+        self.assertEqual(self.texts(self.open("berta", "lab").channel), ["Plan"])
+
     def test_nothing_is_restored_into_an_account_that_waits_to_be_erased(self):
         restore = self.back_up()
         self.do(self.cloud.deletions.start("anna", actor="admin"))
