@@ -113,6 +113,7 @@ eventually penncloud coordinator transfer coordinator-3 --timeout=15
 
 # Repair
 penncloud lb disable http-1
+penncloud lb enable http-1
 eventually status_has 'balanced and all(len(each["members"]) == 3 for each in tablets)'
 penncloud tablet force-primary 7 storage-2 --accept-data-loss
 penncloud node remove storage-1 --accept-data-loss

@@ -53,6 +53,7 @@ EXECUTED_BY = {
     r"penncloud kv trace.*": "tests.cli.diagnosis.test_kv_trace.TraceCommandTests",
     r"penncloud kv put greetings en Hello": "tests.cli.diagnosis.test_kv.KvTests",
     r"(penncloud )?backup-plan start-over": "tests.cli.backups.test_new_key.StartOverTests",
+    r"\S+ -m tests\.visibility .*": "tests.visibility.test_seeds.LongTests",
     r"penncloud purge": "tests.processes.test_purge.PurgeTests",
     r"CELLS=.*|curl .*\$CELLS.*": "tests.web.files.documents.test_cells.CellTests",
     r"penncloud note show": "tests.cli.test_control_characters.ControlCharacterTests",

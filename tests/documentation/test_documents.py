@@ -139,6 +139,7 @@ class DocumentTests(SynchronousTestCase):
         """All commands exist, with their subcommands and options."""
         documents = {*_ROOT.glob("*.md"), *(_ROOT / "docs").rglob("*.md")}
         documents.remove(_ROOT / "CHANGELOG.md")  # names removed commands, too
+        documents.remove(_DOCS / "running/tour.md")  # test_tour.py executes its shell code
         found = [
             (path.name, _module_and_arguments(own[1]), is_complete)
             for path in documents

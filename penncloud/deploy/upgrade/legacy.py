@@ -31,6 +31,7 @@ _ENDED_PROTECTIONS: Final = (
     "Turning on Private misses the attendees, and a reply to a list's post comes from the list's address.",
     "An import gives a pending account to a namesake, and the iOS app grants all rights.",
     "A deleted group leaves the channels that were transferred to it to the next group with its name.",
+    "A calendar's public link names the people who booked before it was created.",
     "Saving the backup plan turns off the guard for an unmounted disk.",
 )
 _ROLLBACK_ADVICE: Final = (
