@@ -47,7 +47,7 @@ class CalendarRestore(CollectionRestore):
         put, remarks = await self._revival.prepare(
             view, view.owner, stored, existed_at=stored.modified, was_announced=is_meeting
         )
-        await view.write([put], operations)
+        await view.write([put], [*operations, *await self._revival.claim_slot(view, put)])
         return remarks
 
     async def remarks(

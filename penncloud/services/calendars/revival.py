@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Sequence
+from typing import Final, Protocol
 
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.rights import Manage
+from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.calendars.ical.alarms import (
     OWNER,
     seen_by,
@@ -24,9 +25,17 @@ from penncloud.services.calendars.scheduling.reception import TAG
 from penncloud.services.calendars.scheduling.scheduler import Scheduling
 from penncloud.services.calendars.scheduling.versions import draft_of, organizer_of
 from penncloud.services.calendars.undo import after_cancellation
-from penncloud.services.calendars.view import AUTHOR, INVITED, ORGANIZER, CalendarView
+from penncloud.services.calendars.view import (
+    AUTHOR,
+    INVITED,
+    ORGANIZER,
+    CalendarView,
+    Change,
+    ObjectChanged,
+)
 from penncloud.services.collections.collections import BadObject, Put, StoredObject
 from penncloud.services.common import Common
+from penncloud.store.table import SubOperation
 
 NOTES_ENDED: Final = tr("Meeting notes are no longer shared. Their owner can share them in Files.")
 _CANCELED: Final = tr(
@@ -37,6 +46,14 @@ _DECLINED: Final = tr(
     "Deleting an invitation declines it. Respond to it again, and ask the organizer whether it "
     "has changed."
 )
+
+
+class SlotGuard(Protocol):
+    async def take_slot_back(self, change: Change) -> None:
+        """Raise ObjectChanged if an event would return to a time that has been given to somebody else.
+
+        It can add operations to the change, with which the write fails if the time is taken meanwhile.
+        """
 
 
 @frozen
@@ -88,6 +105,16 @@ class RestorePreparer:
             notes.pop(ORGANIZER, None)  # The right to send in a colleague's name has ended.
         put = view.as_put(stored.name, content, notes, data, source=stored.header)
         return evolve(put, modified=stored.modified), remarks
+
+    async def claim_slot(self, view: CalendarView[Edit], put: Put) -> Sequence[SubOperation]:
+        """Return the operations to write with a prepared object. Raises BadObject if its time is taken."""
+        change = Change(view, put.name, None, CalendarObject(put.data), dict(put.notes))
+        try:
+            for guard in self._common.all_offered(SlotGuard):
+                await guard.take_slot_back(change)
+        except ObjectChanged as error:
+            raise BadObject(*error.args) from error
+        return change.operations
 
     async def _speaks_for(self, names: set[str], address: str) -> bool:
         for name in sorted(names):

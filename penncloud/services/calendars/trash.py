@@ -250,6 +250,7 @@ class CalendarBin(CollectionBin):
         self, view: CalendarView[Manage], user: str, trashed: Trashed
     ) -> tuple[str, list[str]]:
         """Restore a deleted object or deleted occurrences. Return the object's name, and remarks."""
+        operations = list(trashed.take_operations())
         if keys_of(trashed):
             old = await self.collections.trash(trashed.owner).object(trashed)
             prepare = rest_of_series if WITH_FOLLOWING in trashed.label.notes else with_occurrences
@@ -262,7 +263,8 @@ class CalendarBin(CollectionBin):
                 existed_at=trashed.existed_at,
                 was_announced=ANNOUNCED in trashed.label.notes,
             )
-        await view.write([put], trashed.take_operations())
+            operations += await self._revival.claim_slot(view, put)
+        await view.write([put], operations)
         return put.name, remarks
 
     async def _put_back_all(

@@ -5,6 +5,7 @@ from unittest import mock
 
 from msgspec.structs import replace
 
+from penncloud.services.base.trash import CannotRestore
 from penncloud.services.calendars.booking.bookings import Bookings, CannotBook
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.maintenance import KEPT_S
@@ -73,6 +74,20 @@ class BookingChangeTests(TrashCase):
         await self.book(secret, ELEVEN)
         await take_back(deletion)
         self.assertEqual(await self.times("ada"), [(8, 9), (8, 10), (8, 11)])
+
+    async def test_the_trash_does_not_book_a_slot_twice(self):
+        page = await self.pages.create("ada", "default", SETTINGS)
+        view = await self.calendars.open("ada")
+        await self.book(await self.ask(page), NINE)
+        [first] = [each async for each in view.items()]
+        await self.delete("ada", first.uid)
+        [title] = await self.titles()
+        await self.book(secret := await self.ask(page, "lee@far.example"), NINE)
+        with self.assertRaisesRegex(CannotRestore, "booked this time"):
+            await self.restore(title)
+        await self.book(secret, TEN)
+        await self.restore(title)
+        self.assertEqual(await self.times("ada"), [(8, 9), (8, 10)])
 
     async def test_one_person_gets_the_link_wherever_the_mailbox_is(self):
         page, mail = await self.pages.create("ada", "default", SETTINGS), self.cloud.mail

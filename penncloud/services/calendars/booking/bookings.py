@@ -59,6 +59,7 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series_changes import set_times
 from penncloud.services.calendars.ical.times import DAY_S
 from penncloud.services.calendars.preferences import default_alarms
+from penncloud.services.calendars.revival import SlotGuard
 from penncloud.services.calendars.scheduling import texts
 from penncloud.services.calendars.scheduling.participants import (
     address_of,
@@ -151,7 +152,7 @@ class _GuardedScheduler(Scheduler):
 
 
 @frozen
-class Bookings(ReplyListener):
+class Bookings(ReplyListener, SlotGuard):
     """Requests, confirms, moves and cancels visitors' bookings.
 
     Every method raises Unavailable. Writing an event also raises the errors of `CalendarView.put`.
@@ -279,9 +280,9 @@ class Bookings(ReplyListener):
 
     def guarding_slots(self, view: CalendarView[Edit]) -> CalendarView[Edit]:
         """Return a view that raises ObjectChanged instead of putting a booking at the time of another."""
-        return self._guarded(view, self._take_slot_back)
+        return self._guarded(view, self.take_slot_back)
 
-    async def _take_slot_back(self, change: Change) -> None:
+    async def take_slot_back(self, change: Change) -> None:
         if change.new is None or not change.new.uid.startswith(UID_PREFIX):
             return
         occurrence = change.new.find("")
