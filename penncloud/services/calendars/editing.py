@@ -47,6 +47,8 @@ from penncloud.services.calendars.ical.times import (
     zone_of,
 )
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
+from penncloud.services.calendars.scheduling.participants import attendees
+from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.view import (
     FIRST_UID,
     INVITED,
@@ -200,7 +202,7 @@ class Editor:
             occurrence = content.find(key) or occurrence
         new = await self._changed(view, content, occurrence, fields, is_single=scope == "this")
         if destination:
-            _check_move(view, destination, new)
+            _check_move(view, destination, new, is_invitation=INVITED in item.notes)
         if earlier is not None:
             return await _split(view, item, earlier, new)
         return item if new is content else await view.put(name, new, item.etag)
@@ -511,13 +513,30 @@ async def _inherit(
 
 
 def _check_move(
-    view: CalendarView[BusyTimes], target: CalendarView[BusyTimes], content: CalendarObject
+    view: CalendarView[BusyTimes],
+    target: CalendarView[BusyTimes],
+    content: CalendarObject,
+    *,
+    is_invitation: bool,
 ) -> None:
     target.check(content)
+    if not is_invitation:
+        content = _without_lone_organizer(content)
     if target.owner != view.owner and any(each.get("ATTENDEE") for each in content.components):
         raise NotAllowed(
             tr("an event with attendees moves only between calendars of the same owner")
         )
+
+
+def _without_lone_organizer(content: CalendarObject) -> CalendarObject:
+    """Turn a meeting that only its organizer attends into a plain event, to which any owner can invite."""
+    listed = {address for each in content.components for address in attendees(each)}
+    if listed != {organizer_of(content)}:
+        return content
+    events = [each.copy() for each in content.components]
+    for event in events:
+        event.remove("ATTENDEE", "ORGANIZER")
+    return rebuilt(content, events)
 
 
 @retry_on_change
@@ -544,8 +563,9 @@ async def _move(
 
 @retry_on_conflict
 async def _copy(item: Item, target: CalendarView[Edit], *, is_same_owner: bool) -> Item:
+    content = item.content if is_same_owner else _without_lone_organizer(item.content)
     if present := await target.find(item.uid):
-        if present.data != item.data:
+        if present.data not in (item.data, content.data):
             raise BadEvent(
                 tr("the calendar “{title}” has this event already", title=target.shown_title)
             )
@@ -560,6 +580,6 @@ async def _copy(item: Item, target: CalendarView[Edit], *, is_same_owner: bool) 
         )
     # The right to send messages under the organizer's address does not pass to another owner.
     notes = {key: x for key, x in item.notes.items() if is_same_owner or key != ORGANIZER}
-    put = target.as_put(name, item.content, notes, source=item.header)
+    put = target.as_put(name, content, notes, source=item.header)
     await target.write([put], ignores_quota=is_same_owner)
     return await target.get(name)
