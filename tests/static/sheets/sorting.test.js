@@ -85,6 +85,10 @@ test("headings and totals stay in their place, and the dialog appears only if th
     [[["What", "Price"], ["All", { f: "SUM(B3:B4)" }], ["z", 1], ["b", 2]], "What All b z", "A3:B4"],
     [[["What", "Price"], ["z", 1], [], ["b", 2], ["All", { f: "SUM(B2:B4)" }]], "What b z _ All", "A1:B4 with header"],
     [[["What", "Price", null, "Who"], ["z", 1, null, "x"], ["b", 2, null, "y"]], "What b z", "A1:B3 with header"],
+    [[["What", "Price", null, "Day", "Who"], ["z", 1, null, 5, "x"], ["b", 2, null, 6, "y"]], "What b z", "A1:B3 with header"],
+    [[["What", "Price"], ["z", "500"], ["c", 1], ["b", 2]], "What b c z", "A1:B4 with header"],
+    [[["What", "Price"], ["z", "500"], ["c", 1], ["b", 2], ["All", { f: "SUM(B2:B4)" }]], "What b c z All"],
+    [[["What", "Price"], ["Home"], ["z", 1], ["Travel"], ["b", 2], ["All", { f: "SUM(B2:B5)" }]], "What b Home Travel z All", "A1:B5 with header"],
     [[["What", "Price"], ["z", "1,5"], ["b", "2"], ["Total", "3,5"]], "What b z Total", "", { kind: "csv" }],
     [[["1.200"], ["12,5"]], "12,5 1.200", "A1:A2", { kind: "csv" }],
     [[["12.5"], ["1.200"]], "1.200 12.5", "A1:A2", { kind: "csv" }],
@@ -94,6 +98,14 @@ test("headings and totals stay in their place, and the dialog appears only if th
     const grid = openSortable(t, cells, options);
     await grid.sort(`A1:A${cells.length}`);
     assert.deepEqual([grid.column(0), grid.asked.join(), ...grid.refusals], [names, asked]);
+  }
+});
+
+test("amounts stay with their items across an empty column", async (t) => {
+  for (const selection of ["A2", "C2", "D3"]) {
+    const grid = openSortable(t, [["What", null, "Price", "Count"], ["z", null, 9, 4], ["b", null, 2, 3]]);
+    await grid.sort(selection);
+    assert.deepEqual([grid.column(0), grid.column(2), grid.asked], ["What b z", "Price 2 9", ["A1:D3 with header"]]);
   }
 });
 

@@ -18,6 +18,7 @@ import { formulaAt, isBalance, isFilledDown, isRunning, isTotal, pairedAreas, re
 /** @typedef {{top: number, bottom: number, hasHeader: boolean, isClear: boolean}} Run */
 
 const MAX_HEADING_ROWS = 8;
+const NUMERIC_TEXT = /^\s*-?\d[\d.,]*\s*$/;
 const TOTAL_LABEL = /^\s*((grand|sub)[ -]?)?(totals?|sum|summe|zwischensumme|gesamt(summe)?|somme|suma|合计|总计|小计)\s*:?\s*$/i;
 
 /** @param {number} first @param {number} last */
@@ -73,7 +74,14 @@ class Finder {
     const hasGaps = span(top, bottom).some((each) => this.#isBlank([each, left, each, right]));
     /** @type {Range} */
     const range = [top, left, bottom, right];
-    return { range, hasHeader, isClear: isChosen && (run.isClear || isExplicit) && isAlone && !hasGaps && !this.#hasSummary(range) };
+    const isPlain = !hasGaps && !this.#hasSummary(range) && !this.#hasSections(range);
+    return { range, hasHeader, isClear: isChosen && (run.isClear || isExplicit) && isAlone && isPlain };
+  }
+
+  /** Return whether titles divide a list, so that a sort would separate them from their rows. @param {Range} list */
+  #hasSections(list) {
+    const [top, , bottom] = list;
+    return this.#isTitle(top, list) && span(top + 1, bottom - 1).some((row) => this.#isTitle(row, list));
   }
 
   /** Return whether a total stands directly beside a row of a list, so that it would move with that row. @param {Range} list */
@@ -242,7 +250,10 @@ class Finder {
    * @param {Range} rows @param {boolean} isBelowHeader Then a row is data unless it has no numbers and stands out.
    */
   #headerIn(rows, isBelowHeader) {
-    const headings = this.#headingsIn(rows).filter((row) => !isBelowHeader || !this.#hasNumbers(row, rows));
+    const candidates = this.#headingsIn(rows);
+    const followsHeader = (/** @type {number} */ row) => isBelowHeader || candidates.some((each) => each < row && this.#namesAll(each, rows));
+    const isData = (/** @type {number} */ row) => (isBelowHeader && this.#hasNumbers(row, rows)) || (followsHeader(row) && this.#hasNumericText(row, rows));
+    const headings = candidates.filter((row) => !isData(row));
     const marked = headings.filter((row) => this.#isBolder(row, rows) || this.#namesAll(row, rows));
     const row = marked.at(-1) ?? (isBelowHeader ? undefined : headings.find((each) => this.#isHeader(each, rows)));
     if (row === undefined) {
@@ -340,7 +351,26 @@ class Finder {
     const beside = span(0, this.#width - 1).filter((at) => (at < left || at > right) && !isLabel(at) && !isOtherTable(at));
     // A note or a total beside the list is not as tall as the list.
     const isTall = (/** @type {number} */ at) => 2 * span(top, bottom).filter((row) => this.#isFilled(row, at)).length > bottom - top + 1;
-    return { left, right, isAlone: !beside.some(isTall) };
+    const tall = beside.filter(isTall);
+    const [first, last] = this.#withItems([top, left, bottom, right], tall);
+    return { left: first, right: last, isAlone: !tall.length };
+  }
+
+  /**
+   * Return the first and last column of a list. If empty columns separate its items from their amounts, it has both.
+   * @param {Range} list @param {number[]} tall the columns beside it that are filled in most of its rows
+   */
+  #withItems([top, left, bottom, right], tall) {
+    const isAmount = (/** @type {number} */ column) => this.#isNumber(top, column) || this.#isNumber(bottom, column);
+    const columns = [...tall.filter((each) => each < left), ...span(left, right), ...tall.filter((each) => each > right)];
+    /** @type {(from: number) => boolean} */
+    const hasItems = (from) => columns.includes(from) && (!isAmount(from) || hasItems(from + 1));
+    // After an empty column, those with their own items are another list.
+    const starts = columns.filter((each, index) => !index || (columns[index - 1] < each - 1 && hasItems(each)));
+    const first = starts.filter((each) => each <= left).at(-1) ?? left;
+    const next = starts.find((each) => each > right) ?? Infinity;
+    const joined = columns.filter((each) => first <= each && each < next);
+    return joined.every(isAmount) ? [left, right] : [first, joined[joined.length - 1]];
   }
 
   /** Return the spans of columns that formulas tie to the rows of a list. @param {Range} list */
@@ -391,6 +421,14 @@ class Finder {
   /** Return the filled columns of a row. @param {number} row @param {Range} range */
   #filledIn(row, [, left, , right]) {
     return span(left, right).filter((column) => this.#isFilled(row, column));
+  }
+
+  /** Return whether a row has a number that is stored as text, above a real one. @param {number} row @param {Range} range */
+  #hasNumericText(row, [, left, , right]) {
+    return span(left, right).some((column) => {
+      const value = this.#valueAt(row, column);
+      return typeof value === "string" && NUMERIC_TEXT.test(value) && this.#isNumber(row + 1, column);
+    });
   }
 
   /** @param {number} row @param {Range} range */
