@@ -51,11 +51,13 @@ class SheetSortingJourney(DocumentJourney):
 
         press(page, "ArrowRight", "C4")
         enter(page, "last", "C5")
+        page.keyboard.type("open")
         page.get_by_role("button", name="More actions").click()
         with page.expect_download() as download:
             page.get_by_role("link", name="Download", exact=True).click()
         rows = values(download.value.path().read_bytes())
         self.assertEqual([rows[0][4], *rows[3][:3], rows[6][1]], [500, "Food", 310, "last", 930])
+        self.assertEqual(rows[4][2], "open")
 
         page.keyboard.press("Escape")
         page.locator("h1 bdi").click()

@@ -178,7 +178,7 @@ async function open() {
   if (kind !== "csv") {
     transport.preload(import("../../vendor/univer/univer.mjs"));
   }
-  const [{ openGrid }, { goTo }, { connectCellTools }, { connectPrinting }, calculated] = await Promise.all([
+  const [{ openGrid }, { finishEditor, goTo }, { connectCellTools }, { connectPrinting }, calculated] = await Promise.all([
     import("./grid/grid.js"), import("./grid/selections.js"), import("./cell-tools/tools.js"), import("./print/printing.js"), arrived,
   ]);
   const asksBefore = (/** @type {any[]} */ operations) => Boolean(questionBefore(session.workbook, operations, accepted));
@@ -189,6 +189,8 @@ async function open() {
     view.drawAll();
   }
   showPeople(root, session, (/** @type {object} */ person) => goTo(view, person));
+  // Downloading, copying, sharing and closing include the cell that is being typed.
+  root.querySelector(".document-head").addEventListener("click", () => finishEditor(view), { capture: true });
   connectCellTools({ root, view, recorder, focusGrid, giveBack });
   connectPrinting(root, view, (sheet) => charts?.picturesOf(view, sheet) ?? [], focusGrid);
   session.on("workbook", () => loadCharts(view));

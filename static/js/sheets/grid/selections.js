@@ -107,6 +107,16 @@ export function closeEditor(view) {
 }
 
 /**
+ * Enter the text of an open cell editor, as a click on another cell does.
+ * @param {View} view
+ */
+export function finishEditor(view) {
+  if (view.get(ui.IEditorBridgeService).isVisible().visible) {
+    view.commands.syncExecuteCommand(ui.SetCellEditVisibleOperation.id, { unitId, visible: false, eventType: DeviceInputEventType.PointerDown });
+  }
+}
+
+/**
  * Serialize the user's selection as "sheet,top,left,bottom,right", for sending to other users.
  * @param {View} view
  */
