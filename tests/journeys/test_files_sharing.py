@@ -80,6 +80,17 @@ class SharingJourney(FilesCase):
         self.assertEqual(download.value.path().read_bytes(), b"10:00")
 
     @second_tier
+    def test_opening_a_shared_folder_from_the_list_clears_its_notification(self):
+        page = self.new_user("nadia").page
+        owner = self.user_with("noel", {"Minutes/": b""})
+        self.cluster.penncloud("share", "add", "noel", "/Minutes", "nadia")
+        page.goto(self.origin(owner) + "/files/")
+        count = page.locator(".bell [data-count]")
+        expect(count).to_have_text("1")
+        page.locator('tr[data-name="Minutes"] .name a').click()
+        expect(count).to_be_hidden()
+
+    @second_tier
     def test_limit_a_share_and_move_its_folder_to_a_team(self):
         perpetua = self.new_user("perpetua")
         self.cluster.penncloud("group", "create", "jury")

@@ -127,6 +127,8 @@ export class Listing extends EventTarget {
     this.kept = new Map([...this.kept].slice(-MAX_KEPT));
     this.startOver();
     Object.assign(this, { folder, cursor: kept?.cursor ?? "", isLoaded: Boolean(kept), lastClicked: null });
+    // For clearing the folder's notifications. They have its id without the share, see `stored_id`.
+    this.root.dataset.subject = `files/${folder.split(":").at(-1)}`;
     this.table.replaceChildren(this.table.tHead, ...(kept?.bodies ?? []));
     if (kept) {
       this.showRights(kept.rights);
