@@ -200,6 +200,30 @@ class FinishingTests(DeletionCase):
         self.assertEqual(listed.count("The data of owner was transferred to you"), 1)
 
 
+class TransferredMeetingTests(DeletionCase):
+    def test_a_new_owner_who_was_invited_has_it_once_with_their_reminder(self):
+        self.organize(OWNER, "review", COLLEAGUE, STRANGER)
+        alarm = ["BEGIN:VALARM", "ACTION:DISPLAY", "TRIGGER:-PT7M", "END:VALARM"]
+        [invitation] = self.copies(COLLEAGUE, "review")
+        content = meeting("review", OWNER, COLLEAGUE, STRANGER, more=alarm)
+        self.send(COLLEAGUE, f"PUT /calendars/{COLLEAGUE}/default/{invitation.name} {content}")
+        self.delete(OWNER, COLLEAGUE)
+        self.wait(self.cloud.deletions.complete(OWNER))
+        [item] = self.copies(COLLEAGUE, "review")
+        self.assertIn("organizer", item.notes)
+        self.assertIn(b"TRIGGER:-PT7M", item.data)
+
+    def test_organizer_and_new_owner_see_the_same_answer(self):
+        self.organize(STRANGER, "review", OWNER)
+        [item], view = self.copies(OWNER, "review"), self.wait(self.cloud.calendars.open(OWNER))
+        self.wait(self.cloud.scheduling.answer(view, item.name, "ACCEPTED"))
+        self.delete(OWNER, COLLEAGUE)
+        self.wait(self.cloud.deletions.complete(OWNER))
+        for user in (STRANGER, COLLEAGUE):
+            [item] = self.copies(user, "review")
+            self.assertEqual(item.content.main.get("ATTENDEE").parameter("PARTSTAT"), "DECLINED")
+
+
 class CanceledMeetingTests(DeletionCase):
     def check_cancellation(self, organizer, heir, *others, erase_now=False):
         self.organize(organizer, "review", OWNER, *others)

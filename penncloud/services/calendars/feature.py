@@ -50,6 +50,7 @@ from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.leaving import (
     STALE_INVITATIONS,
     check_transfer,
+    decline_inherited,
     end_assignments,
     end_meetings,
     exported_files,
@@ -238,6 +239,7 @@ class CalendarsFeature(Feature):
         await hand_over(self._common, self.calendars, owner, heir)
 
     async def delete(self, owner: str) -> None:
+        await decline_inherited(self._common, self.calendars, self.scheduling.addresses, owner)
         for view in await self.calendars.owned_by(owner):
             await end_meetings(self._common, view, owner)
         async for view in self.calendars.visited(owner):

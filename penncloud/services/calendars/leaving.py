@@ -29,7 +29,11 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.todo_details import with_former_assignee
 from penncloud.services.calendars.importing import add_missing
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name, inherited_key
+from penncloud.services.calendars.scheduling.addresses import Addresses
 from penncloud.services.calendars.scheduling.dispatch import Dispatch
+from penncloud.services.calendars.scheduling.participants import set_attendees
+from penncloud.services.calendars.scheduling.reception import TAG
+from penncloud.services.calendars.scheduling.versions import draft_of, organizer_of
 from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.view import (
     AUTHOR,
@@ -142,7 +146,7 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
     """Copy an owner's calendars and their shares to the new owner `heir`, without private events or tasks."""
     items: dict[str, str] = {}
     keys: dict[str, str] = {}
-    meetings: list[tuple[CalendarView[Manage], str]] = []
+    meetings: list[tuple[CalendarView[Manage], CalendarView[Manage], str, str]] = []
     skipped: set[str] = set()
     for view in await _with_own_objects(calendars, owner):
         with speaking(await common.locales.of(heir)):
@@ -161,7 +165,7 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
                     notes[AUDIENCE_KEY] = keys[key] = inherited_key(key, heir)
                 puts.append(target.as_put(item.name, item.content, notes, source=item.header))
                 if ORGANIZER in item.notes:
-                    meetings.append((view, item.name))
+                    meetings.append((view, target, item.name, item.uid))
             if len(puts) == _AT_ONCE:
                 skipped |= await _add(common, view, target, puts)
                 puts = []
@@ -174,9 +178,35 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
     for old_key, new_key in keys.items():
         await documents.rename_audience(audience_name(old_key), audience_name(new_key))
     # The heir continues these meetings. If they stayed here, deleting the owner would cancel them.
-    for view, name in meetings:
+    for view, target, name, uid in meetings:
         if _label(view, name) not in skipped:
+            async with skipping(common.table, owner, _label(view, name)):
+                await _absorb_invitation(calendars, target, uid)
             await retry_on_conflict(view.write)([Delete(name)])
+
+
+@retry_on_conflict
+async def _absorb_invitation(calendars: Calendars, target: CalendarView[Manage], uid: str) -> None:
+    """Delete the heir's invitation to a meeting that they have inherited. The meeting gets its alarms."""
+    meeting = await target.find(uid)
+    if meeting is None or ORGANIZER not in meeting.notes:
+        return
+    for view in await _with_own_objects(calendars, target.owner):
+        copy = await view.find(uid)
+        if copy is None or not _is_invitation_to(copy, meeting):
+            continue
+        if any(each.named("VALARM") for each in copy.content.components):
+            await _rewrite(target, meeting, _with_alarms_of(copy.content, meeting.content))
+        await view.write([Delete(copy.name)])
+
+
+def _with_alarms_of(source: CalendarObject, content: CalendarObject) -> CalendarObject:
+    alarms = {each.word("RECURRENCE-ID"): each.named("VALARM") for each in source.components}
+    draft = draft_of(content)
+    for event in draft.components:
+        own = alarms.get(event.word("RECURRENCE-ID"), source.main.named("VALARM"))
+        event.children = [each for each in event.children if each.name != "VALARM"] + own
+    return CalendarObject.build(draft.calendar)
 
 
 async def _is_out_of_reach(
@@ -199,7 +229,10 @@ def _is_coming(common: Common, item: Item) -> bool:
 
 
 async def remove_stale_invitations(common: Common, calendars: Calendars, _key: str) -> None:
-    """Move the invitations that `hand_over` leaves out from transferred calendars to the trash."""
+    """Move the invitations that `hand_over` leaves out from transferred calendars to the trash.
+
+    Also delete the heirs' own invitations to the meetings that they have inherited.
+    """
     heirs = {x.heir for x in await DELETION_ROW.open(common.table).values(DELETIONS) if x.heir}
     for heir in sorted(heirs):
         for view in await calendars.owned_by(heir):
@@ -209,6 +242,47 @@ async def remove_stale_invitations(common: Common, calendars: Calendars, _key: s
                 if await _is_out_of_reach(common, calendars, view, item):
                     with suppress(NoSuchObject):
                         await view.delete(item.name, schedules=False)
+                elif ORGANIZER in item.notes:
+                    await _absorb_invitation(calendars, view, item.uid)
+
+
+async def decline_inherited(
+    common: Common, calendars: Calendars, addresses: Addresses, leaver: str
+) -> None:
+    """Record in the heir's copies of coming invitations that `end_meetings` declines them for the leaver."""
+    deletion = await DELETION_ROW.open(common.table).get(DELETIONS[leaver])
+    if deletion is None or not deletion.heir:
+        return
+    of_heir = await _with_own_objects(calendars, deletion.heir)
+    for view in await _with_own_objects(calendars, leaver):
+        async for item in view.of_kind("VEVENT", UTC):
+            async with skipping(common.table, leaver, _label(view, item.name)):
+                if INVITED in item.notes and _is_coming(common, item):
+                    own = await addresses.own(leaver, item.content)
+                    for target in of_heir:
+                        await _record_decline(target, item, own)
+
+
+@retry_on_conflict
+async def _record_decline(view: CalendarView[Manage], invitation: Item, own: list[str]) -> None:
+    copy = await view.find(invitation.uid)
+    if copy is None or not _is_invitation_to(copy, invitation):
+        return
+    draft = draft_of(copy.content)
+    for event in draft.components:
+        set_attendees(event, own, partstat="DECLINED", rsvp="")
+    await _rewrite(view, copy, CalendarObject.build(draft.calendar))
+
+
+def _is_invitation_to(copy: Item, meeting: Item) -> bool:
+    return INVITED in copy.notes and organizer_of(copy.content) == organizer_of(meeting.content)
+
+
+async def _rewrite(view: CalendarView[Manage], item: Item, content: CalendarObject) -> None:
+    """Replace the content of an event without sending messages."""
+    notes = {key: value for key, value in item.notes.items() if key != TAG}
+    put = view.as_put(item.name, content, notes, await view.stored().data_of(item.name))
+    await view.write([put], ignores_quota=True)
 
 
 async def end_meetings(common: Common, view: CalendarView[Manage], leaver: str) -> None:
