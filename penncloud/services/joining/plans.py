@@ -286,6 +286,8 @@ class Planner:
                         name=name,
                     )
                 )
+            if account and not account.is_invited:
+                await self._check_same_person(person, account, groups)
             self._notes.add(
                 person.line, tr("the same user as an earlier line; only groups are added")
             )
@@ -317,7 +319,7 @@ class Planner:
     async def _check_same_person(
         self, person: ImportedPerson, account: Account, groups: Sequence[str]
     ) -> None:
-        """Raise NameTaken if a row would change an account that was invited at another address."""
+        """Raise NameTaken if a row would change an account that is not known to have its address."""
         if not person.email or comparable(person.email) == comparable(account.recovery_address):
             return
         name = self._common.renamed.username(account.name)
@@ -334,7 +336,7 @@ class Planner:
             )
         elif any(account.name not in self._members[each] for each in groups):
             invited_at = await self._addresses.address_of(account.name)
-            if invited_at and comparable(invited_at) != comparable(person.email):
+            if comparable(invited_at) != comparable(person.email):
                 raise NameTaken(
                     tr(
                         "{name} was not invited at this address. For another person, choose another"

@@ -121,6 +121,18 @@ class ImportTests(JoiningCase):
         self.assertEqual(await self.cloud.groups.of("alex"), ["board"])
         self.assertEqual(await self.actions(head + "alex,,lab"), [("update", "alex")])
 
+    async def test_namesake_gives_no_groups_to_a_user_who_was_created_by_hand(self):
+        await self.cloud.user_admin.create_user("admin", "alex", "my own horse")
+        head, other = "username,email,groups\n", "alex,intern@other.example,"
+        self.assertEqual(await self.actions(f"{head}{other}interns"), [("error", "alex")])
+        await self.run_import(f"{head}{other}\n{other}interns")
+        self.assertEqual(await self.cloud.groups.of("alex"), [])
+        await self.cloud.accounts.set_recovery_address("alex", "alex@home.example")
+        own = f"Alex@{self.cloud.cluster.domain.upper()}"
+        for number, address in enumerate((own, "Alex@Home.example", "")):
+            row = f"Alex,{address},lab{number}"
+            self.assertEqual(await self.actions(head + row), [("update", "alex")])
+
     async def test_other_ways_do_not_take_a_pending_account(self):
         await self.run_import("username,email\nalex,treasurer@mail.example")
         self.assertEqual(await self.actions("alex@other.example"), [("create", "alex2")])
