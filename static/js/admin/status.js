@@ -1,6 +1,5 @@
 // Updates the parts of a console's page that are marked `data-live`, and says so if that fails.
 
-import { RequestFailed } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { updateLiveParts } from "../core/live-parts.js";
 
@@ -18,7 +17,7 @@ export async function updateStatus(isInUse) {
     await updateLiveParts(`${location.pathname}?live=1`, isInUse);
     return true;
   } catch (error) {
-    if (error instanceof RequestFailed && error.status === 403) {
+    if (/** @type {{status?: number}} */ (error).status === 403) {
       location.reload(); // The user is no longer an administrator.
     }
     const freshness = /** @type {HTMLElement} */ (document.getElementById("freshness"));
