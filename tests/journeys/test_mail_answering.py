@@ -77,6 +77,23 @@ class AnsweringJourney(MailCase):
         form.get_by_role("button", name="Discard").click()
         expect(phone.get_by_role("link", name="Reply all")).to_be_visible()
 
+    def test_the_summary_marks_hidden_recipients(self):
+        self.new_user("hidden")
+        user = self.new_user("hiding")
+        page = user.page
+        page.goto(self.origin(user) + "/mail/compose")
+        page.get_by_role("button", name="Cc Bcc").click()
+        page.get_by_label("To", exact=True).fill("admin@penncloud")
+        page.get_by_label("Bcc", exact=True).fill("hidden@penncloud")
+        page.get_by_label("Subject").fill("Plan")
+        page.get_by_role("button", name="Send", exact=True).click()
+        expect(page.get_by_role("status").filter(has_text="Message sent")).to_be_visible()
+        page.goto(self.origin(user) + "/mail/sent")
+        self.line(page, "Plan").click()
+        page.get_by_role("link", name="Reply all").last.click()
+        summary = self.reply_form(page).locator("#summary")
+        expect(summary).to_contain_text("admin@penncloud; Bcc: hidden@penncloud")
+
     def test_a_window_covers_nothing_and_stays_in_other_parts(self):
         user = self.start("besides")
         page, form = user.page, user.page.frame_locator(".docked iframe")

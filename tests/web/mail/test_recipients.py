@@ -64,6 +64,8 @@ class TypedRecipientTests(MailCase):
         files = [("a.txt", "text/plain", b"x" * 100_000)]
         await self.write(self.alice, files=files, to="bob", bcc="Jörg <j@x.test>, alice")
         page = (await self.alice.get("/mail/sent/1")).text
+        self.assertRegex(page, r"<summary>to .*Jörg</bdi> \(Bcc\)")
+        self.assertNotIn("bob</bdi> (Bcc)", page)
         self.assertRegex(page, r"<dt>Bcc</dt>\s*<dd>.*Jörg.*j@x.test.*alice@penncloud")
         self.assertIn("/mail/sent/1", (await self.alice.get("/mail/search?q=bcc:j@x.test")).text)
         self.assertEqual((await self.alice.get("/mail/sent/1/attachments/1")).body, files[0][2])

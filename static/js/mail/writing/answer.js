@@ -29,7 +29,9 @@ function entriesOf(input) {
 export function summarize(form) {
   const fields = fieldsOf(form);
   const [people, rest] = find("#summary").children;
-  const recipients = RECIPIENTS.flatMap((name) => entriesOf(fields[name])).map(addressOf).join(", ");
+  const listed = (/** @type {string[]} */ ...names) => names.flatMap((name) => entriesOf(fields[name])).map(addressOf).join(", ");
+  const hidden = listed("bcc") && tr("Bcc: {recipients}", { recipients: listed("bcc") });
+  const recipients = [listed("to", "cc"), hidden].filter(Boolean).join("; ");
   people.textContent = fields.sender ? tr("{sender} to {recipients}", { sender: fields.sender.value, recipients }) : recipients;
   people.setAttribute("title", people.textContent);
   rest.textContent = fields.subject.value;
