@@ -30,6 +30,7 @@ from penncloud.services.calendars.ical.fields import (
     person_property,
     rule_of,
     write_details,
+    written_address,
 )
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import parse_rule, rule_parts
@@ -47,8 +48,6 @@ from penncloud.services.calendars.ical.times import (
     zone_of,
 )
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
-from penncloud.services.calendars.scheduling.participants import attendees
-from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.view import (
     FIRST_UID,
     INVITED,
@@ -64,6 +63,7 @@ from penncloud.services.calendars.view import (
 from penncloud.services.collections.collections import etag_of, new_uid
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
+from penncloud.services.formats.addresses import comparable
 from penncloud.store.table import Unavailable
 
 Scope: TypeAlias = Literal["this", "following", "all"]
@@ -530,13 +530,18 @@ def _check_move(
 
 def _without_lone_organizer(content: CalendarObject) -> CalendarObject:
     """Turn a meeting that only its organizer attends into a plain event, to which any owner can invite."""
-    listed = {address for each in content.components for address in attendees(each)}
-    if listed != {organizer_of(content)}:
+    organizers, attendees = (_addresses(content, name) for name in ("ORGANIZER", "ATTENDEE"))
+    if len(organizers) != 1 or attendees != organizers:
         return content
     events = [each.copy() for each in content.components]
     for event in events:
         event.remove("ATTENDEE", "ORGANIZER")
     return rebuilt(content, events)
+
+
+def _addresses(content: CalendarObject, name: str) -> set[str]:
+    lines = (line for each in content.components for line in each.all(name))
+    return {comparable(written_address(line).strip()) for line in lines}
 
 
 @retry_on_change
