@@ -172,6 +172,30 @@ class AdminJourney(Journey):
         self.assertEqual(hashlib.sha256(whole).digest(), hashlib.sha256(value).digest())
         self.check_page(admin)
 
+    @second_tier
+    def test_the_diagram_follows_a_load_balancer_that_begins_to_redirect(self) -> None:
+        admin = self.administrator()
+        page = admin.page
+        old, new = (self.cluster.frontend_url(n) + "/admin/servers" for n in (1, 2))
+        page.goto(old)
+        with admin.ignoring("ERR_FAILED"):
+            page.route(
+                f"{old}*", lambda route: route.fulfill(status=307, headers={"location": new})
+            )
+            expect(page).to_have_url(new)
+
+    @second_tier
+    def test_the_trace_keeps_its_end_in_view_when_it_is_resized(self) -> None:
+        admin = self.administrator()
+        page = admin.page
+        page.goto(self.origin(admin) + "/admin/servers")
+        expect(page.locator("#trace")).to_contain_text("tracing")
+        self.cluster.penncloud("kv", "shell", stdin=b"PUTV;resized;c;1;x\n" * 30)
+        expect(page.locator("#trace li").nth(25)).to_be_attached()
+        trace = page.locator("#trace")
+        trace.evaluate("log => { log.style.flex = '0 0 8rem'; }")
+        expect(trace.locator("li").last).to_be_in_viewport()
+
     def test_a_frontend_is_disabled_and_enabled(self) -> None:
         """A disabled frontend gets no new visitors and is shown as disabled, not as failed."""
         admin = self.administrator()

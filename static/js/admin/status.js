@@ -3,11 +3,22 @@
 import { tr } from "../core/i18n.js";
 import { updateLiveParts } from "../core/live-parts.js";
 
+const TIMEOUT_MS = 2000;
+
 /** Call `step` again and again, with a pause before each call. @param {number} pauseMs @param {() => Promise<unknown>} step */
 export async function repeat(pauseMs, step) {
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
     await step();
+  }
+}
+
+/** Open the page again if its address now redirects, as after a change of the load balancer's mode. A script cannot follow that. */
+async function followRedirect() {
+  const url = location.pathname + location.search;
+  const response = await fetch(url, { method: "HEAD", redirect: "manual", signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => null);
+  if (response?.type === "opaqueredirect") {
+    location.replace(url);
   }
 }
 
@@ -23,6 +34,7 @@ export async function updateStatus(isInUse) {
     const freshness = /** @type {HTMLElement} */ (document.getElementById("freshness"));
     freshness.textContent = `${/** @type {Error} */ (error).message} ${tr("Showing the last known status.")}`;
     freshness.className = "problem";
+    await followRedirect();
     return false;
   }
 }

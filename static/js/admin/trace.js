@@ -24,16 +24,30 @@ function surplus(events) {
   return sorts.flatMap((sort) => sort.slice(0, -MAX_EVENTS));
 }
 
-/** Append events, and keep the end in view unless the reader has scrolled up. @param {HTMLElement[]} events */
+/** Keep the end in view unless the reader has scrolled up, also when the log or its lines change their size. @param {HTMLElement} log */
+function keepEndInView(log) {
+  let isAtEnd = true;
+  let lastTop = 0;
+  log.addEventListener("scroll", () => {
+    // The event can arrive after more lines were added, so only a move upwards leaves the end.
+    isAtEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 40 || (isAtEnd && log.scrollTop >= lastTop);
+    lastTop = log.scrollTop;
+  });
+  const follow = () => {
+    if (isAtEnd) {
+      log.scrollTop = log.scrollHeight;
+      lastTop = log.scrollTop;
+    }
+  };
+  new MutationObserver(follow).observe(log, { childList: true, subtree: true });
+  new ResizeObserver(follow).observe(log);
+}
+
+/** @param {HTMLElement[]} events */
 function append(events) {
-  const log = byId("trace");
-  const list = /** @type {HTMLElement} */ (log.firstElementChild);
-  const isAtEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 40;
+  const list = /** @type {HTMLElement} */ (byId("trace").firstElementChild);
   list.append(...events);
   surplus(/** @type {HTMLElement[]} */ ([...list.children])).forEach((each) => each.remove());
-  if (isAtEnd) {
-    log.scrollTop = log.scrollHeight;
-  }
 }
 
 /** Return the middle of the upper edge of a server's box, as a value of `translate`. @param {string | undefined} server */
@@ -100,6 +114,7 @@ export function followTrace() {
     }
   }
 
+  keepEndInView(byId("trace"));
   pause.addEventListener("click", () => {
     const label = pause.textContent ?? "";
     pause.textContent = pause.dataset.other ?? "";
