@@ -317,6 +317,8 @@ def _effect_of_stop(view: ClusterView, server: Server, others: list[str]) -> lis
             tr("Its users are moved to {servers}.", servers=Listed.of(others)),
             tr("Their current uploads and downloads are interrupted."),
         ]
+    if server.role == "smtp":
+        others = [*others, *_frontends_on_standby(view, server)]
     if others:
         return [tr("Its work is taken over by {servers}.", servers=Listed.of(others))]
     effects = {
@@ -328,6 +330,16 @@ def _effect_of_stop(view: ClusterView, server: Server, others: list[str]) -> lis
         "lb": tr("PennCloud cannot be reached at the address of the load balancer."),
     }
     return [effects.get(server.role, tr("No other service can take over its work."))]
+
+
+def _frontends_on_standby(view: ClusterView, mail_server: Server) -> list[str]:
+    """Return the frontends that take over the ports of a mail server when it stops."""
+    return [
+        each.id
+        for each in list_servers(view)
+        if each.role == "http" and each.state == "live"
+        if each.mail and each.host == mail_server.host
+    ]
 
 
 def _effect_on_majority(view: ClusterView, server: Server) -> list[str]:

@@ -93,6 +93,18 @@ class DescribeEffectTests(SynchronousTestCase):
         self.assertIn("1 tablet becomes unavailable: tablet 1", lines[0])
         self.assertIn("1 tablet loses one replica: tablet 0", lines[1])
 
+    def test_frontends_of_its_host_take_over_from_the_mail_server(self) -> None:
+        mail = "stands by for mail"
+        view = self.view(
+            node("smtp-1"),
+            node("http-1", mail=mail),
+            node("http-2"),
+            node("http-3", "dead", mail=mail),
+            NodeInfo("http", "http-4", "127.0.0.2", 9000, 77, "live", mail=mail),
+        )
+        lines = describe_effect(view, "smtp-1", "stop", "http-1").lines
+        self.assertEqual(lines[0], "Its work is taken over by http-1.")
+
     def test_stopping_the_frontend_of_this_page(self) -> None:
         view = self.view(node("http-1"), node("http-2"))
         text = " ".join(describe_effect(view, "http-1", "stop", "http-1").lines)
