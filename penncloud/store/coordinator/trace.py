@@ -63,7 +63,8 @@ class ClusterChanges:
             for node_id, record in raft.state.nodes.items()
         }
         self._known = _Known(raft.state.term, raft.leader_id, servers, dict(raft.state.tablets))
-        self._heard_leader = raft.hears_leader
+        # A leader that has lost its majority becomes a follower of nobody.
+        self._heard_leader = raft.hears_leader and bool(raft.leader_id)
 
     def _liveness(self, node_id: str) -> Liveness:
         # Followers do not talk to each other. So a new leader's detector takes its voters for dead at first.

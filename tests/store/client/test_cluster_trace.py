@@ -136,6 +136,19 @@ class FailureTests(SynchronousTestCase):
         dead = [event.peer for event in cloud.found("DEAD")]
         self.assertCountEqual(dead, [leader.name, primary])
 
+    def test_coordinator_without_a_leader_misses_nobody(self):
+        cloud = TracedCluster(coordinators=3)
+        cloud.trace()
+        heir, other, leader = sorted(
+            cloud.cluster.coordinators, key=lambda host: host.node.raft.is_leader
+        )
+        leader.process.execute(lambda: leader.node.raft.transfer_leadership(heir.name))
+        cloud.until(lambda: heir.node.raft.is_leader)
+        leader.kill(power=False)
+        other.kill(power=False)
+        cloud.run(5)
+        self.assertEqual(cloud.found("MISSED", peer=""), [])
+
     def test_server_of_an_earlier_release(self):
         serve = Tracer.serve
         self.patch(Tracer, "serve", lambda *_: None)
