@@ -33,6 +33,11 @@ _GREETING: Final = """\
 GET;row;col   PUTV;row;col;size;value   CPUT;row;col;size1;size2;old;new   DELE;row;col   WHERE;row;col   MAP
 A size counts bytes, as in PUTV;greetings;en;5;Hello. Ctrl-D ends the session.
 """
+# What a person who types is told after an error, by its code.
+_HINTS: Final = {
+    "COMMAND": f"Commands are in upper case, with ; between their fields.\n{_GREETING}",
+    "FRAMING": "A size counts bytes, including spaces at the end. In UTF-8, é has two.\n",
+}
 
 
 @frozen
@@ -139,9 +144,11 @@ class Shell:
     async def _take(self, line: bytes) -> None:
         """Handle a line with its ending, or a part of one."""
         receiver = self._receiver
-        is_first = receiver.is_between_requests and not self._is_line_open
+        is_blank = line in (b"\n", b"\r\n") and not self._is_line_open
+        # A typed value ends with its line, so a blank line cannot belong to one.
+        is_ignored = is_blank and (receiver.is_between_requests or self._console.is_typed)
         self._is_line_open = not line.endswith(b"\n")
-        if not (is_first and line in (b"\n", b"\r\n")):
+        if not is_ignored:
             for request in receiver.feed(line):
                 await self._execute(request)
         if self._console.is_typed and not self._is_line_open:
@@ -184,6 +191,8 @@ class Shell:
         if reply is not None:
             self._has_failed = self._has_failed or isinstance(reply, Error)
             self._print(reply)
+        if is_typed and isinstance(reply, Error) and reply.code in _HINTS:
+            self._console.tell(_HINTS[reply.code])
 
     def _print(self, reply: Reply) -> None:
         self._console.write(encode_reply(reply))

@@ -78,6 +78,23 @@ class ShellTests(SynchronousTestCase):
         self.assertEqual(self.ask(b"DEL;c\n"), b"+OK;N\r\n")
         self.assertEqual(self.told[-3:], ["kv> ", "... ", "kv> "])
 
+    def test_unknown_command_in_a_terminal_lists_the_commands(self):
+        self.start(is_typed=True)
+        for line in (b"help\n", b"get;r;c\n", b"GET r c\n"):
+            self.told.clear()
+            self.assertRegex(self.ask(line), b"^-ERR;COMMAND;")
+            self.assertRegex(self.told[-2], "(?s)upper case.*GET;row;col")
+
+    def test_too_small_a_size_in_a_terminal_is_explained(self):
+        self.start(is_typed=True)
+        self.assertRegex(self.ask("PUTV;r;c;5;Grüße\n".encode()), b"^-ERR;FRAMING;")
+        self.assertIn("counts bytes", "".join(self.told[1:]))
+
+    def test_crlf_pasted_into_a_terminal(self):
+        """A terminal turns CRLF into two line endings."""
+        self.start(is_typed=True)
+        self.assertEqual(self.ask(b"MUTA;r;2\n\nDEL;c\n\nDEL;d\n\n"), b"+OK;N\r\n")
+
     def test_follows_moved(self):
         self.start()
         self.assertEqual(self.ask(b"PUTV;r;c;1;x\n"), b"+OK;N\r\n")
