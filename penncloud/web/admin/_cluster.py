@@ -183,6 +183,9 @@ class ClusterPages(AdminPages):
         """Execute a confirmed action on a server."""
         wanted, confirmation = _action(action), request.form().text("confirm", "")
         back = "/admin" if request.form().text("from", "") == "overview" else "/admin/servers"
+        warning = ""
+        if node_id == self._context.config.id:
+            warning = (await self._context.administration.describe_effect(node_id, wanted)).warning
         try:
             if await self._context.administration.request(
                 request.login.name, node_id, wanted, confirmation
@@ -194,10 +197,13 @@ class ClusterPages(AdminPages):
             )
         except ActionFailed as error:
             raise WebError(502, message_of(error)) from error
-        # This frontend stops, so the response leads to another one.
-        # The policy `form-action` forbids redirects of forms to other sites.
-        request.setHeader(b"refresh", f"1; url={self._context.config.lb_url}".encode("ascii"))
-        return self._page(request, "leaving", tab="servers", server=node_id, action=action)
+        if not warning:
+            # This frontend stops, so the response leads to another one.
+            # The policy `form-action` forbids redirects of forms to other sites.
+            request.setHeader(b"refresh", f"1; url={self._context.config.lb_url}".encode("ascii"))
+        return self._page(
+            request, "leaving", tab="servers", server=node_id, action=action, warning=warning
+        )
 
     def _status_text(self, overview: Overview) -> str:
         if not overview.stale:

@@ -221,6 +221,14 @@ class AdminPagesTests(TestCase):
         self.assertIn(f'href="{balancer}"', answer.text)
         self.assertEqual(self.frontend.control.calls, [("restart", "http-1")])
 
+    async def test_last_frontend_does_not_promise_another_one(self) -> None:
+        browser = await self.admin()
+        await browser.post("/admin/servers/http-2/disable")
+        answer = await browser.post("/admin/servers/http-1/stop", {"confirm": "http-1"})
+        self.assertNotIn("being redirected", answer.text)
+        self.assertIn("penncloud node start http-1", answer.text)
+        self.assertFalse(answer.header("refresh"))
+
     async def test_shutdown_of_the_own_frontend_is_not_logged_as_a_failure(self) -> None:
         """The agent cannot respond to a process that it has stopped."""
         browser = await self.admin()
