@@ -295,7 +295,7 @@ class PageTests(JoiningCase):
         await self.run_import(LIST + 'eve,"=HYPERLINK(1);+2",-eve@uni.example,')
         await self.cloud.user_admin.invite("admin", "@SUM(1)", "", SYSTEM)
         admin = await self.console()
-        self.assertIn(",invite,'@SUM(1),done\r\n", (await admin.get("/admin/audit.csv")).text)
+        self.assertIn(",invite,'@SUM(1),done,\r\n", (await admin.get("/admin/audit.csv")).text)
         users = (await admin.get("/admin/users.csv")).text
         self.assertIn("eve,'=HYPERLINK(1);'+2,'-eve@uni.example,,invited,no,", users)
         writes = self.count_writes()
