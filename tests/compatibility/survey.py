@@ -81,6 +81,8 @@ def survey(cloud, release, secrets):
 def differences(old, new, path=""):
     """Yield where `new` lacks or changes something. Objects with "id" or of the API may get more keys."""
     if isinstance(old, dict) and isinstance(new, dict):
+        if path.endswith(" > shares") and not path.startswith(" > api"):
+            old, new = _with_short_ids(old), _with_short_ids(new)
         may_grow = "id" in old or path.startswith(" > api")
         for key in old.keys() if may_grow else old.keys() | new.keys():
             if key not in _FULL_NAMES:
@@ -90,6 +92,13 @@ def differences(old, new, path=""):
             yield from differences(*pair, f"{path} > {index}")
     elif old != new:
         yield f"{path}: {old!r} is now {new!r}"
+
+
+def _with_short_ids(shares):
+    """Shorten the ids of shares as 0.9 does for the Android app. The long ones still work in requests."""
+    largest = 2**31 - 1
+    ids = {each: each if int(each) <= largest else str(int(each) % largest + 1) for each in shares}
+    return {ids[each]: share | {"id": ids[each]} for each, share in shares.items()}
 
 
 def _files(user, folder):
