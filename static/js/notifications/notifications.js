@@ -18,6 +18,7 @@ const NOT_SHOWN = "[hidden], dialog:not([open]), details:not([open])";
 const ownTitles = new Map();
 const requested = new Set(); // keys whose clearing was requested since the last event
 let state = null;
+let firstKeys = []; // of the notifications that existed when the page was opened
 let titleCount = 0;
 let lookTimer = 0;
 
@@ -54,11 +55,19 @@ export function clearSeen(isSeen) {
   }
 }
 
-/** Clear the notifications whose subject the page shows. `data-subject` names one or several, see `Source.subject_of`. */
+/** Return whether a visible element names the subject of a notification in an attribute. See `Source.subject_of`. */
+function showsSubject(attribute, key) {
+  const elements = [...document.querySelectorAll(`[${attribute}]`)].filter((each) => !each.closest(NOT_SHOWN));
+  const shown = elements.flatMap((each) => each.getAttribute(attribute).split(" "));
+  return shown.some((subject) => `${state.subjects?.[key]}/`.startsWith(`${subject}/`));
+}
+
+/**
+ * Clear the notifications whose subject the page shows. `data-opened-subject` clears only those that are older than the page,
+ * because a reader of a long document does not see a new mention.
+ */
 function clearShown() {
-  const elements = [...document.querySelectorAll("[data-subject]")].filter((each) => !each.closest(NOT_SHOWN));
-  const shown = elements.flatMap((each) => each.dataset.subject.split(" "));
-  clearSeen((key) => shown.some((subject) => `${state.subjects?.[key]}/`.startsWith(`${subject}/`)));
+  clearSeen((key) => showsSubject("data-subject", key) || (firstKeys.includes(key) && showsSubject("data-opened-subject", key)));
 }
 
 function clearShownSoon() {
@@ -71,6 +80,7 @@ function clearShownSoon() {
 }
 
 function show(received) {
+  firstKeys = Object.keys(received.urls).filter((key) => state === null || firstKeys.includes(key));
   state = received;
   requested.clear();
   // Mail has its own count, so the bell leaves it out.
