@@ -31,6 +31,13 @@ def _as_shown_now(previous):
     deletion["stage"] = "deleted"
     api["/users"]["users"] = [each for each in api["/users"]["users"] if each["name"] != "erin"]
     shown["user list"] = re.sub(r"(?m)^erin\t.*\n", "", shown["user list"])
+    # The previous release counts a user's own messages as unread.
+    for name, own in {"alice": 2, "bob": 3, "dave": 1}.items():
+        chat = shown["api"][name]
+        read = chat["/chat/channels/garden/read"]
+        memberships = chat["/chat/memberships"]["memberships"]
+        for each in (read, *(x for x in memberships if x["channel"]["name"] == "garden")):
+            each["unread"] -= own
     # These versions are older than alice's share with bob.
     for href in [each for each in dav if each.startswith("/remote.php/dav/versions/bob/")]:
         del dav[href]

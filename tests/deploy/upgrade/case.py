@@ -136,4 +136,5 @@ class UpgradeCase(SynchronousTestCase):
         return sorted(x.name.partition("+")[0] for x in self.first.glob("releases/*+*"))
 
     def audit(self):
-        return [" ".join(x.row[2:]) for x in self.successResultOf(self.common.audit.page()).entries]
+        entries = self.successResultOf(self.common.audit.page()).entries
+        return [" ".join(each.row[2:]).strip() for each in entries]
