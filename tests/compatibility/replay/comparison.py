@@ -23,6 +23,8 @@ _DAY_S = 86_400
 _NEAR_S = 3 * 366 * _DAY_S
 _ISO_TIME = re.compile(r"\b\d{4}-?\d\d-?\d\d([T ]\d\d:?\d\d(:?\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)?\b")
 _UNIX_TIME = re.compile(r"\b\d{10}(\d{3}|\.\d+)?\b")
+# It is a random number, which can look like a Unix time.
+_SHARE_ID = re.compile(r'(<id>|"id": ?")\d+')
 _CHANCE = {
     r"(localhost|127\.0\.0\.1)(:|%3A)\d+": "<host>",
     r"(\w{3}, )?\d\d?[ -]\w{3}[ -]20(2[5-9]|3\d) \d\d:\d\d:\d\d": "<time>",
@@ -62,6 +64,8 @@ class Simplifier:
         return self._content(body)
 
     def _content(self, text):
+        if "share_type" in text:
+            text = _SHARE_ID.sub(r"\g<1>0123456789abcdef", text)
         try:
             if text.startswith(("{", "[")):
                 return self._json(json.loads(text))
