@@ -19,7 +19,9 @@ from tests.tiers import second_tier
 NEW = {"owner": "zora", "colleague": "yves", "newcomer": "xenia"}
 # "owner" is also an ordinary word.
 _TYPED_NAME = re.compile(r"(?<!:)\b(?:colleague|newcomer)\b|(?<=[/=])owner\b|\bowner(?=@)")
-_SHOWN_NAME = re.compile(r"(?<![\w/:-])(?:colleague|newcomer|owner(?=@))\b|(?<=:)\"owner\"")
+_SHOWN_NAME = re.compile(
+    r"(?<![\w/:-])(?:colleague|newcomer|owner(?=@))\b|(?<=:)(?<!\"kind\":)\"owner\""
+)
 # A preview tells what happens to the old address too. The ids of the world's meetings are usernames.
 _RIGHT_IN_PREVIEW = re.compile(r'(?:Mail to |"kind":"(?:address|meeting)","subject":")\w+')
 _LABEL = re.compile(r'\b(?:aria-label|placeholder|title)="([^"]*)"')

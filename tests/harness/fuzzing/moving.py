@@ -3,6 +3,7 @@
 import gzip
 import struct
 from contextlib import suppress
+from datetime import UTC
 from types import SimpleNamespace
 
 from compressed_rtf import compress
@@ -104,7 +105,7 @@ def imported_json(given):
     with suppress(Unreadable):
         read_settings(given).signature.encode()
     with suppress(Unreadable):
-        list(nextcloud_shares.file_shares(given, "ada"))
+        list(nextcloud_shares.file_shares(given, "ada", UTC))
 
 
 def archive(given):

@@ -1,6 +1,7 @@
 """Inputs that the fuzzer has found."""
 
 import re
+from datetime import UTC
 from unittest.mock import Mock
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -40,7 +41,7 @@ class CountedList(list):
 
 class FindingTests(SynchronousTestCase):
     def test_deeply_nested_list_of_shares_is_refused(self):
-        self.assertRaises(Unreadable, list, file_shares(b'{"a":' * 100_000, "ada"))
+        self.assertRaises(Unreadable, list, file_shares(b'{"a":' * 100_000, "ada", UTC))
 
     def test_empty_agent_does_not_swallow_the_rest_of_a_card(self):
         found = card("AGENT:\r\nFN:Ada", "3.0")

@@ -192,7 +192,8 @@ VIEWS = [sees("GET /chat/(threads|saved)", READ)]
 CONVERSATION = [
     does(f"POST {PAGE}/close", EDIT),
     is_notified("direct", READ),
-    hears("channels", READ, WRITE),
+    # The author has nothing new to read.
+    hears("channels", frozenset({EDITOR, DISABLED}), WRITE),
 ]
 OPEN_TO_USERS = [
     does("GET /chat(|/list|/emoji)", WITH_GUEST),
