@@ -55,5 +55,5 @@ class HeirTests(TeamCase):
 
     async def test_an_heir_who_was_invited_sees_the_meeting_once(self):
         await self.leave_meeting("bob")
-        [invitation] = await self.linked_events("bob")
-        self.assertIn("/from-", " ".join(await self.linked_events("bob", invitation)))
+        [meeting] = await self.linked_events("bob")
+        self.assertIn("/from-", meeting)
