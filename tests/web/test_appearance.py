@@ -125,7 +125,7 @@ class AppearanceTests(ApiCase):
         logo = Image.open(BytesIO((await self.console.get("/icons/logo.png")).body))
         for place in ((144, 48), (2, 48), (48, 2)):  # in a gap, and in the margin
             self.assertLess(logo.convert("L").getpixel(place), 80)
-        await self.save(name=" ", remove_logo="1", standard_colour="1")
+        await self.save(name="", remove_logo="1", standard_colour="1")
         self.assertEqual(self.cloud.settings.appearance, STANDARD)
         self.assertEqual((await self.console.get("/icons/logo.png")).status, 404)
 

@@ -172,6 +172,6 @@ class LiveUpdateTests(FilesCase):
     def test_chat_message_is_read_once(self):
         self.run_now(say(self.cloud, "ann", "The first message also schedules a job."))
         reads = self.check_reads_do_not_depend_on_listeners(
-            "chat", lambda text: self.run_now(say(self.cloud, "ann", text, text))
+            "chat", lambda text: self.run_now(say(self.cloud, "ann", text, text, is_watched=True))
         )
         self.assertEqual(reads, 2)  # one by the author, and one for all listeners
