@@ -13,7 +13,7 @@ from tests.tiers import second_tier
 @second_tier
 class SharedBrowserJourney(MailCase):
     def test_a_colleagues_login_closes_tabs_that_have_heard_nothing_from_the_server(self):
-        visitor = self.new_user("odile")
+        visitor = self.new_user("odalys")
         signed_up(self.cluster.url, "oskar")
         origin, context = self.origin(visitor), visitor.context
         self.enterContext(visitor.ignoring("Failed to load resource"))
