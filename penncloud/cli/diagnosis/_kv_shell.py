@@ -33,7 +33,7 @@ _GREETING: Final = """\
 GET;row;col   PUTV;row;col;size;value   CPUT;row;col;size1;size2;old;new   DELE;row;col   WHERE;row;col   MAP
 A size counts bytes, as in PUTV;greetings;en;5;Hello. Ctrl-D ends the session.
 """
-# What a person who types is told after an error, by its code.
+# Hints that the shell prints after an error in a typed request, by error code.
 _HINTS: Final = {
     "COMMAND": f"Commands are in upper case, with ; between their fields.\n{_GREETING}",
     "FRAMING": "A size counts bytes, including spaces at the end. In UTF-8, é has two.\n",

@@ -63,7 +63,7 @@ class GroupChannels:
         return None if access is None else access.channel
 
     async def all(self, group: str) -> list[Channel]:
-        """Return the channel of a group, and then those that were transferred to it."""
+        """Return a group's own channel, followed by the channels that were transferred to the group."""
         found = [await find_access(self._table, SYSTEM, each) for each in await self._ids(group)]
         return [access.channel for access in found if access]
 

@@ -445,7 +445,7 @@ class StoppedServers:
         self._known: dict[str, int] = {}
 
     async def among(self, nodes: Sequence[NodeInfo]) -> set[str]:
-        """Return the ids of those that were stopped. If the store is down, use the last result."""
+        """Return the ids of the nodes that were stopped. If the store is down, use the last result."""
         if not nodes:
             return set()
         with contextlib.suppress(PennCloudError):

@@ -30,7 +30,7 @@ _LINKS_AT_ONCE: Final = 200
 
 # Returns the titles of some items of an owner, without the items that no longer exist.
 Titles = Callable[[str, Collection[str]], Awaitable[Mapping[str, str]]]
-# Returns the items of an owner whose shares give access to an item: itself, and those that contain it.
+# Returns an owner's item and the items that contain it. A share of any of them gives access to the item.
 Enclosing = Callable[[str, str], Awaitable[Sequence[str]]]
 
 

@@ -82,7 +82,7 @@ class ClusterPages(AdminPages):
         )
 
     def _fallback_url(self, request: WebRequest, overview: Overview) -> str:
-        """Return where a browser that was redirected to this frontend can go on if it fails, or ""."""
+        """Return the URL that the page opens if this frontend fails in redirect mode, or ""."""
         own_id = self._context.config.id
         roles = {
             x.role for x in overview.servers if x.state == "live" and x.enabled and x.id != own_id

@@ -117,7 +117,7 @@ class ShareDialog(FilePages):
             raise WebError(409, sentence(error)) from error
 
     async def endings(self, request: WebRequest) -> bytes:
-        """List the shares and links that a planned move would end, and those that then apply."""
+        """List the shares and links that a planned move would end, and who has access in the target."""
         arguments, sharing = read_arguments(request), self._cloud.sharing
         target = await arguments.target_folder(self._home(request))
         endings = await sharing.ended_by_move(request.login.name, arguments.selected(), target)

@@ -332,7 +332,7 @@ class ComposePages(MessagePages):
     async def _go_on_after_repeating(
         self, request: WebRequest, draft: Draft, is_later: bool
     ) -> bytes:
-        """Confirm a repeated request, unless the one that took effect was for another time."""
+        """Confirm a repeated request. Refuse it if the first request chose another sending time."""
         earlier = await self._cloud.mail.scheduling.earlier_time(
             request.login.name, draft.send_token
         )

@@ -75,7 +75,7 @@ def _is_shared(found: Destination) -> bool:
 
 
 def _is_list_for(found: Destination, author: Author) -> bool:
-    """Return whether an address is a mailing list, or one that the author of a message shares too."""
+    """Return whether an address is a mailing list, or also delivers to the message's author."""
     if found.lists or any(map(author.is_member, found.groups)):
         return True
     outside = set(map(comparable, found.outside))

@@ -51,7 +51,7 @@ class Absences:
 
     @classmethod
     def read(cls, notes: Mapping[str, str], copy: CalendarObject | None) -> Absences:
-        """Return the absences in the notes of an attendee's copy, except those that it has restored."""
+        """Read the deleted occurrences from the notes of a copy. Skip any that the copy contains again."""
         if copy is None:
             return cls()
         return cls(*(_missing(notes.get(name, "").split(), copy) for name in _NOTES))

@@ -84,7 +84,7 @@ class AccessList:
 
     @property
     def sources(self) -> list[str]:
-        """What lets others than the owner read the entry, in words."""
+        """Descriptions of the team folder, shares and links through which others can read the entry."""
         team = [describe_team(self.owner)] if self.group else []
         links = [each for each in self.working_links if not each.can_upload]
         return [*team, *map(self.describe, self.working_shares), *map(self.describe, links)]
