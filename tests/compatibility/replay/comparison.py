@@ -177,5 +177,7 @@ def _list_differences(old, new, path):
     elif not lost:
         yield path, "(an order)", "(another order)"
     else:
-        for a, b in zip(lost, added, strict=True):
-            yield from differences(a, b, f"{path}[]")
+        for item in lost:
+            counts = [len(list(differences(item, each, "[]"))) for each in added]
+            most_similar = added.pop(counts.index(min(counts)))
+            yield from differences(item, most_similar, f"{path}[]")
