@@ -11,8 +11,9 @@ from penncloud.cli._cluster import cloud_url, get_cluster, get_directory, with_t
 from penncloud.cli._command import DONE, actor, with_usernames
 from penncloud.platform.config import Http
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.http.outside_http import Outside
+from penncloud.services.base.declarations import convert_old_data
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.guests.recipients import is_outsider
 from penncloud.store.client.connect import started
@@ -55,7 +56,7 @@ def with_cloud(
             )
             stack.push_async_callback(cloud.stop)
             if checks_version:
-                await cloud.migrations.check()
+                await _prepare_data(cloud)
                 await _read_usernames(cloud)
             try:
                 return await command(cloud) or DONE
@@ -64,6 +65,16 @@ def with_cloud(
                 raise
 
     return with_table(arguments, run)
+
+
+async def _prepare_data(cloud: Cloud) -> None:
+    """Convert old data, unless the servers of its release may still run. Raises ConfigurationError."""
+    if (await cloud.migrations.check()).is_from_old_release:
+        raise ConfigurationError(
+            "this cloud has the data of an earlier release of PennCloud; use that release's"
+            " command, or upgrade the cloud first"
+        )
+    await convert_old_data(cloud.features)
 
 
 async def _read_usernames(cloud: Cloud) -> None:

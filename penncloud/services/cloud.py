@@ -31,6 +31,7 @@ from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.list_feature import ListsFeature
 from penncloud.services.mail.other_accounts.feature import OtherAccountsFeature
+from penncloud.services.migrations.feature import MigrationsFeature
 from penncloud.services.moving.feature import MovingFeature
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.services.push.feature import PushFeature
@@ -59,6 +60,7 @@ FEATURES: Final = (
     LdapFeature,
     MovingFeature,
     LeavingFeature,
+    MigrationsFeature,
 )
 DECLARATIONS: Final[Sequence[type[Feature]]] = (BaseFeature, IdentityFeature, *FEATURES)
 FEATURE_SCOPES: Final = tuple(each.name for each in FEATURES if each.has_pages)

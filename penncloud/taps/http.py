@@ -103,13 +103,15 @@ def _standby_mail_server(
     from penncloud.smtp.node import SmtpNode
     from penncloud.smtp.standby import Fallback
     from penncloud.store.client.connect import connect_table
+    from penncloud.taps._converted_table import converted
 
+    table = connect_table(environment, options.cluster)
     smtp = options.other_section("smtp")
     node = SmtpNode(
         environment,
         options.cluster,
         replace(smtp, id=f"{options.role.id}-mail"),
-        connect_table(environment, options.cluster),
+        converted(environment, options.cluster, table),
         registry,
         fallback=Fallback(environment.reactor, backend.directory, smtp),
         may_be_private=options.is_private(),
@@ -120,9 +122,11 @@ def _standby_mail_server(
 def connect_backend(environment: Environment, cluster: Cluster, role: Http) -> Backend:
     from penncloud.deploy.agent_client import AgentControl
     from penncloud.store.client.connect import connect_directory, connect_table
+    from penncloud.taps._converted_table import converted
     from penncloud.web.server import Backend
 
     table = connect_table(environment, cluster)
     directory = connect_directory(environment, cluster, table)
     control = AgentControl(environment, directory, [role.agent])
-    return Backend(table, table, directory, control, connections=(table, directory))
+    data = converted(environment, cluster, table)
+    return Backend(data, table, directory, control, connections=(table, directory))

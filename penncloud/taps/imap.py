@@ -15,13 +15,15 @@ def create_server(options: RoleOptions) -> RoleServer:
     def build(server: RoleServer) -> list[Node]:
         from penncloud.imap.node import ImapNode
         from penncloud.store.client.connect import connect_directory, connect_table
+        from penncloud.taps._converted_table import converted
         from penncloud.taps._data_guard import DataGuard
 
         cluster, environment = options.cluster, server.environment
         table = connect_table(environment, cluster)
         directory = connect_directory(environment, cluster, table)
         role = cast(Imap, options.role)
-        node = ImapNode(environment, cluster, role, table, server.registry, directory=directory)
+        data = converted(environment, cluster, table)
+        node = ImapNode(environment, cluster, role, data, server.registry, directory=directory)
         node.cloud.authenticator.is_private = options.is_private()
         return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail)]
 

@@ -15,6 +15,7 @@ def create_server(options: RoleOptions) -> RoleServer:
     def build(server: RoleServer) -> list[Node]:
         from penncloud.smtp.node import SmtpNode
         from penncloud.store.client.connect import connect_directory, connect_table
+        from penncloud.taps._converted_table import converted
         from penncloud.taps._data_guard import DataGuard
 
         cluster, environment = options.cluster, server.environment
@@ -23,7 +24,7 @@ def create_server(options: RoleOptions) -> RoleServer:
             environment,
             cluster,
             cast(Smtp, options.role),
-            table,
+            converted(environment, cluster, table),
             server.registry,
             directory=connect_directory(environment, cluster, table),
             waits_for_port=options.other_section("http").smtp_standby,

@@ -1,4 +1,4 @@
-"""Only `legacy` modules name a release.
+"""Only the migrations and the `legacy` modules name a release.
 
 `python -m tests.structure.test_release_numbers` lists the lines that break this rule.
 """
@@ -30,7 +30,7 @@ _EXEMPT = ("static/js/sheets/grid/series.js",)
 def violations():
     for path in (each for pattern in _SOURCES for each in sorted(_ROOT.glob(pattern))):
         name = path.relative_to(_ROOT)
-        if "legacy" in name.with_suffix("").parts or str(name) in _EXEMPT:
+        if {"legacy", "migrations"} & set(name.with_suffix("").parts) or str(name) in _EXEMPT:
             continue
         text = path.read_text()
         if re.search(r"0\.[1-9]|_0_|elease [1-9]", text):

@@ -145,6 +145,12 @@ class Feature:
         """Return the feature's migrations, each with the function that converts one owner's data."""
         return {}
 
+    async def convert_old_data(self, only_owner: str = "") -> None:
+        """Convert what releases before the previous one wrote. Only `services.migrations` implements it.
+
+        `only_owner` limits that to one owner's data, in a temporary copy of a backup.
+        """
+
     def notification_source(self) -> Source | None:
         """Return the object that checks whether this feature's notifications still apply. Called once."""
         return None
@@ -333,6 +339,12 @@ class Feature:
 
     async def repair_restored(self, row: bytes) -> None:
         """Fix data that a restore has made stale. Called for each owned row of the feature in the backup."""
+
+
+async def convert_old_data(features: Sequence[Feature], only_owner: str = "") -> None:
+    """Convert the data of earlier releases, which features cannot read. Raises DataTooNew, Unavailable."""
+    for feature in features:
+        await feature.convert_old_data(only_owner)
 
 
 def _span_of(pattern: str) -> Span[bytes, bytes]:

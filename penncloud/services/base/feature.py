@@ -11,13 +11,7 @@ from penncloud.services.base.blobs import CHUNK_ROWS
 from penncloud.services.base.declarations import Feature, Inheritance
 from penncloud.services.base.jobs.migrator import SWEEP_ROW, Migrator
 from penncloud.services.base.jobs.queue import JOB_ROWS, Handler, JobKind, Jobs
-from penncloud.services.base.legacy import NEW_FORMATS, PREVIOUS_FORMATS
-from penncloud.services.base.migrations import (
-    MIGRATIONS_ROW,
-    Conversion,
-    Migration,
-    convert_nothing,
-)
+from penncloud.services.base.migrations import MIGRATIONS_ROW
 from penncloud.services.base.purging import PURGE, Purging
 from penncloud.services.base.signed_tokens import TOKEN_KEY_ROW
 from penncloud.services.base.throttle import THROTTLE_ROWS
@@ -53,9 +47,6 @@ class BaseFeature(Feature):
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {**self._migrator.jobs(), PURGE: self._purging.run}
-
-    def migrations(self) -> Mapping[Migration, Conversion]:
-        return {PREVIOUS_FORMATS: convert_nothing, NEW_FORMATS: convert_nothing}
 
     def inheritance(self) -> Inheritance:
         return Inheritance()

@@ -1,4 +1,4 @@
-"""The migrations that convert nothing, but permit formats that earlier releases cannot handle."""
+"""The migration that permits the formats that the previous release cannot handle."""
 
 from __future__ import annotations
 
@@ -7,9 +7,6 @@ from typing import Final
 from penncloud.platform.i18n import tr
 from penncloud.services.base.migrations import Migration
 
-PREVIOUS_FORMATS: Final = Migration(
-    12, tr("Enables the new features, and prevents release 0.7 from running on the data.")
-)
 NEW_FORMATS: Final = Migration(
     13, tr("Enables the new features, and prevents release 0.8 from running on the data.")
 )

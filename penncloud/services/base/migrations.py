@@ -25,6 +25,7 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored, decode_json
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_ROLES, DATA_VERSION
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Subscription, Table
@@ -62,6 +63,11 @@ class DataVersion(Stored, frozen=True):
     complete: int = 0
     scheduled: int = 0  # all owners have been given a job for it
     begun: int = 0
+
+    @property
+    def is_from_old_release(self) -> bool:
+        """Whether a release before the previous one can still run on the data."""
+        return 0 < self.begun < COMPATIBILITY_FLOOR
 
 
 class Deadline(Stored, frozen=True):
@@ -203,6 +209,19 @@ class Migrations:
             )
 
         await self._row.update(VERSION, raise_to_reached)
+
+    @retry_on_conflict
+    async def exclude_old_releases(self, now: float) -> None:
+        """Make releases before the previous one refuse the data, if one of them has used it last.
+
+        Such an upgrade cannot be rolled back, so it is due for its finalization at the Unix time `now`.
+        """
+        stored = await self._row.read(VERSION)
+        version = stored.value_or(DataVersion())
+        if version.is_from_old_release:
+            raised = replace(version, begun=COMPATIBILITY_FLOOR)
+            due = Deadline(self.latest, now)
+            await self._row.mutate([*stored.replace(raised), DEADLINE.put(due)])
 
     async def start_over(self, begun: int = 0) -> None:
         """Reset the progress, so that the frontends convert all owners and schedule their jobs again.

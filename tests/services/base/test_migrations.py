@@ -7,7 +7,7 @@ from functools import partial
 import msgspec
 from twisted.internet.defer import Deferred
 
-from penncloud.rpc.registration import DATA_VERSION
+from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.base.jobs.migrator import SWEEP, SWEEP_S, Migrator
 from penncloud.services.base.jobs.runner import LEASE_S
 from penncloud.services.base.migrations import (
@@ -28,8 +28,9 @@ from tests.tiers import sample, second_tier
 class MigrationTests(CloudCase):
     def test_the_declared_numbers_have_no_gap(self):
         migrations = cloud_on(self.table).migrations
-        numbers = [each.number for each in migrations.between(0, migrations.latest)]
-        self.assertEqual(numbers, list(range(1, DATA_VERSION + 1)), "raise DATA_VERSION")
+        numbers = [each.number for each in migrations.between(COMPATIBILITY_FLOOR, 1000)]
+        expected = list(range(COMPATIBILITY_FLOOR + 1, DATA_VERSION + 1))
+        self.assertEqual(numbers, expected, "raise DATA_VERSION")
         twice = self.cloud(migrations=[FIRST, Migration(100, "Other.")])
         self.assertRaises(ValueError, lambda: twice.migrations.latest)
 

@@ -43,7 +43,7 @@ from penncloud.services.backups.storage.restore import (
 )
 from penncloud.services.backups.storage.scratch import Scratch
 from penncloud.services.base.access_rules import Choices
-from penncloud.services.base.declarations import Feature
+from penncloud.services.base.declarations import Feature, convert_old_data
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
 from penncloud.store.lsm.keys import hash_key
@@ -108,6 +108,7 @@ class Ingestion:
         await apply_offline(table, plan)
         # A new cloud has no upgrade to roll back.
         await Migrations(table).start_over(DATA_VERSION)
+        await convert_old_data(self._features)
         await owned.repair()
         return plan
 

@@ -18,7 +18,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import check_data_version
-from penncloud.services.base.declarations import Feature
+from penncloud.services.base.declarations import Feature, convert_old_data
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import Account, NoSuchAccount
@@ -67,6 +67,7 @@ async def restore_parts(
     `parts` is keyed by the names of the features. `into_new_owner` allows giving the data to another user or
     group with the same name.
     """
+    await convert_old_data(saved.features, owner)
     await _check_owner(cloud, saved, owner)
     if not into_new_owner:
         await _check_same_person(cloud, saved, owner)

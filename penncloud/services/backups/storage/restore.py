@@ -36,7 +36,7 @@ from penncloud.services.backups.storage.repository import (
 from penncloud.services.backups.storage.writing import CellWriter
 from penncloud.services.base import migrations
 from penncloud.services.base.concurrency import gather, gather_limited
-from penncloud.services.base.declarations import Feature
+from penncloud.services.base.declarations import Feature, convert_old_data
 from penncloud.services.base.records import Row
 from penncloud.services.base.restoration import BACKUPS_ROW, MOVED, RESTORED
 from penncloud.store.client.loader import DEADLINE_S, Loader
@@ -154,6 +154,7 @@ async def restore_backup(
     await _verify(manifest, target, substitutes, kept_rows, digest)
     # The moment of the backup can be in the middle of a conversion or a job.
     await versions.start_over(min(begun, DATA_VERSION))
+    await convert_old_data(target.features)
     await owned.repair()
 
 
@@ -210,11 +211,12 @@ def saved_data_version(repository: Repository, manifest: Manifest) -> int:
 
 async def check_empty(target: Target) -> None:
     """Raise NotEmpty if the cluster contains data."""
+    version_row = migrations.MIGRATIONS_ROW.row()  # Every command writes it.
     snapshot = await target.take_snapshot()
     try:
         for tablet in snapshot.tablets:
             async for page in snapshot.cells(tablet, 0):
-                if any(map(is_saved, page)):
+                if any(is_saved(cell) and cell.row != version_row for cell in page):
                     raise NotEmpty("the cluster is not empty; use --replace to delete its contents")
     finally:
         await snapshot.close()
