@@ -83,10 +83,3 @@ class CharsetTests(NotesCase):
         document = await self.opened_by_version_0_5(data)
         self.assertIn(DOUBT, await self.editor())
         self.assertEqual(str((await self.cloud.documents.save(document.id)).text), text)
-
-    async def test_a_document_that_version_0_5_has_misread_is_read_again(self):
-        data, documents = GERMAN.encode("mac-roman"), self.cloud.documents
-        document = await self.opened_by_version_0_5(data)
-        self.assertIn("read as MAC-ROMAN", await self.editor())
-        self.assertEqual(str((await documents.save(document.id)).text), GERMAN)
-        self.assertEqual(await self.content("/a.csv"), data)

@@ -14,5 +14,4 @@ process can append to the log and write the file. See docs/decisions/documents.m
 - `relative_paths`, `pasted_pictures`: the files that a text names
 - `access`: who may read and edit
 - `rooms`, `room`, `participants`, `presence`, `messages`: the open editors of a process
-- `legacy`: documents of earlier releases
 """

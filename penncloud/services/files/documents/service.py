@@ -23,7 +23,6 @@ from penncloud.services.files.documents.comments.people import guests_of, reader
 from penncloud.services.files.documents.comments.rows import Author
 from penncloud.services.files.documents.comments.threads import Commenter, Listing, list_threads
 from penncloud.services.files.documents.following import follow
-from penncloud.services.files.documents.legacy import correct_charset
 from penncloud.services.files.documents.renewal import KEPT_S, delete_unused, renew
 from penncloud.services.files.documents.replica import Replica
 from penncloud.services.files.documents.rows import (
@@ -90,8 +89,7 @@ class Documents:
             return []
         with suppress(NotEditable):
             stored = await read_text(self.trees.tree(head.owner), file)
-            codec = await correct_charset(self.trees, self.row(document.id), head, stored)
-            return (await self.trees.environment.run_in_thread(stored.read_as, codec))[1]
+            return (await self.trees.environment.run_in_thread(stored.read_as, head.codec))[1]
         return []
 
     async def threads(
