@@ -1,11 +1,10 @@
-"""Configuration keys, metrics and numbers of earlier releases. See docs/reference/compatibility.md."""
+"""Configuration keys and numbers of earlier releases. See docs/reference/compatibility.md."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from copy import copy
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -40,11 +39,6 @@ _REASONS: Final = {
     "cookie_domain": "browsers need only the load balancer's address",
     "aside_bytes": "damaged tablets are deleted when another server has sent a copy",
     "damaged_files_bytes": "damaged tablets are deleted when another server has sent a copy",
-}
-# Metrics that are also exported under their names in earlier releases.
-_OLD_METRICS: Final = {
-    "penncloud_storage_uninitialized_replicas": "penncloud_storage_blank_replicas",
-    "penncloud_storage_splits": "penncloud_storage_cuts",
 }
 
 
@@ -150,17 +144,6 @@ def _without(proxies: list[str], hosts: Iterable[object], place: str) -> list[st
 def _exclude(network: Any, address: IPv4Network | IPv6Network) -> Iterable[Any]:
     is_inside = address.version == network.version and address.subnet_of(network)
     return network.address_exclude(address) if is_inside else [network]
-
-
-def old_metrics(metrics: Mapping[str, Any]) -> Iterator[Any]:
-    """Yield a copy of each renamed `Metric` under its old name."""
-    for name in metrics.keys() & _OLD_METRICS.keys():
-        old = copy(metrics[name])
-        old.name, old.documentation = _OLD_METRICS[name], f"Old name of {name}"
-        old.samples = [
-            each._replace(name=each.name.replace(name, old.name)) for each in old.samples
-        ]
-        yield old
 
 
 def include_mail_config(document: Document, read: Callable[[str], Document]) -> None:

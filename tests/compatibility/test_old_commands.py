@@ -5,11 +5,8 @@ import io
 import os
 from pathlib import Path
 
-from prometheus_client import CollectorRegistry, Counter, Gauge
-
 from penncloud.cli import _main, legacy
 from penncloud.cli.diagnosis import status
-from penncloud.platform.monitoring.metrics import exposition
 from penncloud.store.client.directory import ClusterView, TabletInfo
 from tests.certificates import TestAuthority
 from tests.compatibility.warning_case import WarningCase
@@ -78,14 +75,6 @@ class OptionTests(WarningCase):
         view = ClusterView([], [], [TabletInfo(0, 0, 2**32, 7, "a", ["a"], {}, "ok")])
         (tablet,) = status.as_document(view)["tablets"]
         self.assertEqual((tablet["cfg"], tablet["epoch"]), (7, 7))
-
-    def test_metrics_have_the_values_of_their_successors(self):
-        registry = CollectorRegistry()
-        Gauge("penncloud_storage_uninitialized_replicas", "", registry=registry).set(2)
-        Counter("penncloud_storage_splits", "", registry=registry).inc(3)
-        lines = exposition(registry, {}).splitlines()
-        self.assertIn(b"penncloud_storage_blank_replicas 2.0", lines)
-        self.assertIn(b"penncloud_storage_cuts_total 3.0", lines)
 
 
 class ScriptTests(WarningCase):

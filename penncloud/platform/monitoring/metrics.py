@@ -27,7 +27,6 @@ from twisted.web.resource import Resource
 from twisted.web.server import Request, Site
 
 from penncloud.platform.cache import usage_by_name
-from penncloud.platform.legacy import old_metrics
 from penncloud.platform.monitoring.saturation import EventLoopCpu
 from penncloud.platform.releases import outdated_libraries, own_release
 
@@ -134,7 +133,7 @@ class _MergedRegistry:
                 for sample in family.samples:
                     labels = {**sample.labels, "worker": worker}
                     merged[family.name].add_sample(sample.name, labels, float(sample.value))
-        return [*merged.values(), *old_metrics(merged)]
+        return list(merged.values())
 
 
 def exposition(registry: CollectorRegistry, workers: Mapping[str, Sequence[Family]]) -> bytes:
