@@ -1,6 +1,6 @@
 """Web application: finds the route of a request, checks the client's access, and turns errors into responses.
 
-    @app.route("/chat/messages", methods=["POST"])
+    @app.route("/chat/new", methods=["POST"])
     async def post(request: WebRequest) -> bytes: ...
 
 A route's function returns the body of the response, or None if it has written the response itself. It

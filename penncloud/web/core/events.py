@@ -11,7 +11,7 @@ Terms (the `topics` module has the interfaces):
   changed, or another feed is needed. If that affects its user, a stream asks the topic again before it sends
   the events.
 
-`/events?topics=chat,mail,share:ID` is an endless `text/event-stream`. Events are named like their topic, with
+`/events?topics=mail,share:ID` is an endless `text/event-stream`. Events are named like their topic, with
 its parameter. After a commit on any frontend, the stream reads the new events after its cursor. Nothing is
 queued for slow clients: their events are read later. The id of each event contains the cursors of all topics,
 so a browser that reconnects with `Last-Event-ID`, to any frontend, gets every event exactly once.
