@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from penncloud.deploy.data_directory.configuration import to_toml
+from penncloud.deploy.data_directory.configuration import format_toml
 from penncloud.platform.tls import ADMIN, PeerName
 from penncloud.platform.tls.authority import CertificateAuthority
 from scripts.ec2.cloud import Instance
@@ -66,7 +66,7 @@ def configuration(
     for name, values in description.settings.items():
         if name in document or name == "store":
             document[name] = document.get(name, {}) | values
-    return to_toml(document)
+    return format_toml(document, ["# Each `deploy` overwrites this file."]).decode()
 
 
 def _role_section(

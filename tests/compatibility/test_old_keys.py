@@ -3,13 +3,13 @@
 import os
 from ipaddress import ip_address, ip_network
 
+import tomli_w
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from penncloud.deploy.data_directory.configuration import (
     current_value,
     parse_setting,
-    to_toml,
     write_configuration,
 )
 from penncloud.deploy.data_directory.layout import Layout
@@ -157,7 +157,9 @@ class LocalClusterTests(WarningCase):
         for path in self.layout.etc.glob("*.toml"):
             document = read_sections(path)
             path.write_text(
-                to_toml({name: keys | old_keys.get(name, {}) for name, keys in document.items()})
+                tomli_w.dumps(
+                    {name: keys | old_keys.get(name, {}) for name, keys in document.items()}
+                )
             )
 
     def up(self, *texts):

@@ -4,9 +4,9 @@ import contextlib
 import io
 from pathlib import Path
 
+import tomli_w
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.data_directory.configuration import to_toml
 from penncloud.platform.text.toml_files import warn
 
 
@@ -20,5 +20,5 @@ class WarningCase(SynchronousTestCase):
 
     def file(self, **sections):
         path = Path(self.mktemp())
-        path.write_text(to_toml(sections))
+        path.write_text(tomli_w.dumps(sections))
         return str(path)

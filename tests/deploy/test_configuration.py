@@ -15,10 +15,10 @@ from penncloud.deploy.data_directory import configuration
 from penncloud.deploy.data_directory.configuration import (
     WORKERS_COMMENT,
     Setting,
+    format_toml,
     parse_setting,
     public_url,
     read_topology,
-    to_toml,
     workers_of,
     write_configuration,
 )
@@ -319,5 +319,7 @@ class TomlTests(SynchronousTestCase):
         )
     )
     def test_read_back(self, values: dict[str, object]) -> None:
-        """`tomllib` reads the same values, whatever characters they have."""
-        self.assertEqual(tomllib.loads(to_toml({"section": values})), {"section": values})
+        """`tomllib` reads the same values, whatever characters they have. Each key has one line."""
+        text = format_toml({"section": values}, []).decode().lstrip()
+        self.assertEqual(tomllib.loads(text), {"section": values})
+        self.assertEqual(text.count("\n"), 1 + len(values))

@@ -8,11 +8,11 @@ from io import StringIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import tomli_w
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run
 from penncloud.cli.running import install
-from penncloud.deploy.data_directory.configuration import to_toml
 from penncloud.deploy.systemd_units import SERVICES, unit_name
 from tests.documentation.commands import commands
 
@@ -31,7 +31,9 @@ class UpgradeTests(SynchronousTestCase):
         document = {role: {"id": f"{role}-1"} for role in roles}
         with TemporaryDirectory() as directory, redirect_stdout(StringIO()):
             path = Path(directory, "penncloud.toml")
-            path.write_text(to_toml({"cluster": {"coordinators": ["10.0.0.1:8600"]}, **document}))
+            path.write_text(
+                tomli_w.dumps({"cluster": {"coordinators": ["10.0.0.1:8600"]}, **document})
+            )
             arguments = [*shlex.split(command)[1:], f"--config={path}", "--bin=/opt/penncloud/bin"]
             self.assertEqual(run(arguments), 0)
         return {word for call in calls if "restart" in call for word in call if ".service" in word}

@@ -28,6 +28,7 @@ PHASE = "servers"
 TESTS = {
     "cli.test_completion": "shtab",
     "deploy.dns.test_providers.CloudflareTests": "dns-lexicon",
+    "deploy.test_configuration.TomlTests": "tomli-w",
     "ec2.test_ec2.DeployTests.test_commands": "boto3",
     "languages.test_messages": "babel",
     "web.files.documents.test_editing.FileTests": "pycrdt rapidfuzz",

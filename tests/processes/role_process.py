@@ -12,11 +12,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+import tomli_w
 from twisted.internet.defer import Deferred
 from twisted.internet.process import ProcessReader
 from twisted.python.failure import Failure
 
-from penncloud.deploy.data_directory.configuration import to_toml
 from tests.processes.cluster import ROOT, program_environment
 from tests.processes.forked_python import start_python
 from tests.waiting import PATIENCE_S
@@ -65,7 +65,7 @@ def wait_for_exit(process: subprocess.Popen[bytes]) -> tuple[int, list[str]]:
 def write_configuration(
     path: Path, role: str, keys: Mapping[str, Any], cluster: Mapping[str, Any]
 ) -> None:
-    path.write_text(to_toml({"cluster": dict(cluster), role: dict(keys)}))
+    path.write_text(tomli_w.dumps({"cluster": dict(cluster), role: dict(keys)}))
 
 
 class RoleProcess:

@@ -12,9 +12,9 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import urlencode
 
+import tomli_w
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.data_directory.configuration import to_toml
 from penncloud.services.base.blob_reservations import MIN_SERIES
 from penncloud.services.base.blobs import INLINE_BYTES
 from tests.compatibility.cloud import Api, post_form, post_multipart
@@ -129,7 +129,7 @@ class MixedCase(SynchronousTestCase):
         if "coordinator" in roles:
             sections["coordinator"]["expect_storage"] = 1
         path = directory / "penncloud.toml"
-        path.write_text(to_toml({"cluster": self.cluster, **sections}))
+        path.write_text(tomli_w.dumps({"cluster": self.cluster, **sections}))
         release = Release(ports, path, code)
         self.addCleanup(release.stop, subprocess.Popen.kill)
         release.start()

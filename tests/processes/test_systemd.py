@@ -9,10 +9,10 @@ from collections.abc import Callable
 from io import BytesIO
 
 import pillow_heif
+import tomli_w
 from PIL import Image
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.data_directory.configuration import to_toml
 from penncloud.platform.children import confinement
 from tests.processes.cluster import RunningCluster
 from tests.processes.ports import free_base_port, free_ports, port_options
@@ -63,7 +63,7 @@ class SystemdTests(SynchronousTestCase):
     def test_systemd(self) -> None:
         """`install --now` starts all servers, and `systemctl stop penncloud.target` stops them."""
         machine = self.machine
-        machine.write(CONFIGURATION, to_toml(self.configuration()))
+        machine.write(CONFIGURATION, tomli_w.dumps(self.configuration()))
         # Shorten the watchdog's timeout for `check_restart`.
         drop_in = "/etc/systemd/system/penncloud-lb.service.d/watchdog.conf"
         machine.write(drop_in, "[Service]\nWatchdogSec=3\n")

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.request import urlopen
 
+import tomli_w
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.data_directory.configuration import to_toml
 from tests.certificates import TestAuthority
 from tests.compatibility.cloud import name_server
 from tests.packaging.releases import PREVIOUS
@@ -58,7 +58,7 @@ class Machine:
         if "http" in self.roles:
             sections["http"]["workers"] = 0
             sections["smtp"]["resolver"] = f"127.0.0.1:{ports['dns']}"
-        self._configuration.write_text(to_toml({"cluster": cluster, **sections}))
+        self._configuration.write_text(tomli_w.dumps({"cluster": cluster, **sections}))
 
     def start(self, code: Path) -> None:
         """Start all servers with the code in a directory."""

@@ -12,9 +12,9 @@ from collections import Counter
 from functools import partial
 from pathlib import Path
 
+import tomli_w
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.data_directory.configuration import to_toml
 from tests.certificates import TestAuthority
 from tests.compatibility.cloud import name_server
 from tests.disasters import disaster
@@ -69,7 +69,7 @@ class Host:
         sections["http"] |= {"workers": 0, "host_names": list(ADDRESSES)}
         sections["smtp"]["resolver"] = f"127.0.0.1:{ports['dns']}"
         sections["lb"]["imap_port"] = ports["balanced imap"]
-        (self.directory / "penncloud.toml").write_text(to_toml(sections))
+        (self.directory / "penncloud.toml").write_text(tomli_w.dumps(sections))
 
     def start(self, code):
         self._processes = [

@@ -14,6 +14,7 @@ from typing import Any, Final
 from urllib.parse import parse_qs, urlsplit
 
 import msgspec
+import tomli_w
 from attrs import evolve, frozen
 
 from penncloud.deploy.data_directory import url_choice
@@ -50,6 +51,9 @@ Document = dict[str, dict[str, Any]]
 # The servers of a local cluster share the machine's cores, and each worker needs 70 MiB.
 _MAX_WORKERS: Final = 2
 _LB_URL: Final = ("http", "lb_url")
+_GENERATED_COMMENT: Final = (
+    "# Written by `penncloud up`, which overwrites ids, addresses and ports at every start."
+)
 # Do not reword it: `legacy.convert_unused_workers` recognizes the files of earlier releases by its absence.
 WORKERS_COMMENT: Final = '# `workers` also applies with --single. It is "auto" or a number.'
 
@@ -128,28 +132,20 @@ def _parse_value(kind: type[Any], key: str, text: str, context: str) -> Any:
     raise errors[0]
 
 
-def to_toml(document: Mapping[str, Mapping[str, Any]]) -> str:
-    """Format sections of strings, numbers, booleans and lists as TOML."""
-    lines = [
-        "# Written by `penncloud up`, which overwrites ids, addresses and ports at every start."
-    ]
+def format_toml(document: Document, comments: Sequence[str]) -> bytes:
+    """Return the content of a TOML file that begins with these comment lines."""
+    text = tomli_w.dumps(document, indent=0)
+    # A key stays on one line, because container/start uses grep, also that of the previous release.
+    text = text.replace("[\n", "[").replace(",\n]", "]").replace(",\n", ", ")
+    return "\n".join([*comments, "", text]).encode()
+
+
+def write_generated(path: Path, document: Document) -> None:
+    """Replace the file of a server or of the agent. Raises ConfigurationError."""
+    comments = [_GENERATED_COMMENT]
     if "workers" in document.get("http", {}):
-        lines.append(WORKERS_COMMENT)
-    for name, values in document.items():
-        lines += ["", f"[{name}]"]
-        lines += [f"{key} = {_toml_value(value)}" for key, value in values.items()]
-    return "\n".join(lines) + "\n"
-
-
-def _toml_value(value: Any) -> str:
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, list):
-        return "[" + ", ".join(_toml_value(item) for item in value) + "]"
-    if isinstance(value, str):
-        # A JSON string is a valid TOML string, except for the control character DEL.
-        return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
-    return repr(value)
+        comments.append(WORKERS_COMMENT)
+    replace_file(path, format_toml(document, comments), 0o600)
 
 
 def _current_settings(settings: Sequence[Setting], topology: Topology) -> list[Setting]:
@@ -179,7 +175,7 @@ def remove_admin_password(layout: Layout) -> None:
     for path in layout.etc.glob("http-*.toml"):
         document = read_toml(str(path))
         if document.get("http", {}).pop("admin_password", ""):
-            replace_file(path, to_toml(document).encode(), 0o600)
+            write_generated(path, document)
 
 
 def is_single(layout: Layout) -> bool:
@@ -315,7 +311,7 @@ def restore_configuration(layout: Layout, files: Mapping[Path, Document]) -> Non
     """
     for path, document in files.items():
         if not path.exists() or read_sections(path) != document:
-            replace_file(path, to_toml(document).encode(), 0o600)
+            write_generated(path, document)
     for path in set(layout.etc.glob("*-*.toml")) - files.keys():
         path.unlink()
     if not files:
@@ -348,7 +344,7 @@ def _write(
     section(SECTIONS[role], after[role], f"{path}: [{role}]")
     after = {name: values for name, values in after.items() if values} | others
     if after != before:
-        replace_file(path, to_toml(after).encode(), 0o600)
+        write_generated(path, after)
 
 
 def _similar_file(path: Path, role: str) -> Document:

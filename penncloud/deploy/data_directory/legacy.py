@@ -8,11 +8,10 @@ from penncloud.deploy.data_directory.configuration import (
     WORKERS_COMMENT,
     Document,
     is_single,
-    to_toml,
+    write_generated,
 )
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import read_sections
-from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.legacy import replace_old_keys, successor_keys, without_old_keys
 from penncloud.platform.resources import workers_that_fit
 from penncloud.platform.text.toml_files import warn
@@ -37,7 +36,7 @@ def convert_unused_workers(layout: Layout, memory_bytes: int) -> None:
         is_too_high = isinstance(count, int) and count > workers_that_fit(memory_bytes)
         if count == _UNUSED_WORKERS or is_too_high:
             keys["workers"] = "auto"
-        replace_file(path, to_toml(document).encode(), 0o600)
+        write_generated(path, document)
 
 
 def remove_obsolete_keys(layout: Layout) -> None:
@@ -66,4 +65,4 @@ def remove_obsolete_keys(layout: Layout) -> None:
     # The old keys are removed last, so that a crash loses no value.
     for convert in (dict, without_old_keys):
         for path, document in files.items():
-            replace_file(path, to_toml(convert(document)).encode(), 0o600)
+            write_generated(path, convert(document))

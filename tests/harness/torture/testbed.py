@@ -14,11 +14,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, Literal
 
+import tomli_w
 from attrs import define, frozen
 from twisted.internet.defer import gatherResults
 
 from penncloud.deploy.agents.processes import CHILD_MODULE, ServerChild, server_arguments
-from penncloud.deploy.data_directory.configuration import to_toml
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.topology import Server
 from penncloud.platform import config
@@ -164,7 +164,7 @@ class Testbed:
             "coordinators": self.cluster.coordinators,
             "tls_dir": self.cluster.tls_dir,
         }
-        text = to_toml({"cluster": cluster, server.role: keys})
+        text = tomli_w.dumps({"cluster": cluster, server.role: keys})
         replace_file(self._layout.configuration(server.id), text.encode(), 0o600)
         unmount(data)
         shutil.rmtree(data, ignore_errors=True)
