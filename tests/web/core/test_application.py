@@ -33,7 +33,7 @@ class AdmissionTests(FrontendCase):
     async def test_scripts_of_visitors_get_401(self) -> None:
         """Scripts cannot use a login page."""
         browser = self.frontend.browser()
-        answer = await browser.get("/chat/messages", accept="application/json")
+        answer = await browser.get("/chat/c/general/messages", accept="application/json")
         self.assertEqual(answer.status, 401)
         self.assertIn("error", answer.text)
 
