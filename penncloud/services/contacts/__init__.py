@@ -3,7 +3,7 @@
 The formats, without I/O
 - `vcard`, `versions`, `fields`, `dates`: reading and writing cards; 3.0 and 4.0; the fields of the form
 - `csv_columns`, `csv_dates`, `csv_reader`: the tables of other programs
-- `regional`, `legacy`: the order of names and dates in a region; the UIDs of old CSV imports
+- `regional`: the order of names and dates in a region
 
 One address book
 - `books`: opening and changing it
@@ -11,6 +11,7 @@ One address book
 - `contacts`, `groups`: changes by pages and the API
 - `index`, `finding`: lists, searches and suggestions
 - `imports`, `exports`, `large_cards`: files; reducing photos
+- `earlier`: the contacts that an earlier import has read differently
 
 The whole
 - `feature`: the declaration of rows and jobs, the transfer to a new owner, and the job for birthdays

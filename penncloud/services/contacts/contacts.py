@@ -43,7 +43,6 @@ from penncloud.services.contacts.index import (
     group_id,
     mail_key,
 )
-from penncloud.services.contacts.legacy import undo_earlier
 from penncloud.services.contacts.regional import family_name_first, ordered_name
 from penncloud.services.contacts.trash import ContactBin
 from penncloud.services.contacts.vcard import Card, Line, read_card
@@ -148,8 +147,6 @@ class Contacts:
             if trashed := await trash.last_named(book.collection.id, name):
                 with suppress(NotInTrash):
                     await ContactBin(self._books).restore(user, trashed.key)
-            else:
-                await undo_earlier(self._common.table, book, user, name)
         return await self.get(user, key, name)
 
     async def with_address(self, user: str, address: str) -> tuple[str, str] | None:

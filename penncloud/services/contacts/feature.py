@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import AsyncIterator, Mapping
 from functools import partial
@@ -43,7 +42,6 @@ from penncloud.services.contacts.fields import NO_NAME
 from penncloud.services.contacts.finding import MAX_CANDIDATES, Listing, search_contacts
 from penncloud.services.contacts.imports import add_missing
 from penncloud.services.contacts.index import BIRTHDAY_CODEC, BY_BIRTHDAY, Summary, put_of
-from penncloud.services.contacts.legacy import expire_undo
 from penncloud.services.contacts.restoring import ContactRestore
 from penncloud.services.contacts.trash import ContactBin
 from penncloud.services.contacts.vcard import read_card
@@ -79,7 +77,6 @@ class ContactsFeature(Feature):
         self.books = AddressBooks(common)
         self.contacts = Contacts(common, self.books)
         self._bin = ContactBin(self.books)
-        self._now = common.environment.now
         self._jobs = common.jobs
         self._job_runner = common.job_runner
         self._locales = common.locales
@@ -97,9 +94,7 @@ class ContactsFeature(Feature):
 
     async def _clean_up(self, owner: str) -> float | None:
         await self._bin.remove_moved(owner)
-        of_collections = await self.books.collections.clean_up(owner)
-        of_undo = await expire_undo(self._table, owner, self._now())
-        return min(filter(None, (of_collections, of_undo)), default=None)
+        return await self.books.collections.clean_up(owner)
 
     async def copy_birthdays(self, owner: str) -> None:
         if await self._groups.find_all([owner]):
@@ -160,7 +155,6 @@ class ContactsFeature(Feature):
 
     async def purge(self, key: str, *, is_urgent: bool) -> None:
         await self.books.collections.clean_up(key)
-        await expire_undo(self._table, key, math.inf)
         if await self._jobs.find(BIRTHDAYS, key):
             await self._job_runner.run_now(BIRTHDAYS, key)
 

@@ -29,10 +29,10 @@ from penncloud.services.collections.collections import (
     etag_of,
     new_uid,
 )
-from penncloud.services.contacts import legacy
 from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.csv_reader import NoHeadings, read_table
 from penncloud.services.contacts.dates import NO_DATE, clear_date, date_line, iso_date, read_date
+from penncloud.services.contacts.earlier import NewCard, earlier_uids, fingerprints
 from penncloud.services.contacts.fields import Fields, fields_of, with_fields
 from penncloud.services.contacts.index import put_of
 from penncloud.services.contacts.large_cards import is_large, read_fitting
@@ -57,6 +57,10 @@ _DATE_FILLER: Final = re.compile(
 )
 _UID: Final = re.compile(rb"(?i)[\r\n]UID(?:;[^:\r\n]{0,100})?:([^\r\n]*)")
 _WORD: Final = re.compile(rb"\w")
+_READ_DIFFERENTLY: Final = tr(
+    "an earlier import has added this contact, but read it differently; to replace it, delete it and"
+    " import the file again"
+)
 # The large cards of a file by their lines, or why they cannot be stored.
 _LargeCards: TypeAlias = Mapping[int, Card | BadObject]
 
@@ -69,7 +73,7 @@ class BadImport(PennCloudError):
 class FileCard:
     """A contact from an imported file. `own` is its original vCard, and is empty for a CSV row.
 
-    `uid` is its own UID. Without one, it is `content_uid`, or that of an earlier import, see `legacy`.
+    `uid` is its own UID. Without one, it is `content_uid`, or that of an earlier import, see `earlier`.
     """
 
     line: int
@@ -154,8 +158,13 @@ async def read_cards(
     """
     year = datetime.fromtimestamp(book.environment.now(), UTC).year
     large = await _large_cards(book, data)
-    is_table = len(data) <= MAX_TABLE_BYTES and not _has_cards(_with_codec(data)[0])
-    earlier = await legacy.imported_uids(book, data, year, _uid_of) if is_table else {}
+    text, codec = _with_codec(data)
+    is_table = len(data) <= MAX_TABLE_BYTES and not _has_cards(text)
+    earlier: Mapping[str, str] = {}
+    # A vCard in UTF-8 has only one reading.
+    if book.collection.count and (is_table or codec):
+        cards = threaded(book.environment, _cards_without_uid(data, year, large))
+        earlier = await earlier_uids(book, cards, year)
     steps = threaded if is_table else paced  # One row can be the whole table.
     async for each in steps(book.environment, read_file(data, year, large, earlier, position)):
         if isinstance(each, Skipped):
@@ -184,8 +193,10 @@ async def _large_cards(book: AddressBook[Read], data: bytes) -> _LargeCards:
     return found
 
 
-def _uid_of(fields: Fields) -> str:
-    return _content_uid(_card_of(fields))
+def _cards_without_uid(data: bytes, year: int, large: _LargeCards) -> Iterator[NewCard]:
+    for each in read_file(data, year, large):
+        if isinstance(each, FileCard) and not each.has_uid:
+            yield NewCard(each.content_uid, fingerprints(each.as_read, year))
 
 
 async def add_missing(
@@ -226,14 +237,14 @@ def read_file(
     data: bytes,
     year: int,
     large: _LargeCards | None = None,
-    earlier: Mapping[int, str] | None = None,
+    earlier: Mapping[str, str] | None = None,
     position: str = "",
 ) -> Iterator[FileCard | Skipped | None]:
     """Parse a vCard or CSV file, and yield each card or the reason why it is skipped.
 
     Other steps of the work yield None. The warnings come last.
 
-    `year` is the current one. `earlier` has the UIDs that some lines have got before. Raises BadImport.
+    `year` is the current one. `earlier` is the result of `earlier_uids`. Raises BadImport.
     """
     if len(data) > MAX_IMPORT_BYTES:
         raise BadImport(
@@ -244,7 +255,10 @@ def read_file(
     for line, read, own in _cards(data, notes, year, large or {}):
         if isinstance(read, Card):
             content_uid = _content_uid(read)
-            uid = (earlier or {}).get(line) or read.text("UID") or content_uid
+            uid = read.text("UID") or content_uid
+            if earlier and uid in earlier:
+                uid = earlier[uid]
+                notes.add(line, _READ_DIFFERENTLY)
             stored = _completed(read, own, uid, line, notes)
             namesakes = contents.setdefault(uid, set())
             if content_uid in namesakes:

@@ -40,6 +40,11 @@ _MADE_DATE: Final = re.compile(
 )
 
 
+def is_placeholder(text: str) -> bool:
+    """Return whether the text of a cell stands for no value, such as NULL or #N/A."""
+    return text in _NOTHING or _ERROR.fullmatch(text) is not None
+
+
 @frozen
 class TableRow:
     """A row with a cell for each heading.

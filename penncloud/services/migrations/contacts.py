@@ -2,8 +2,22 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+from penncloud.services.base.records import BYTES
+from penncloud.services.contacts.books import CONTACT_ROWS
 from penncloud.services.migrations.converter import Converter
+
+_UNDO: Final = CONTACT_ROWS.column(
+    "undo", BYTES, "version 0.6: the card that was last deleted, for the button “Undo”"
+)
 
 
 class ContactsConverter(Converter):
     feature = "contacts"
+
+    async def convert_old_owner(self, owner: str, version: int) -> None:
+        """Remove the deleted card that 0.6 kept for an hour."""
+        row = CONTACT_ROWS.open(self._common.table, owner)
+        if await row.read(_UNDO):
+            await row.delete(_UNDO)

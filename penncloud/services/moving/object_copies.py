@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final, Literal, TypeAlias
@@ -16,6 +15,7 @@ from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.view import CalendarView
 from penncloud.services.collections.collections import StoredObject
 from penncloud.services.contacts.books import AddressBook
+from penncloud.services.contacts.earlier import CONTENT_UID
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.moving.marks import HREFS, OBJECTS, OTHER_UIDS, key_of
 from penncloud.services.moving.old_objects import Person, content_digest
@@ -26,7 +26,6 @@ AT_ONCE: Final = 80
 MAX_COMPARED: Final = 20
 # The mark of an object that was left out, because a different one with its UID was here before.
 NEVER_COPIED: Final = "none"
-_CONTENT_UID: Final = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-5[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}")
 
 Opened: TypeAlias = CalendarView[Manage] | AddressBook[Manage]
 
@@ -158,7 +157,7 @@ class Copies:
         for book in (*books, *self.target.others):
             async for each in book.stored().all_objects():
                 await pace.step()
-                if _CONTENT_UID.fullmatch(each.uid):
+                if CONTENT_UID.fullmatch(each.uid):
                     people.setdefault(each.uid, Person.of(read_card(each.data)))
         imported: dict[str, Person] = {}
         for uids in chunks(people, AT_ONCE):

@@ -45,27 +45,6 @@ class ImportTests(SynchronousTestCase):
             (0, ["Found here: 1.", "Everything has arrived."]),
         )
 
-    def test_rows_that_release_0_4_has_read_differently_are_not_added_again(self):
-        (book,), file = self.do(self.cloud.address_books.own("bob")), Path(self.mktemp())
-        for table, earlier_uid in (
-            (
-                b"Name,Email,DOB\nKim Lee,kim@a.test,1980-03-22",
-                "6892bfdf-0c31-5b68-92be-277803203027",
-            ),
-            (b"Name,Surname\nKim,Lee", "c3e8f51c-06b3-524c-bb7b-d58c3c7b52ba"),
-            (b'Name,Email,Groups\nKim,none,"A, B"', "f4bfc9fe-4596-55c9-8b67-4817debd3d3f"),
-            (b"Name,Birthday,Phone\nKim,31391,NULL", "7c5bdd71-814a-53f2-8d10-ddcb13559537"),
-            (b"Vorname;Nachname\r\nJ\x81rgen;M\x81ller", "1049258c-2826-58e3-bdf9-c4ee2265db2c"),
-            (
-                b"First Name [Required],Email\nKim,kim@a.test",
-                "01e50a30-277e-5b66-8c5d-e27d5913efae",
-            ),
-        ):
-            self.do(book.put(f"{earlier_uid}.vcf", card("FN:Kim", f"UID:{earlier_uid}")))
-            file.write_bytes(table + f"\nNew {earlier_uid}".encode())
-            _, lines = self.command("bob", file)
-            self.assertEqual(lines[-1], "Imported contacts: 1, there already: 1", table)
-
     def test_sample_contacts_are_in_groups(self):
         self.do(add_contacts(self.cloud, "bob"))
         books = self.do(self.cloud.address_books.own("bob"))

@@ -407,15 +407,6 @@ class ContactTests(TrashCase):
         await book.change([Put("k.vcf", "kim", b"no card")])
         self.assertTrue(await book.delete("k.vcf"))
 
-    async def test_card_that_release_0_6_has_kept_is_undone_or_removed(self):
-        head = b'{"book":"default","name":"k.vcf","time":%d}\n' % self.environment.now()
-        for row in (b"contacts/ada", b"contacts/bob"):
-            await self.table.put(row, b"undo", head + KIM)
-        contact = await self.cloud.contacts.undo("ada", "default", "k.vcf")
-        self.assertEqual(contact.fields.full_name, "Kim")
-        await self.cloud.feature(ContactsFeature).purge("bob", is_urgent=True)
-        self.assertIsNone(await self.table.get(b"contacts/bob", b"undo"))
-
 
 class BackupTests(TrashCase):
     async def back_up(self):
