@@ -8,8 +8,8 @@ from penncloud.deploy.cloud_access import as_administrator
 from penncloud.deploy.data_directory import cluster_file
 from penncloud.deploy.data_directory.configuration import read_cluster
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.upgrade.legacy import is_below_floor
 from penncloud.platform.environment import Environment
-from penncloud.platform.legacy import is_below_floor
 from penncloud.services.health.reports import read_reports
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.client.floor import require_floor

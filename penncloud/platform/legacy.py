@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Network, IPv6Network, ip_network
@@ -15,9 +14,6 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.text.toml_files import warn
 
 Document = dict[str, dict[str, Any]]
-
-# The release that has the data version `COMPATIBILITY_FLOOR`.
-_FLOOR_RELEASE: Final = (0, 8)
 
 # The types of the keys, by section.
 OLD_KEYS: Final[Mapping[str, Mapping[str, Any]]] = {
@@ -154,9 +150,3 @@ def include_mail_config(document: Document, read: Callable[[str], Document]) -> 
         if smtp is None:
             raise ConfigurationError(f"mail_config: {path} has no section [smtp]")
         document["smtp"] = smtp
-
-
-def is_below_floor(version: str) -> bool:
-    """Return whether a version such as "0.6.1" is known to be too old to run beside this release."""
-    found = re.match(r"(\d+)\.(\d+)", version)
-    return found is not None and (int(found[1]), int(found[2])) < _FLOOR_RELEASE

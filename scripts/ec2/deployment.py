@@ -229,10 +229,19 @@ class Deployment:
                     " authority"
                 )
         self.wait_until_healthy(inventory)
+        self._finalize_last_upgrade(wheel, inventory)
         for machine, instance in inventory.existing:
             self._install(machine, instance, wheel)
             self.wait_until_healthy(inventory)
         self.report_differences(inventory)
+
+    def _finalize_last_upgrade(self, wheel: Path, inventory: Inventory) -> None:
+        """Finalize the upgrade to the previous release. Otherwise the next one could not be rolled back."""
+        floor = data_versions.of_wheel(wheel).floor
+        addresses = map(inventory.address, inventory.machines)
+        installed = [data_versions.of_machine(self.connection, each) for each in addresses]
+        if floor and all(each is not None and each.latest == floor for each in installed):
+            self.finalize()
 
     def roll_back(self, wheel: Path, *, force: bool = False) -> None:
         """Install the previous release, unless the upgrade is final. `force` accepts an outage."""

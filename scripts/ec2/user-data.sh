@@ -28,7 +28,6 @@ if [ $# -gt 0 ]; then
     trap 'rm -rf "$unpacked"' EXIT
     python3 -P -m zipfile --extract "$1" "$unpacked"
     constraints=$unpacked/penncloud/constraints.txt
-    touch "$constraints" # Wheels up to 0.4 have none.
     /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --upgrade -c "$constraints" "$1"
     # pip skips a wheel whose version is installed, even if its code is different.
     /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --force-reinstall --no-deps "$1"

@@ -4,9 +4,9 @@ from twisted.internet import reactor
 from twisted.internet.protocol import Factory, Protocol
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
+from penncloud.deploy.upgrade.legacy import is_below_floor
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.legacy import is_below_floor
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.health.server_findings import check_floor
 from penncloud.store.client import floor

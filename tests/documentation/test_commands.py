@@ -325,8 +325,8 @@ class ScriptTests(SynchronousTestCase):
         self.run_script("upgrade_by_hand.sh", "curl", old=RELEASES["0.6"])
 
     @disaster
-    def test_upgrade_from_0_4(self) -> None:
-        self.run_script("upgrade_from_0.4.sh", "curl", "git", old=RELEASES["0.4"])
+    def test_upgrade_from_each_kind_of_source(self) -> None:
+        self.run_script("upgrade_sources.sh", "curl", "git", old=PREVIOUS)
 
     def test_pipx(self) -> None:
         self.run_script("pipx.sh", "pipx")

@@ -14,6 +14,7 @@ is_final() { penncloud upgrade --dry-run | grep 'All machines run' && penncloud 
 start_release --host 0.0.0.0 --advertise 10.0.0.1
 join_second $data /srv/second
 refuses 'nothing was changed' penncloud upgrade "$wheel" --force
+grep 'stop all machines' ~/output
 runs /opt/penncloud/bin/
 
 systemctl stop penncloud-single

@@ -45,6 +45,13 @@ class RollbackTests(Ec2TestCase):
         self.deployment.upgrade(self.wheel)
         self.assertEqual(self.steps(), [f"install cloud-{n}" for n in range(1, 6)])
 
+    def test_only_the_next_release_finalizes_the_last_upgrade(self):
+        for installed, is_finalized in ((CURRENT, False), (PREVIOUS, True)):
+            self.prepare(installed, CURRENT)
+            self.deployment.upgrade(self.wheel)
+            commands = [command for _, command in self.connection.commands]
+            self.assertEqual(any("--finalize" in each for each in commands), is_finalized)
+
     def test_the_last_machine_postpones_the_finalization_before_each_step(self):
         self.prepare(CURRENT, PREVIOUS)
         self.deployment.roll_back(self.wheel)

@@ -32,7 +32,7 @@ from penncloud.deploy.upgrade.runners import find_runner
 from penncloud.deploy.upgrade.sources import Source
 from penncloud.platform import container
 from penncloud.platform.environment import Environment
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
+from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.store.client.directory import ClusterView
 from penncloud.store.coordinator.machines import by_machine, machine_of
@@ -152,22 +152,12 @@ async def _offer_restore(arguments: argparse.Namespace, observer: Observer, plan
     Raises UpgradeFailed if the restore has to be done by hand.
     """
     name = release_of(plan.old).name
-    report(
-        f"{name} cannot read the present data:"
-        " the cloud is new, or its upgrade is final or has skipped a release."
-    )
-    backup = None
-    if plan.view is not None:
-        if plan.needed_version < DATA_VERSION:
-            report("`--rollback SOURCE` with the release before the present one keeps all data.")
-        backup = await name_backup(arguments, observer, plan.known_version)
-    else:
-        report(_REOPENS_ACCESS)
+    report(f"{name} cannot read the present data: the cloud is new, or its upgrade is final.")
+    assert plan.view is not None  # Otherwise the plan assumes that the data can be kept.
+    backup = await name_backup(arguments, observer, plan.known_version)
     store = observer.common.cluster.store
     has_external_store = bool(store.url or store.blobs)
-    is_alone = not observer.has_other_coordinators()
-    if plan.view is not None:
-        is_alone = len(by_machine(plan.view.nodes)) == 1
+    is_alone = len(by_machine(plan.view.nodes)) == 1
     if backup and is_alone and not has_external_store and can_exchange(observer.layout):
         report(
             "The cloud is unavailable during the restore. The configuration stays. The present data is"

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Final
 
-import msgspec
 from attrs import frozen
 
 from penncloud.cli._backup_target import get_host, open_target, plan_target
@@ -20,9 +19,8 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.backups.plan.key_folders import outer_target
 from penncloud.services.backups.plan.permission import Permission
 from penncloud.services.backups.plan.plan import is_bucket
-from penncloud.services.backups.plan.state import CLUSTER_ID, State
+from penncloud.services.backups.plan.state import CLUSTER_ID
 from penncloud.services.backups.storage.files import BackupDamaged
-from penncloud.services.backups.storage.planned import made_of
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import saved_data_version
 from penncloud.services.base.restoration import BACKUPS_ROW
@@ -102,15 +100,12 @@ class _Search:
             manifest = next(self._readable(repository), None)
         if manifest is None:
             return None
-        state = State(latest=made_of(repository, manifest))
         return Backup(
             target=plan_target(target),  # The restore runs in another directory.
             name=manifest.name,
             at=manifest.at,
             missing=manifest.missing,
             resumes_plan=is_active and manifest.plan is not None,
-            # Earlier releases record a restored backup only together with its plan.
-            unrecorded="" if manifest.plan else msgspec.json.encode(state).decode(),
             reopens_access=self.version >= _CLOSING_DATA_VERSION,
             key=key.text if key else "",
             credentials=credentials,

@@ -14,9 +14,8 @@ from penncloud.cli.running._upgrade_machine import (
     report,
     time_text,
 )
-from penncloud.cli.running.legacy import release_notes, release_with
-from penncloud.deploy.upgrade import advice, conditions, legacy
-from penncloud.deploy.upgrade.installations import release_of
+from penncloud.cli.running.legacy import STEPS_BEFORE, steps_after
+from penncloud.deploy.upgrade import advice, conditions
 from penncloud.deploy.upgrade.observer import Observer
 from penncloud.deploy.upgrade.programs import UpgradeFailed
 from penncloud.deploy.upgrade.runners import find_runner
@@ -39,7 +38,7 @@ async def print_steps(
         await _ask_release(find_machine(arguments, environment), source)
         return
     async with connected(arguments, environment) as observer:
-        await _print_own_steps(arguments, observer)
+        await _print_own_steps(observer)
 
 
 async def _ask_release(machine: Machine, source: Source) -> None:
@@ -56,61 +55,53 @@ async def _ask_release(machine: Machine, source: Source) -> None:
         raise not_running(machine.place)
     with machine.temporary_installations() as installations:
         new = await installations.install(source, Path(runner.installation))
-        if not legacy.has_dry_run(version := release_of(new).version):
-            raise UpgradeFailed(f"{version} has no dry run: read its docs/running/upgrade.md")
         command = (*advice.command_of(new), "upgrade", "--dry-run", *options)
         report(await machine.programs.run(*command, is_whole=True))
 
 
-async def _print_own_steps(arguments: argparse.Namespace, observer: Observer) -> None:
+async def _print_own_steps(observer: Observer) -> None:
     common, own = observer.common, own_release()
     view = await observer.cloud.view()
     data = await common.migrations.check()
-    releases = await read_releases(common.environment, view.nodes)
-    others = {
-        name: release.version
-        for name, release in releases.items()
-        if release.version != own.version or (own.build and release.build != own.build)
-    }
-    left = {*others, *map(machine_of, common.migrations.older_servers(view.nodes))}
-    left |= {machine_of(x) for x in view.nodes if 0 < x.data_version < COMPATIBILITY_FLOOR}
-    origin = min(others.values(), key=legacy.series, default="")
-    origin = origin or await _audited_origin(common, own.version) or release_with(data.complete)
-    before, after = await release_notes(arguments, common, origin)
+    if problem := conditions.release_problem(view, observer.ids):
+        raise UpgradeFailed(problem)
+    left = await _machines_to_upgrade(common, view)
+    must_finalize = bool(left) and 0 < data.begun < COMPATIBILITY_FLOOR
+    is_from_previous = must_finalize or COMPATIBILITY_FLOOR <= data.begun < common.migrations.latest
+    steps = []
     if left:
         report(f"Steps for the upgrade to {own.version}:")
-        steps = [*await _backup_steps(common), *before, *_restart_steps(observer, view, left)]
+        if must_finalize:
+            steps.append("Finalize the last upgrade with `penncloud upgrade --finalize`.")
+        steps += await _backup_steps(common)
+        if is_from_previous:
+            steps += STEPS_BEFORE
+        steps += _restart_steps(observer, view, left)
         steps.append("Run `penncloud doctor`.")
     else:
         report(f"All machines run {own.version}.")
-        steps = []
-        if after:
-            report(f"These steps follow the upgrade from {origin}. Skip those that you have done.")
-    steps += after
-    status = await common.job_admin.data_status(view.nodes)
-    if status.can_roll_back:
-        when = f"on {time_text(status.deadline)}" if status.deadline else "after a week"
+    if is_from_previous:
+        steps += await steps_after(common)
+        deadline = None if left else await common.migrations.deadline()
+        when = f"on {time_text(deadline)}" if deadline else "after a week"
         steps.append(
             f"The upgrade is finalized {when}, or by `penncloud upgrade --finalize`. Until then,"
             " `penncloud upgrade --rollback` keeps all data."
         )
-    elif left and data.begun < COMPATIBILITY_FLOOR:
-        steps.append("Keep the backup. An upgrade that skips a release is final at once.")
     report(advice.numbered(steps) or "The upgrade is final, and no steps are known.")
-    if not origin:
-        report(
-            "If you have just skipped releases, read their notes in docs/running/upgrade-old.md."
-        )
 
 
-async def _audited_origin(common: Common, version: str) -> str:
-    """Find in the audit log which release was upgraded to the minor version of `version`, or return ""."""
-    for entry in (await common.audit.page()).entries:
-        if entry.action == "upgrade" and entry.outcome == "done":
-            old, _, new = entry.target.partition(" from ")[2].partition(" to ")
-            if legacy.series(old) < legacy.series(new) == legacy.series(version):
-                return old
-    return ""
+async def _machines_to_upgrade(common: Common, view: ClusterView) -> set[str]:
+    own = own_release()
+    releases = await read_releases(common.environment, view.nodes)
+    others = {
+        name
+        for name, release in releases.items()
+        if release.version != own.version or (own.build and release.build != own.build)
+    }
+    older = common.migrations.older_servers(view.nodes)
+    older += [node for node in view.nodes if 0 < node.data_version < COMPATIBILITY_FLOOR]
+    return others | {machine_of(node) for node in older}
 
 
 async def _backup_steps(common: Common) -> list[str]:
@@ -123,8 +114,6 @@ async def _backup_steps(common: Common) -> list[str]:
 
 
 def _restart_steps(observer: Observer, view: ClusterView, left: set[str]) -> list[str]:
-    if problem := conditions.release_problem(view, observer.ids):
-        return [f"The usual command refuses, because {problem}"]
     own = observer.machine(view)
     machines = [each for each in by_machine(view.nodes) if each.name in left]
     machines.sort(key=lambda each: each.name != own)

@@ -46,7 +46,7 @@ from penncloud.deploy.upgrade.runners import stopped_runner
 from penncloud.deploy.upgrade.switching import TURN_S
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
+from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.health.reports import read_releases
 from penncloud.store.client.directory import ClusterView
@@ -75,8 +75,7 @@ class Hooks:
         observer, force = self._observer, self._arguments.force
         try:
             view = await self._settled_view()
-            if problem := conditions.release_problem(view, observer.ids):
-                raise UpgradeFailed(problem)
+            await observer.require_upgradable(view)
             await observer.common.migrations.check()
         except Unavailable as error:
             if not force:
@@ -96,16 +95,15 @@ class Hooks:
         arguments, observer = self._arguments, self._observer
         if arguments.data_version > DATA_VERSION:
             raise UpgradeFailed("that release is newer than the running one")
+        conditions.require_previous_release(arguments.data_version)
         try:
             view = await self._settled_view()
             begun = (await observer.common.migrations.version()).begun
         except PennCloudError as error:
-            if arguments.data_version < COMPATIBILITY_FLOOR:
-                raise UpgradeFailed("that release is too old for the present data") from error
             report(f"The cloud cannot tell whether the upgrade is final: {error}")
             self._tell("down")
             return
-        if arguments.data_version < max(begun, COMPATIBILITY_FLOOR):
+        if arguments.data_version < begun:
             await self._offer_restore(view)
             return
         check_switch(arguments, observer, view, arguments.data_version)
@@ -190,7 +188,7 @@ class Hooks:
 
     async def _offer_restore(self, view: ClusterView) -> None:
         observer = self._observer
-        report("That release cannot read the data: the upgrade is final, or has skipped a release.")
+        report("That release cannot read the data: the upgrade is final.")
         backup = await name_backup(self._arguments, observer, self._arguments.data_version)
         store = observer.common.cluster.store
         has_all_data = len(by_machine(view.nodes)) == 1 and not (store.url or store.blobs)

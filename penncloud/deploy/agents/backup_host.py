@@ -30,7 +30,6 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.tls.authority import is_grown
 from penncloud.services.backups.plan.confirmations import Confirmations
-from penncloud.services.backups.plan.legacy import needs_secrets_in_table
 from penncloud.services.backups.plan.permission import NotConfirmed, Permission, endpoint_of
 from penncloud.services.backups.plan.plan import WRITABLE_PLACES, is_bucket, parse_target
 from penncloud.services.backups.plan.plans import BackupPlans
@@ -160,13 +159,8 @@ class BackupHost:
             async with self._database_records(environment) as records:
                 yield Confirmations(plans, records, have_all)
             return
-        coordinators = CoordinatorClient(environment, self.cluster)
-
-        async def can_hide(_: StoredPlan) -> bool:
-            return not needs_secrets_in_table((await coordinators.view()).nodes)
-
-        async with started(coordinators):
-            yield Confirmations(plans, coordinators, can_hide)
+        async with started(CoordinatorClient(environment, self.cluster)) as coordinators:
+            yield Confirmations(plans, coordinators, _can_always_hide)
 
     @asynccontextmanager
     async def _database_records(self, environment: Environment) -> AsyncIterator[ClusterRecords]:
@@ -201,6 +195,11 @@ class BackupHost:
         beside = Path(self.config).absolute().parent
         is_installed = beside.is_relative_to("/etc") and _STATE_DIRECTORY.is_dir()
         return _STATE_DIRECTORY if is_installed else beside
+
+
+async def _can_always_hide(_: StoredPlan) -> bool:
+    """Every agent can read the secrets of a backup plan from the coordinators."""
+    return True
 
 
 def _all_shared(

@@ -8,7 +8,7 @@ from typing import Final
 from penncloud.deploy.upgrade.programs import UpgradeFailed
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_ROLES
 from penncloud.services.backups.plan.state import State, is_in_future
-from penncloud.store.client.compatibility import floor_problem
+from penncloud.store.client.compatibility import below_floor
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import by_machine, machine_of, survival
 
@@ -31,9 +31,13 @@ def backup_problem(state: State, now: float) -> str:
 
 
 def release_problem(view: ClusterView, own_ids: Collection[str]) -> str:
-    """Return why the releases of other servers forbid upgrading the servers `own_ids`, or ""."""
-    if problem := floor_problem(view.nodes, own_ids):
-        return problem
+    """Return why the releases of the cloud's servers forbid upgrading the servers `own_ids`, or ""."""
+    if old := [node.id for node in below_floor(view.nodes)]:
+        return (
+            f"these servers run a release that is too old for `penncloud upgrade`: {', '.join(old)}. Make a"
+            " backup, stop all machines, install this release on each, and start them. See"
+            " docs/running/upgrade-old.md"
+        )
     servers = [node for node in view.nodes if node.role in (*DATA_ROLES, "storage")]
     has_previous = any(x.id in own_ids and x.data_version == COMPATIBILITY_FLOOR for x in servers)
     stopped = [x.id for x in servers if x.state == "dead" and x.data_version < COMPATIBILITY_FLOOR]
@@ -43,6 +47,15 @@ def release_problem(view: ClusterView, own_ids: Collection[str]) -> str:
             " could not be rolled back. Upgrade them, or remove them with `penncloud node remove ID`"
         )
     return ""
+
+
+def require_previous_release(data_version: int) -> None:
+    """Raise UpgradeFailed if a release with this data version is too old for a rollback."""
+    if data_version < COMPATIBILITY_FLOOR:
+        raise UpgradeFailed(
+            "a rollback goes only to the previous release. To return to an older one, restore one of its"
+            " backups. See docs/running/upgrade-old.md#return-to-the-old-release"
+        )
 
 
 def _is_needed(view: ClusterView, machine: str) -> bool:

@@ -24,7 +24,6 @@ from typing import Final
 from packaging.utils import canonicalize_name
 from packaging.version import InvalidVersion, Version
 
-from penncloud.deploy.upgrade import legacy
 from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed
 from penncloud.deploy.upgrade.sources import (
     Source,
@@ -211,13 +210,10 @@ class Installations:
 
     def previous(self, installation: Path) -> Path | None:
         """Return the installation that the given installation replaced, if it still exists."""
+        link = installation / _PREVIOUS
         complete = [each for each in self.directory.glob("*+*") if build_of(each)]
-        complete.sort(key=lambda each: (each / BUILD_FILE).stat().st_mtime)
         known = [self._first, *complete]
-        if (link := installation / _PREVIOUS).is_symlink():
-            return next((each for each in known if each.resolve() == link.resolve()), None)
-        versions = {each: release_of(each).version for each in known}
-        return legacy.unrecorded_previous(versions, release_of(installation).version)
+        return next((each for each in known if each.resolve() == link.resolve()), None)
 
     def set_previous(self, installation: Path, previous: Path | None) -> None:
         if previous is None:

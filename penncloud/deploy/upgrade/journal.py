@@ -27,7 +27,6 @@ class Switch(msgspec.Struct, frozen=True):
     new: in a rollback, the installation of the earlier release.
     servers: `conditions.start_of` each running server, by id.
     settings: the files in `etc`, to which the new release may add keys that the old one refuses.
-    had_backup_key: see `legacy.has_backup_key`.
     needs_others: the whole cloud was down, so this machine alone cannot show that it serves.
     aside: where a rollback moves the current data. It is set when `backup` has been restored.
     """
@@ -40,7 +39,6 @@ class Switch(msgspec.Struct, frozen=True):
     data_version: int
     backup: str
     settings: dict[str, bytes]
-    had_backup_key: bool = False
     has_failed: bool = False
     began_at: float = 0.0
     needs_others: bool = False

@@ -14,12 +14,13 @@ from penncloud.deploy.data_directory.configuration import read_topology
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.machines.hand_over import hand_over
 from penncloud.deploy.serving import probe, public_ports
-from penncloud.deploy.upgrade.conditions import missing_servers
+from penncloud.deploy.upgrade.conditions import missing_servers, release_problem
 from penncloud.deploy.upgrade.programs import UpgradeFailed
 from penncloud.platform.addresses import local_address
 from penncloud.platform.config import parse_address
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
+from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.upgrade_turn import TURN_RECORD, Turn, decode_turn
 from penncloud.services.common import Common
 from penncloud.services.health.reports import read_reports
@@ -78,6 +79,18 @@ class Observer:
         with suppress(PennCloudError):
             self._data_version = (await self.common.migrations.version(_READ_S)).begun
         return self._data_version
+
+    async def require_upgradable(self, view: ClusterView) -> None:
+        """Raise UpgradeFailed unless this release can run beside the others, and be rolled back."""
+        if problem := release_problem(view, self.ids):
+            raise UpgradeFailed(problem)
+        begun = (await self.common.migrations.version()).begun
+        has_previous = any(x.data_version == COMPATIBILITY_FLOOR for x in self.own_servers(view))
+        if has_previous and 0 < begun < COMPATIBILITY_FLOOR:
+            raise UpgradeFailed(
+                "the last upgrade is not final, so this one could not be rolled back. First run"
+                " `penncloud upgrade --finalize` of the previous release"
+            )
 
     async def problem(self, before: Mapping[str, str]) -> str:
         """Return why this machine does not serve, or "".

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from penncloud.deploy.upgrade import conditions, legacy
+from penncloud.deploy.upgrade import conditions
 from penncloud.deploy.upgrade.advice import command_of
 from penncloud.deploy.upgrade.installations import release_of
 from penncloud.deploy.upgrade.journal import Switch, read_settings, restore_settings
@@ -26,11 +26,10 @@ from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.store.client.directory import ClusterView
-from penncloud.store.table import Unavailable
 
-# The new release runs this program. Older ones have no floor.
+# The new release runs this program.
 _PRINT_FLOOR: Final = (
-    "from penncloud.rpc import registration; print(getattr(registration, 'COMPATIBILITY_FLOOR', 0))"
+    "from penncloud.rpc.registration import COMPATIBILITY_FLOOR; print(COMPATIBILITY_FLOOR)"
 )
 
 
@@ -81,6 +80,7 @@ class Upgrade(Procedure):
 
     async def _upgrade(self, source: Source, runner: Runner) -> Path:
         observer, old = self._observer, Path(runner.installation)
+        await observer.require_upgradable(await observer.cloud.view())
         machine, view = await self._check_cloud()
         backup = await self._check_backup()
         await self._check_machine(view)
@@ -89,7 +89,7 @@ class Upgrade(Procedure):
         if new.resolve() == old.resolve():
             self._report(f"{machine} already runs {new.name}.")
             return self._installations.make_current(new)
-        # This command can also upgrade a machine that runs an older release.
+        # This command can also upgrade a machine that runs the previous release.
         if any(node.data_version == DATA_VERSION for node in observer.own_servers(view)):
             await self._prepare_rollback(runner, new)
         self._remove_others(old, new)
@@ -106,7 +106,6 @@ class Upgrade(Procedure):
                     data_version=(await self._common.migrations.version()).begun,
                     backup=backup,
                     settings=read_settings(observer.layout),
-                    had_backup_key=await legacy.has_backup_key(self._common),
                     began_at=self._common.environment.now(),
                 )
                 return await self._switch(switch)
@@ -214,12 +213,6 @@ class Upgrade(Procedure):
             self._report(f"{name} does not start: {problem}")
             return f"{name} does not start either, perhaps because data is converted. {remedy}"
         self._journal.remove()
-        with suppress(Unavailable):
-            if switch.had_backup_key and not await legacy.has_backup_key(self._common):
-                self._report(
-                    f"Warning: {name} makes no automatic backups, because their key has moved. Run"
-                    " `penncloud backup-plan remove`, and set the plan again with its key."
-                )
         return f"{switch.machine} runs {name} again. No data was converted."
 
     async def _finish(self, switch: Switch) -> Path:

@@ -11,7 +11,6 @@ import math
 import os
 import secrets
 import shutil
-from contextlib import suppress
 from pathlib import Path
 
 from attrs import field, frozen
@@ -23,11 +22,9 @@ from penncloud.deploy.data_directory.exchange import (
 )
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.upgrade.advice import command_of
-from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed, without_python_path
+from penncloud.deploy.upgrade.programs import Programs, without_python_path
 from penncloud.deploy.upgrade.runners import Runner
 from penncloud.platform.disks.plain_files import as_owner_of
-from penncloud.services.backups.plan.state import STATE
-from penncloud.services.base.restoration import BACKUPS_ROW
 
 
 @frozen
@@ -37,7 +34,6 @@ class Backup:
     `at` is Unix time. `key` is the recovery key or "", and `credentials` are for a bucket.
 
     `resumes_plan`: the backup has the plan of automatic backups, which is not paused.
-    `unrecorded`: the state of backups to store, as JSON, if the earlier release would not record this one.
     `reopens_access`: the earlier release would close all access, because it restores into an empty cloud.
     """
 
@@ -46,7 +42,6 @@ class Backup:
     at: float
     missing: int = 0
     resumes_plan: bool = False
-    unrecorded: str = ""
     reopens_access: bool = False
     key: str = field(default="", repr=False)
     credentials: tuple[str, str] | None = field(default=None, repr=False)
@@ -100,10 +95,6 @@ class Restoration:
         await self._programs.run(
             *restore, secret=backup.key, env=variables, timeout_s=math.inf, start_new_session=True
         )
-        if backup.unrecorded:
-            cell = BACKUPS_ROW.row().decode(), STATE.name.decode()
-            with suppress(UpgradeFailed):  # Then the cloud only asks for a backup.
-                await self._as_user("kv", "put", *cell, backup.unrecorded, timeout)
         if backup.resumes_plan:
             await self._as_user("backup-plan", "resume", timeout)
         await self._as_user("down")

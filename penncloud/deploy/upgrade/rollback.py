@@ -119,6 +119,7 @@ class Rollback(Procedure):
             self._report(f"This machine already has {release_of(old).name}. Nothing was changed.")
             return None
         known = await self._known_version(runner, old)
+        conditions.require_previous_release(known)
         if is_editable(old) and known >= DATA_VERSION:
             raise UpgradeFailed(
                 f"{old} runs a checkout, which no longer has the earlier release. {_NAME_A_SOURCE}"
@@ -146,8 +147,6 @@ class Rollback(Procedure):
         return runner, self._installations.previous(Path(runner.installation))
 
     async def _known_version(self, runner: Runner, installation: Path) -> int:
-        if version := legacy.undeclared_data_version(release_of(installation).version):
-            return version
         try:
             output = await self._python(runner, installation, _PRINT_DATA_VERSION)
             return int(output.rpartition("\n")[2])

@@ -19,12 +19,11 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
-from penncloud.deploy.upgrade.legacy import WITHOUT_LOCK
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.releases import Release
 
 _LOCK: Final = "penncloud/constraints.txt"
-_TOO_OLD: Final = f"lacks {_LOCK}: it is {WITHOUT_LOCK}, or incomplete"
+_TOO_OLD: Final = f"lacks {_LOCK}: it is too old, or incomplete"
 _EXTRAS_FOR_DEVELOPERS: Final = ("test", "dev", "bench", "interop")
 # setuptools would package the stale modules in build/.
 _NOT_COPIED: Final = re.compile(r"[._].*|build|dist|node_modules|tests|.*\.egg-info")

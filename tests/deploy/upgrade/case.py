@@ -19,6 +19,7 @@ from penncloud.deploy.upgrade.sources import parse_source
 from penncloud.deploy.upgrade.switching import Choices
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
+from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import Made
 from penncloud.services.common import Common
@@ -26,9 +27,16 @@ from tests.deploy.upgrade.wheels import make_wheel, write
 from tests.harness.environment import environment
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_table import MemoryTable
-from tests.store.coordinator.views import THREE, view
+from tests.store.coordinator import views
+from tests.store.coordinator.views import THREE
 
 OWN = ("storage-1", "http-1", "coordinator-1")
+
+
+def view(*machines, data_version=COMPATIBILITY_FLOOR, **options):
+    """Return the view of a cluster whose servers have one release, by default the previous one."""
+    cloud = views.view(*machines, **options)
+    return replace(cloud, nodes=[replace(x, data_version=data_version) for x in cloud.nodes])
 
 
 def add_package(installation, name):

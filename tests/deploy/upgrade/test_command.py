@@ -18,10 +18,6 @@ from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.backups.plan.state import Made
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.cloud import Cloud
-from penncloud.services.files.tree.cells import NODES, Node
-from penncloud.services.files.tree.rows import FILE_ROWS
-from penncloud.services.identity.rows import USER_INDEX_ROW, USER_NAMES
-from penncloud.services.moving.marks import MOVED_ROWS, OBJECTS
 from tests.deploy.upgrade.wheels import write
 from tests.harness.memory_connector import MemoryConnector
 from tests.store.coordinator.views import THREE, view
@@ -33,7 +29,6 @@ class CommandTests(SynchronousTestCase):
         self.connector = connector = MemoryConnector()
         self.table = connector.table
         self.cloud = Cloud(self.table, connector.environment, connector.cluster)
-        self.successResultOf(self.table.put(USER_INDEX_ROW.row(), USER_NAMES["ada"].name, b""))
 
     def start(self, servers=DATA_VERSION, data=COMPATIBILITY_FLOOR, machines=(1,)):
         cloud = view(machines, machines, machines)
@@ -84,23 +79,21 @@ class CommandTests(SynchronousTestCase):
         self.start(data=DATA_VERSION)
         self.assertIn("no steps", self.upgrade("--dry-run"))
 
-    def test_notes_depend_on_the_settings_the_data_and_the_release(self):
+    def test_the_steps_of_the_release_are_listed_until_the_finalization(self):
+        self.start(servers=COMPATIBILITY_FLOOR)
+        self.assertIn("trusted_networks", self.upgrade("--dry-run"))
+        self.start(servers=COMPATIBILITY_FLOOR, data=DATA_VERSION)
+        self.assertNotIn("trusted_networks", self.upgrade("--dry-run"))
+
+    def test_a_dry_run_begins_with_the_finalization_of_the_last_upgrade(self):
+        self.start(servers=COMPATIBILITY_FLOOR, data=COMPATIBILITY_FLOOR - 1)
+        self.assertRegex(self.upgrade("--dry-run"), "(?s)1. Finalize the last.*keeps all data")
+
+    def test_a_dry_run_tells_the_way_from_an_older_release(self):
         self.start(servers=10, data=10)
-        self.assertNotRegex(self.upgrade("--dry-run"), "ClamAV|DAV servers|spreadsheets|quarantine")
-        write(self.data / "etc/smtp-1.toml", '[smtp]\nrspamd = "localhost:11333"')
-        self.successResultOf(MOVED_ROWS.open(self.table, "ada").put(OBJECTS["event"], "digest"))
-        self.successResultOf(
-            FILE_ROWS.open(self.table, "ada").put(NODES["1"], Node("", "a.XLSX", "file"))
-        )
-        self.assertRegex(self.upgrade("--dry-run"), "(?s)ClamAV.*DAV servers.*spreadsheets")
-        self.start(data=11)
-        self.assertNotRegex(self.upgrade("--dry-run"), "ClamAV|DAV servers")
+        self.assertIn("stop all machines, install", self.upgrade("--dry-run", code=1))
 
-    def test_a_cluster_below_the_floor_gets_no_order_of_machines(self):
-        self.start(servers=10, data=10, machines=THREE)
-        self.assertNotIn("On machine-1", self.upgrade("--dry-run"))
-
-    def test_an_old_command_is_refused_only_in_a_cluster_below_the_floor(self):
+    def test_an_old_command_is_refused_only_below_the_floor(self):
         parent, new = self.data / "process", self.data / "releases/0.8+00000000"
         write(parent / "cmdline", "python\0penncloud\0upgrade\0new.whl\0--d\0.\0")
         (parent / "cwd").symlink_to(self.data)
@@ -108,7 +101,7 @@ class CommandTests(SynchronousTestCase):
         top.set_defaults(connector=self.connector)
         for servers, machines, is_refused in (
             (COMPATIBILITY_FLOOR, THREE, False),
-            (10, [1], False),
+            (10, [1], True),
             (10, THREE, True),
         ):
             self.start(servers, 10, machines)

@@ -10,11 +10,11 @@ from penncloud.cli.running.upgrade_hooks import Hooks, parser
 from penncloud.deploy.upgrade.programs import UpgradeFailed
 from penncloud.platform.config import Cluster
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
-from penncloud.services.base.migrations import DataVersion, UpgradePending
+from penncloud.services.base.migrations import MIGRATIONS_ROW, VERSION, DataVersion, UpgradePending
 from penncloud.services.cloud import Cloud
 from penncloud.store.table import Unavailable
-from tests.deploy.upgrade.case import UpgradeCase
-from tests.store.coordinator.views import THREE, view
+from tests.deploy.upgrade.case import UpgradeCase, view
+from tests.store.coordinator.views import THREE
 
 
 class HookTests(UpgradeCase):
@@ -28,9 +28,8 @@ class HookTests(UpgradeCase):
         self.verdicts = []
 
     def set_servers(self, version, dead=()):
-        cloud = view(THREE, THREE, [n for n in THREE if n not in dead], dead=dead)
-        nodes = [replace(node, data_version=version) for node in cloud.nodes]
-        self.directory.current = replace(cloud, nodes=nodes)
+        members = [n for n in THREE if n not in dead]
+        self.directory.current = view(THREE, THREE, members, dead=dead, data_version=version)
 
     def call(self, hook, *options):
         words = [hook, f"--data-version={COMPATIBILITY_FLOOR}", *options]
@@ -73,6 +72,15 @@ class HookTests(UpgradeCase):
         nodes = self.directory.current.nodes
         nodes.append(replace(nodes[0], role="http", id="http-9", state="dead", data_version=10))
         self.assert_refused("stopped servers: http-9", "upgrade")
+
+    def test_the_last_upgrade_has_to_be_final(self):
+        self.set_servers(COMPATIBILITY_FLOOR)
+        row = MIGRATIONS_ROW.open(self.common.table)
+        self.successResultOf(row.put(VERSION, DataVersion(begun=COMPATIBILITY_FLOOR - 1)))
+        self.assert_refused("upgrade --finalize", "upgrade")
+
+    def test_a_rollback_goes_only_to_the_previous_release(self):
+        self.assert_refused("only to", "rollback", f"--data-version={COMPATIBILITY_FLOOR - 1}")
 
     def test_the_cloud_must_spare_the_machine(self):
         self.set_servers(DATA_VERSION, dead=[3])

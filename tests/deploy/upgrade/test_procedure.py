@@ -14,15 +14,12 @@ from penncloud.deploy.upgrade import conditions
 from penncloud.deploy.upgrade.installations import require_protected
 from penncloud.deploy.upgrade.runners import Detached
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.backups.plan.plan import Plan
-from penncloud.services.backups.plan.recovery_key import FINGERPRINT_BYTES
-from penncloud.services.backups.plan.state import PLAN, StoredPlan
+from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion
-from penncloud.services.base.restoration import BACKUPS_ROW
-from tests.deploy.upgrade.case import UpgradeCase, add_package
+from tests.deploy.upgrade.case import UpgradeCase, add_package, view
 from tests.deploy.upgrade.wheels import write
 from tests.harness.memory_directory import MemoryDirectory
-from tests.store.coordinator.views import THREE, view
+from tests.store.coordinator.views import THREE
 
 
 class UpgradeTests(UpgradeCase):
@@ -69,6 +66,11 @@ class UpgradeTests(UpgradeCase):
 
 
 class ConditionTests(UpgradeCase):
+    def test_a_single_machine_with_an_older_release_is_told_the_way(self):
+        self.directory.current = view([1], [1], [1], data_version=COMPATIBILITY_FLOOR - 1)
+        self.fails("too old.*backup, stop all machines, install")
+        self.assertEqual(self.machine.steps, [])
+
     def test_the_backup_must_be_recent(self):
         self.clock.advance(27 * 3600)
         self.fails("27 hours old.*--without-backup")
@@ -143,18 +145,6 @@ class FailureTests(UpgradeCase):
         self.assertEqual((self.layout.etc / "cloud.json").read_text(), "old")
         self.assertFalse((self.first / "bin/penncloud").is_symlink())
         self.assertIn("failed", self.audit()[0])
-
-    def test_going_back_warns_if_the_key_of_backups_has_moved(self):
-        row, plan = BACKUPS_ROW.open(self.common.table), Plan(target="/backup")
-
-        async def move_key():
-            await row.put(PLAN, StoredPlan(plan, bytes(FINGERPRINT_BYTES)))
-            await self.machine.fail()
-
-        self.successResultOf(row.put(PLAN, StoredPlan(plan, b"the key")))
-        self.machine.effects["up 0.5"] = move_key
-        self.fails("runs 0.4 again")
-        self.assertIn("set the plan again", self.lines[-1])
 
     def test_it_goes_back_if_the_release_dies_after_its_start(self):
         async def die_soon():

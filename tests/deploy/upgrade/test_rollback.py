@@ -19,15 +19,14 @@ from penncloud.deploy.upgrade.sources import parse_source
 from penncloud.deploy.upgrade.switching import Choices
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.releases import BUILD_FILE
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.cloud import Cloud
 from penncloud.store.table import Unavailable
-from tests.deploy.upgrade.case import FakeMachine, UpgradeCase, add_package
+from tests.deploy.upgrade.case import FakeMachine, UpgradeCase, view
 from tests.deploy.upgrade.wheels import make_wheel, write
 from tests.harness.memory_directory import MemoryDirectory
-from tests.store.coordinator.views import THREE, view
+from tests.store.coordinator.views import THREE
 
 
 class RollbackMachine(FakeMachine):
@@ -44,9 +43,6 @@ class RollbackMachine(FakeMachine):
             return str(DATA_VERSION if is_next else COMPATIBILITY_FLOOR)
         if "-Ic" in words:
             step = "settings"
-        elif "kv" in words:
-            self.written_cell = words[words.index("put") + 1 :][:3]
-            return ""
         elif "restore" in words:
             step = "restore"
             write(Path(words[-1], "storage-1/table"), "restored")
@@ -101,7 +97,7 @@ class RollbackCase(UpgradeCase):
                 if plan.keeps_data:
                     await rollback.run(plan)
                     return
-                await rollback.restore(plan, Backup("/backup", "monday", 0, unrecorded="{}"))
+                await rollback.restore(plan, Backup("/backup", "monday", 0))
 
         running = Deferred.fromCoroutine(run())
         self.clock.pump([1] * 60)
@@ -189,12 +185,9 @@ class RollbackTests(RollbackCase):
         self.fails("runs 0.8.1", "0.8.2", runs="0.8.1")
         self.roll_back(to="0.8")
 
-    def test_without_a_record_a_failed_attempt_is_not_taken_for_the_previous_release(self):
-        self.installations.set_previous(self.machine.running, None)
-        failed = self.first / "releases/0.8.dev0+00000000"
-        add_package(failed, "penncloud-0.8.dev0")
-        write(failed / BUILD_FILE, "00000000")
-        self.roll_back()
+    def test_it_goes_only_to_the_previous_release(self):
+        self.machine.known = COMPATIBILITY_FLOOR - 1
+        self.refused("only to the previous release")
 
     def test_an_updated_checkout_is_no_earlier_release(self):
         write(self.first / "lib/python3/site-packages/__editable__.penncloud-0.7.pth")
@@ -279,10 +272,6 @@ class RestoreTests(RollbackCase):
     def test_the_present_data_is_kept_aside(self):
         self.roll_back()
         self.assertEqual(self.tables(), ["present", "restored"])
-
-    def test_the_restored_cloud_knows_of_its_backup(self):
-        self.roll_back()
-        self.assertEqual(self.machine.written_cell, ("backup/cluster", "state", "{}"))
 
     def test_a_failed_restore_leaves_the_cloud_as_it_was(self):
         self.machine.effects["restore"] = self.machine.fail

@@ -42,8 +42,8 @@ class SourceTests(SynchronousTestCase):
             root: f"did you mean {self.checkout}",
             root / "a.tar.gz": "unpack it",
             root / "cut.whl": "damaged",
-            root / "old": "0.4 or older",
-            make_wheel(root / "old.whl", "0.4.0", lock=""): "0.4 or older",
+            root / "old": "too old",
+            make_wheel(root / "old.whl", "0.4.0", lock=""): "too old",
             make_wheel(root / "other.whl", "1", name="other"): "not a wheel of PennCloud",
         }.items():
             self.assertIn(

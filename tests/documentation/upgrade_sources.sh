@@ -1,11 +1,11 @@
-# Release 0.4 lacks `penncloud upgrade`, so the command of this checkout goes back, and then upgrades it.
+# The command of this checkout upgrades a machine with the previous release, from each kind of source.
 source "$(dirname "$0")/_upgrade.sh" || exit
 
 start_release
 
 python3 -m venv ~/upgrader
 ~/upgrader/bin/pip install -c penncloud/constraints.txt .
-says 'final at once' ~/upgrader/bin/penncloud upgrade --dry-run
+says 'keeps all data' ~/upgrader/bin/penncloud upgrade --dry-run
 grep trusted_networks ~/output
 chown penncloud setup.py
 ~/upgrader/bin/penncloud upgrade . 2>&1 | grep 'root must not run'
@@ -29,9 +29,3 @@ check_upgrade
 # All kinds of sources give the same release.
 penncloud upgrade "$wheel" | grep 'already runs'
 penncloud upgrade . | grep 'already runs'
-
-# After skipping releases, only the backup leads back.
-says 'from 0.4' penncloud upgrade --dry-run
-says 'replaced data directory' penncloud upgrade --rollback --yes
-names=(in-backup)
-check_rollback restored
