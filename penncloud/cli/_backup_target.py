@@ -18,7 +18,7 @@ from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Cluster
 from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.text.typed_text import decode_typed
+from penncloud.platform.text.typed_text import decode_secret
 from penncloud.services.backups.plan.key_folders import KEY_FOLDERS, key_folder, outer_target
 from penncloud.services.backups.plan.plan import is_bucket, parse_target
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
@@ -100,9 +100,7 @@ def read_key(path: str) -> RecoveryKey:
     try:
         if path == "-" and sys.stdin.isatty():
             return RecoveryKey.parse(getpass.getpass("Recovery key: "))
-        return RecoveryKey.parse(decode_typed(read_input(path, _MAX_KEY_FILE_BYTES))[0])
-    except UnicodeError:
-        raise BadKey(f"{path}: not a text file with a recovery key") from None
+        return RecoveryKey.parse(decode_secret(read_input(path, _MAX_KEY_FILE_BYTES)))
     except BadKey as error:
         raise BadKey(str(error) if path == "-" else f"{path}: {error}") from None
 

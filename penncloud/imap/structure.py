@@ -13,7 +13,6 @@ from penncloud.imap.syntax import quote
 from penncloud.platform.cache import memoized
 from penncloud.platform.scheduling.long_bytes import count_byte
 from penncloud.services.formats.addresses import NamedAddress, parse_address_groups
-from penncloud.services.formats.charsets import limits_guesses
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.headers import Headers, raw_parameters
 
@@ -63,7 +62,6 @@ class MessageIndex:
         return len(self.body_structure) + len(self.body) + _OVERHEAD_BYTES * (1 + len(self.parts))
 
 
-@limits_guesses
 def index_message(message: bytes, is_rev2: bool) -> MessageIndex:
     """Index the MIME parts of any bytes. With `is_rev2`, message/global parts are messages (RFC 9051, E)."""
     structure = mime.parse(message)

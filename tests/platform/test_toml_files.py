@@ -152,11 +152,12 @@ class StdinTests(SynchronousTestCase):
         return read_stdin_line()
 
     def test_encodings_and_line_ends_do_not_matter(self):
-        for codec in CODECS:
+        for codec in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"):
             for end in ("", "\n", "\r\nmore\r\n"):
                 self.assertEqual(self.read(f" Grüße €{end}".encode(codec)), " Grüße €", codec)
         self.assertEqual(self.read("上海\n".encode("utf-16")), "上海")
         self.assertIsNone(self.read(b""))
 
-    def test_an_unknown_encoding_is_refused(self):
+    def test_an_encoding_is_never_guessed(self):
+        self.assertRaises(ConfigurationError, self.read, "Grüße\n".encode("cp1252"))
         self.assertRaises(ConfigurationError, self.read, "пароль\n".encode("cp1251"))

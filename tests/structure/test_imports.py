@@ -20,7 +20,7 @@ _RARE_LIBRARIES = [
     "acme",
     "babel",
     "botocore",
-    "chardet",
+    "chardetng_py",
     "dns",
     "emoji",
     "http_ece",

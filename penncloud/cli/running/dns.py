@@ -29,7 +29,7 @@ from penncloud.deploy.dns.state import Connection
 from penncloud.platform.addresses import is_loopback, is_public
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.text.typed_text import decode_typed
+from penncloud.platform.text.typed_text import decode_secret
 from penncloud.services.cluster.dns_report import (
     DEFAULT_TTL_S,
     PROVIDERS,
@@ -132,10 +132,7 @@ def _for_each(text: Callable[[ProviderKind], str]) -> str:
 
 def read_provider(name: str, server: str, key_file: str) -> Provider:
     """Return a DNS provider with the key read from `key_file`. Raises ConfigurationError."""
-    try:
-        key, _ = decode_typed(read_input(key_file, MAX_KEY_CHARS))
-    except UnicodeError:
-        raise ConfigurationError(f"{key_file} is not a text; save it in UTF-8") from None
+    key = decode_secret(read_input(key_file, MAX_KEY_CHARS))
     return Provider(name, key, server.strip())
 
 

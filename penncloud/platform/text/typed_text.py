@@ -8,19 +8,11 @@ import io
 import re
 import sys
 import unicodedata
-from contextlib import suppress
 from typing import Final
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.text.decoding import decode, marked_charset
 
-# UTF-32 is first, because one of its marks begins like one of UTF-16.
-BYTE_ORDER_MARKS: Final = {
-    codecs.BOM_UTF32_LE: "utf-32",
-    codecs.BOM_UTF32_BE: "utf-32",
-    codecs.BOM_UTF8: "utf-8-sig",
-    codecs.BOM_UTF16_LE: "utf-16",
-    codecs.BOM_UTF16_BE: "utf-16",
-}
 _QUOTES: Final = "\u2018\u2019\u201a\u201b“”„‟«»\u2032″\uff02"
 _DASHES: Final = "\u2010\u2011\u2012\u2013—―\u2212\uff0d"
 # What several letters of another script become in Windows-1252.
@@ -34,9 +26,8 @@ def decode_typed(data: bytes) -> tuple[str, bool]:
 
     Raises UnicodeError if it is damaged.
     """
-    codec = _wide_codec(data)
-    if codec is not None:
-        return re.sub(r"\r\n?", "\n", data.decode(codec)), False
+    if (codec := marked_charset(data)) not in ("", "utf-8"):
+        return re.sub(r"\r\n?", "\n", data.decode(codec).removeprefix("\ufeff")), False
     lines, is_legacy = [], False
     # Lines are decoded separately, because editors with different charsets may have written them.
     for line in re.split(rb"\r\n?|\n", data.removeprefix(codecs.BOM_UTF8)):
@@ -46,6 +37,14 @@ def decode_typed(data: bytes) -> tuple[str, bool]:
             lines.append(line.decode("cp1252", "replace"))
             is_legacy = True
     return "\n".join(lines), is_legacy
+
+
+def decode_secret(data: bytes) -> str:
+    """Decode a password or key, with LF line ends. Bytes that are not Unicode become U+FFFD.
+
+    The encoding is never detected: nobody would see that it is wrong.
+    """
+    return re.sub(r"\r\n?", "\n", decode(data, marked_charset(data) or "utf-8").text)
 
 
 def with_newlines(text: str) -> str:
@@ -64,14 +63,12 @@ def read_stdin_line() -> str | None:
         line = sys.stdin.readline()
         return line.rstrip("\r\n").removeprefix("\ufeff") if line else None
     data = sys.stdin.buffer.readline()
-    if _wide_codec(data):
+    if b"\0" in data or marked_charset(data) not in ("", "utf-8"):
         data += sys.stdin.buffer.read()  # The byte LF is only a part of a character.
-    with suppress(UnicodeError):
-        text, is_legacy = decode_typed(data)
-        line = text.partition("\n")[0]
-        if not (is_legacy and is_misread(line)):
-            return line if data else None
-    raise ConfigurationError("the text on stdin is in an unknown encoding; use UTF-8")
+    line = decode_secret(data).partition("\n")[0]
+    if "\ufffd" in line:
+        raise ConfigurationError("the text on stdin is not Unicode; use UTF-8")
+    return line if data else None
 
 
 def read_password(name: str) -> str:
@@ -114,14 +111,3 @@ def describe_lookalike(character: str) -> str:
 def first_lookalike(text: str) -> str:
     """Describe the first invisible or ASCII-lookalike character in a string, or return ""."""
     return next(filter(None, map(describe_lookalike, text)), "")
-
-
-def _wide_codec(data: bytes) -> str | None:
-    """Detect UTF-16 or UTF-32 and return the codec.
-
-    Without a byte order mark, the text must begin with ASCII.
-    """
-    for mark, codec in BYTE_ORDER_MARKS.items():
-        if data.startswith(mark):
-            return None if mark == codecs.BOM_UTF8 else codec
-    return {0: "utf-16-be", 1: "utf-16-le"}.get(data.find(b"\0", 0, 2))

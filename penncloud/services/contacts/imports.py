@@ -18,6 +18,7 @@ from attrs import evolve, frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced, threaded
+from penncloud.platform.text.decoding import find_codec
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, Read
@@ -38,7 +39,6 @@ from penncloud.services.contacts.index import put_of
 from penncloud.services.contacts.large_cards import is_large, read_fitting
 from penncloud.services.contacts.regional import local_months, with_east_asian_order
 from penncloud.services.contacts.vcard import Card, Line, read_card, split_cards
-from penncloud.services.formats.charsets import guess_codec
 from penncloud.services.formats.csv_tables import NotATable, decode_table
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.formats.ledger import Ledger, Tally
@@ -336,7 +336,7 @@ def _has_cards(text: bytes) -> bool:
 
 def _with_codec(data: bytes) -> tuple[bytes, str]:
     """Return a file of vCards in a form that `split_cards` reads, and the codec for `read_card`."""
-    codec = guess_codec(data[:1_000_000], is_cut=len(data) > 1_000_000)
+    codec = find_codec(data[:1_000_000], is_cut=len(data) > 1_000_000)
     if codec.startswith(("utf-16", "utf-32")):
         data = data.decode(codec, "replace").encode()
     return data, "" if codec == "utf-8" else codec
@@ -383,7 +383,7 @@ def _rows(
     if data.startswith(b"PK\x03\x04"):
         raise BadImport(tr("this is an archive or a workbook; unpack it, or save it as CSV"))
     try:
-        for line, fields in read_table(decode_table(data, notes), year, notes):
+        for line, fields in read_table(decode_table(data, notes=notes), year, notes):
             card: Card | Skipped | None = None
             if fields is not None:
                 try:

@@ -15,9 +15,9 @@ from typing import Final
 from attrs import field, frozen
 
 from penncloud.platform.i18n import Number, tr
+from penncloud.platform.text.decoding import find_codec
 from penncloud.platform.text.typed_text import with_newlines
 from penncloud.services.collections.collections import BadObject, check_size
-from penncloud.services.formats.charsets import guess_codec
 from penncloud.services.formats.content_lines import (
     BROKEN_TEXT,
     CONTROL_CHARACTERS,
@@ -209,7 +209,7 @@ def read_card(data: bytes, codec: str = "") -> Card:
     is_old = re.search(rb"[\r\n]VERSION: ?2", own, re.IGNORECASE) is not None
     is_clean = not is_old and not repairs and own == data.strip() and _is_text(data)
     if not codec and not _is_text(own):
-        codec = guess_codec(own.replace(b"\0", b""))
+        codec = find_codec(own.replace(b"\0", b""))
     version, lines, parameters = "", list[Line](), 0
     for index, head, value, is_repaired in _unfolded(physical[:-1], repairs):
         parameters += head[3].count(b";") + head[3].count(b",")

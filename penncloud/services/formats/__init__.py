@@ -1,6 +1,6 @@
 """Formats of texts and files that several features read or write. Nothing here uses the store.
 
-- charsets: `charsets`, `charset_labels`, `code_pages`
+- charsets: `mail_charsets`, `readings`
 - texts: `folding`, `natural_order`, `collation`, `latin_names`, `links`, `rtf`
 - Markdown: `markdown`, `markdown_dialect`, `markdown_tags`
 - values: `addresses`, `times`, `http_dates`, `zone_names`, `media_types`, `base64url`, `number_formats`

@@ -19,8 +19,9 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.services.formats.code_pages import table_codec
+from penncloud.platform.text.decoding import decode
 from penncloud.services.formats.import_notes import ImportNotes
+from penncloud.services.formats.readings import readings_of
 
 # If two fit equally well, the earlier one is taken: commas are also in numbers and names.
 _SEPARATORS: Final = "\t;|,"
@@ -50,26 +51,15 @@ class Row:
     separator: str
 
 
-def decode_table(data: bytes, notes: ImportNotes | None = None) -> str:
-    """Return the text of a CSV file. Raises NotATable."""
+def decode_table(data: bytes, codec: str = "", notes: ImportNotes | None = None) -> str:
+    """Return the text of a CSV file. Without a `codec`, `notes` name a detected one. Raises NotATable."""
     if data.startswith(_WORKBOOKS):
         raise NotATable(tr("this is a workbook; save it as CSV in your spreadsheet app"))
-    codec, is_guess = table_codec(data)
-    text = data.decode(codec, "replace")
+    text = decode(data, codec).text
     if "\0" in text:
         raise NotATable(tr("this is not a text file"))
-    if is_guess and notes is not None and (first := re.search(r"[^\0-\x7f]\w{0,20}", text)):
-        before = text[: first.start()]
-        word = re.split(r"\W", before[-20:])[-1] + first[0]
-        notes.add(
-            len(_LINE_END.findall(before)) + 1,
-            tr(
-                "the encoding of the file was guessed as {encoding}, which gives “{word}”. If "
-                "characters look wrong, save it as “CSV UTF-8”",
-                encoding=codec,
-                word=word,
-            ),
-        )
+    if not codec and notes is not None and (readings := readings_of(data)):
+        notes.add(0, readings[0].note)
     return text.removesuffix("\x1a")  # MS-DOS ends a file with it.
 
 

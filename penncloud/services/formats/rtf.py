@@ -11,7 +11,7 @@ from typing import Final
 
 from attrs import define, evolve, field, frozen
 
-from penncloud.services.formats.charset_labels import codec_of
+from penncloud.platform.text.charset_labels import codec_of
 
 _MAX_DEPTH: Final = 1000
 _TOKEN: Final = re.compile(

@@ -78,7 +78,7 @@ def read_people(source: str | bytes, domains: Sequence[str]) -> PeopleList:
     Raises BadList, NotATable.
     """
     notes = ImportNotes()
-    text = source if isinstance(source, str) else decode_table(source, notes)
+    text = source if isinstance(source, str) else decode_table(source, notes=notes)
     if len(text) > MAX_LIST_BYTES:
         raise BadList(tr("the list is too long; split it"))
     if table := find_table(text, count_headings):

@@ -18,9 +18,8 @@ from zipfile import ZipFile
 
 import msgspec
 
-from penncloud.services.formats.charset_labels import codec_of
-from penncloud.services.formats.charsets import unicode_codec
-from penncloud.services.formats.code_pages import decode_file
+from penncloud.platform.text.charset_labels import codec_of
+from penncloud.platform.text.decoding import decode, marked_charset
 from penncloud.services.formats.rtf import read_rtf
 from penncloud.services.previews import office
 
@@ -137,12 +136,12 @@ def _read(extension: str, content: bytes) -> Iterator[str]:
     else:
         if _is_binary(content):
             raise _NoText
-        yield decode_file(content, is_cut=len(content) >= MAX_TEXT_BYTES)
+        yield decode(content, is_cut=len(content) >= MAX_TEXT_BYTES).text
 
 
 def _is_binary(content: bytes) -> bool:
     # Guessing a charset takes long, and all that are guessed have the control characters of ASCII.
-    head = content[: 4 * _HEAD_BYTES].decode(unicode_codec(content) or "utf-8", "replace")
+    head = content[: 4 * _HEAD_BYTES].decode(marked_charset(content) or "utf-8", "replace")
     return len(set(_CONTROL.findall(head[:_HEAD_BYTES]))) > _MAX_KINDS_OF_CONTROLS
 
 
@@ -181,7 +180,7 @@ def _decode_html(content: bytes) -> str:
     codec = label and codec_of(label[1].decode())
     if codec and not codec.startswith("utf") and "\ufffd" in content.decode("utf-8", "replace"):
         return content.decode(codec, "replace")
-    return decode_file(content)
+    return decode(content).text
 
 
 def _read_html(source: str) -> Iterator[str]:

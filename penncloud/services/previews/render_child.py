@@ -52,12 +52,13 @@ _PR_SET_PDEATHSIG: Final = 1
 # The kinds that LibreOffice writes.
 CONVERSIONS: Final = ("pdf", "xlsx")
 _LONG_KINDS: Final = (*CONVERSIONS, "sheet")
+# chardetng_py needs a library of the system, which a confined process cannot open.
 _MODULES: Final = {
-    "text": (".texts",),
-    "words": (".documents", "encodings.cp437", "encodings.utf_16_le", "pypdfium2"),
+    "text": (".texts", "chardetng_py"),
+    "words": (".documents", "chardetng_py", "encodings.cp437", "encodings.utf_16_le", "pypdfium2"),
     "sizes": (".image_sizes",),
     "office": (".office_html", "encodings.cp437", "encodings.utf_16_le"),
-    "sheet": ("..sheets.child", "encodings.cp437"),
+    "sheet": ("..sheets.child", "chardetng_py", "encodings.cp437"),
     "docx": ("..word.child", "encodings.cp437", "encodings.utf_16_le"),
     **dict.fromkeys(
         CONVERSIONS, (".libreoffice", ".office_packages", "encodings.cp437", "encodings.utf_16_le")

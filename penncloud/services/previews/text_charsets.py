@@ -1,6 +1,6 @@
 """Passes the charset of a text between the viewer and the rendering process.
 
-The reader's choice follows the path. If the charset is uncertain, a comment with the readings precedes the
+The reader's choice follows the path. If the text is not Unicode, a comment with the readings precedes the
 HTML.
 """
 
@@ -10,7 +10,8 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.formats.code_pages import CODECS, Reading, decode_file, doubtful_readings
+from penncloud.platform.text.decoding import decode
+from penncloud.services.formats.readings import CODECS, Reading, readings_of
 
 _CHOICE: Final = "\ncharset="
 _COMMENT: Final = "<!--readings "
@@ -21,14 +22,16 @@ def with_choice(path: str, codec: str) -> str:
 
 
 def read_text(path: str, content: bytes, *, is_cut: bool) -> tuple[str, str, str]:
-    """Decode a text file, in the charset that is appended to `path` or else in the guessed one.
+    """Decode a text file, in the charset that is appended to `path` or else in the detected one.
 
     Return the path without that choice, the text, and an HTML comment with the candidate charsets or "".
     """
     path, _, chosen = path.partition(_CHOICE)
-    readings = [] if b"\0" in content else doubtful_readings(content, chosen, is_cut=is_cut)
-    text = decode_file(content, readings[0].codec if readings else "", is_cut=is_cut)
-    text = text.removesuffix("\x1a")  # MS-DOS ends a file with it.
+    decoded = decode(content, is_cut=is_cut)
+    if chosen and not decoded.codec.startswith("utf-"):
+        decoded = decode(content, chosen, is_cut=is_cut)
+    readings = [] if b"\0" in content else readings_of(content, decoded.codec, is_cut=is_cut)
+    text = decoded.text.removesuffix("\x1a")  # MS-DOS ends a file with it.
     return path, text, f"{_COMMENT}{msgspec.json.encode(readings).hex()}-->" if readings else ""
 
 

@@ -6,15 +6,15 @@ or names the separator if that would give other cells.
 
 from __future__ import annotations
 
-import codecs
 import re
 from contextlib import suppress
 from typing import Final
 
 from attrs import define
 
-from penncloud.services.formats.code_pages import charset_name, file_codec
+from penncloud.platform.text.decoding import find_codec
 from penncloud.services.formats.csv_tables import find_separator
+from penncloud.services.formats.readings import charset_name
 from penncloud.services.sheets import model
 from penncloud.services.sheets.model import CSV_SHEET, Cell, Content, Value
 from penncloud.services.sheets.protocol import Refused
@@ -22,13 +22,6 @@ from penncloud.services.sheets.protocol import Refused
 _NAME: Final = "Sheet1"
 _OFFICE_SIGNATURES: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")  # xlsx and xls
 _DOS_END: Final = "\x1a"
-_MARKS: Final = {
-    codecs.BOM_UTF32_LE: "utf-32-le",
-    codecs.BOM_UTF32_BE: "utf-32-be",
-    codecs.BOM_UTF16_LE: "utf-16-le",
-    codecs.BOM_UTF16_BE: "utf-16-be",
-    codecs.BOM_UTF8: "utf-8",
-}
 _END: Final = r"\r{0,2}\n|\r|\Z"
 # The byte order mark, and Excel's line that names the separator.
 _HEAD: Final = re.compile(rf'\ufeff*(?:"?sep=([^"\r\n])"?[,;\t]*+(?:{_END}))?', re.IGNORECASE)
@@ -54,7 +47,7 @@ class CsvFile:
         self._max_cells = max_cells
         if content.startswith(_OFFICE_SIGNATURES):
             raise Refused("not_text")
-        self._codec = _codec_of(content, dialect)
+        self._codec = find_codec(content, dialect.codec)
         # Invalid bytes are saved as they were.
         is_wide = self._codec.startswith(("utf-16", "utf-32"))
         self._errors = "surrogatepass" if is_wide else "surrogateescape"
@@ -261,15 +254,6 @@ class CsvFile:
                 for each in re.split("([\r\n]+)", text)
             )
         return text.encode("utf-8-sig", self._errors)
-
-
-def _codec_of(content: bytes, dialect: model.Dialect) -> str:
-    for mark, codec in _MARKS.items():
-        if content.startswith(mark):
-            return codec
-    if dialect.codec:
-        return dialect.codec
-    return "utf-8" if content.isascii() else file_codec(content)[0]
 
 
 def _used_width(line: _Line) -> int:

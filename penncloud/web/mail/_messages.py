@@ -20,7 +20,6 @@ from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.rights import Read
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import NamedAddress
-from penncloud.services.formats.charsets import limits_guesses
 from penncloud.services.formats.links import linked_html
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.formats.zip_format import safe_name
@@ -307,7 +306,6 @@ class _Viewer:
     _as_text: bool
     _remaining_chars: int = MAX_TEXT_CHARS
 
-    @limits_guesses
     def view(self, shown: Contents) -> MessageView:
         shows_html = shown.has_html and not self._as_text
         sources = _html_sources(shown) if shows_html else []

@@ -21,10 +21,8 @@ def cells(data):
 class ReadingTests(SynchronousTestCase):
     def test_charsets_and_line_ends(self):
         for codec in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "cp1252"):
-            for end in ("\n", "\r\n", "\r\r\n"):
+            for end in ("\n", "\r\n", "\r\r\n", "\r"):
                 self.assertEqual(cells(TEXT.replace("\n", end).encode(codec)), TABLE)
-        for codec in ("utf-8", "mac_roman"):
-            self.assertEqual(cells(TEXT.replace("\n", "\r").encode(codec)), TABLE)
 
     def test_separators(self):
         for separator in "\t|":

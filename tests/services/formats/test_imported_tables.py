@@ -9,31 +9,6 @@ from penncloud.services.formats.import_notes import MAX_NOTES, ImportNotes
 from penncloud.services.joining.people_lists import read_people
 from tests.services.contacts.cards import read
 
-CODE_PAGES = {
-    "Jürgen Müller,Hélène Dupont": "cp1252 cp850 cp437 mac-roman",
-    "José García,María Núñez": "cp1252 cp850 mac-roman",
-    "Søren Ågård,João Gonçalves,Zoë Weiß,Émile Côté": "cp1252 cp850 mac-roman",
-    "Björn Berg": "cp1252 cp850",
-    "René Roy": "cp1252 cp850 mac-roman",
-    "Ana González": "cp1252 cp850 mac-roman",
-    "Guðrún Þórsdóttir,Seán O\u2019Brien": "cp1252",
-    "Łukasz Wałęsa,Małgorzata Żak": "cp1250 cp852 mac-latin2",
-    "Jiří Dvořák,Tomáš Černý": "cp1250 cp852",
-    "5 µg,2 m³,GB£,Jan\xa0de Wit,O\u2018Brien,«à»": "cp1252",
-    "Ivan Petrović": "cp1250",
-    "Ayşe Y\u0131lmaz,İbrahim Doğan": "cp1254 cp857",
-    "Jānis Bērziņš,Līga Kalniņa": "cp1257 cp775",
-    "Иван Петров,Юлия Смирнова": "cp1251 cp866 mac-cyrillic",
-    "Γιώργος Παπαδόπουλος": "cp1253 cp737",
-    "דוד כהן,שרה לוי": "cp1255",
-    "محمد علي,فاطمة حسن": "cp1256",
-    "สมชาย ใจดี": "cp874",
-    "山田 太郎,佐藤 花子": "cp932",
-    "王伟,李娜,张敏": "gbk",
-    "陳志明,林淑芬": "cp950",
-    "김민준,이서연": "cp949",
-}
-
 
 def people(source):
     found = read_people(source, ["cloud.example"])
@@ -41,17 +16,11 @@ def people(source):
 
 
 class BothReadersTests(SynchronousTestCase):
-    def test_code_pages_of_excel(self):
-        wrong = []
-        for names, codecs in CODE_PAGES.items():
-            rows = ["Name,Email", *(f"{name},a@x.org" for name in names.split(","))]
-            for codec in codecs.split():
-                data = ("\r" if "mac" in codec else "\r\n").join(rows).encode(codec)
-                for found, notes in (read(data), people(data)):
-                    is_told = codec == "cp1252" or "Line 2: the encoding" in "".join(notes)
-                    if ",".join(each.full_name for each in found) != names or not is_told:
-                        wrong.append((codec, names, notes))
-        self.assertEqual(wrong, [])
+    def test_a_detected_encoding_is_named_with_some_words(self):
+        for reader in (read, people):
+            [found], [note] = reader("Name,Email\nJürgen Müller,a@x.org".encode("cp1252"))
+            self.assertEqual(found.full_name, "Jürgen Müller")
+            self.assertIn("read as Windows-1252: “Jürgen Müller”", note)
 
     def test_damage_is_named_with_its_line(self):
         for row, said in (

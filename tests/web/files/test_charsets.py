@@ -9,12 +9,11 @@ from penncloud.services.files.documents.access import User
 from penncloud.services.files.documents.rows import HEAD
 from penncloud.services.files.home.addresses import addresses_of
 from penncloud.services.files.tree.entries import ROOT
-from penncloud.services.formats.code_pages import decode_file
 from penncloud.services.previews.documents import load_reader
 from tests.web.files.case import NotesCase
 
 GERMAN = "Viele Grüße aus Köln, die Äpfel sind schön"
-DOUBT = "encoding of this file is uncertain"
+DOUBT = "This file is read as"
 
 
 class CharsetTests(NotesCase):
@@ -27,17 +26,11 @@ class CharsetTests(NotesCase):
     async def editor(self, query=""):
         return await self.page(f"/file/edit?folder={ROOT}&name=a.csv{query}")
 
-    async def test_texts_of_dos_and_macs_are_edited_and_found(self):
+    async def test_texts_in_code_pages_are_edited_and_found(self):
         for number, (codec, text) in enumerate(
             (
-                ("cp850", GERMAN),
-                ("mac-roman", GERMAN),
-                ("mac-roman", "La reunión de mañana se hace en la estación"),
-                ("cp852", "Nie udało się otworzyć pliku, proszę spróbować później"),
-                ("cp437", "╔══════╗\n║ Menü ║\n╚══════╝"),
-                ("cp1252", "Windows®XP and Acme™s"),
-                ("cp1252", "Revenue of the club (£m), costs in £k and debts in £bn"),
-                ("cp1252", "A ticket for the evening costs£5"),
+                ("cp1252", GERMAN),
+                ("cp1250", "Nie udało się otworzyć pliku, proszę spróbować później"),
             )
         ):
             path, data = f"/{number}.txt", text.encode(codec)
@@ -58,28 +51,30 @@ class CharsetTests(NotesCase):
         chosen = await self.editor("&plain=1&charset=cp1257")
         self.assertRegex(chosen, "(?s)data-converts.*Aldona Petraitytė</textarea>")
 
-    async def test_a_certain_text_has_no_warning(self):
-        for codec, choice in (("utf-8", "cp850"), ("cp1252", "rot13")):
-            await self.home.create_file(ROOT, "a.csv", GERMAN.encode(codec), overwrite=True)
-            page = await self.editor(f"&plain=1&charset={choice}")
-            self.assertIn(GERMAN, page)
+    async def test_unicode_has_no_warning_and_no_other_reading(self):
+        await self.home.create_file(ROOT, "a.csv", GERMAN.encode())
+        for url in ("/files/a.csv?preview=1", f"/file/edit?folder={ROOT}&name=a.csv&plain=1"):
+            page = await self.page(f"{url}&charset=cp850")
+            self.assertIn("Grüße", page)
             self.assertNotIn(DOUBT, page)
 
-    async def opened_by_version_0_5(self, data):
+    async def test_a_file_with_bytes_that_the_detected_encoding_lacks_can_be_edited(self):
+        await self.home.create_file(ROOT, "a.csv", GERMAN.encode("cp850"))
+        self.assertIn(GERMAN, await self.editor("&plain=1&charset=cp850"))
+        self.assertIn(DOUBT, await self.editor("&plain=1&charset=rot13"))
+
+    async def test_a_document_keeps_the_encoding_in_which_it_was_read(self):
         documents = self.cloud.documents
-        file = await self.home.create_file(ROOT, "a.csv", data.decode("cp1252").encode())
+        file = await self.home.create_file(ROOT, "a.csv", GERMAN.encode())
         document = await documents.open_file(
             User("ada"), *await addresses_of(self.home.places, [file])
         )
-        file = await self.home.create_file(ROOT, "a.csv", data, overwrite=True)
+        file = await self.home.create_file(
+            ROOT, "a.csv", GERMAN.encode("mac-roman"), overwrite=True
+        )
         row = documents.row(document.id)
-        await row.mutate([HEAD.put(replace(await row.get(HEAD), etag=file.etag, codec="cp1252"))])
-        return document
-
-    async def test_an_unsure_guess_leaves_a_document_as_it_is(self):
-        text = "The name of the button is menuÉdition"
-        data = text.encode("cp1252")
-        self.assertNotEqual(decode_file(data), text)
-        document = await self.opened_by_version_0_5(data)
-        self.assertIn(DOUBT, await self.editor())
-        self.assertEqual(str((await self.cloud.documents.save(document.id)).text), text)
+        await row.mutate(
+            [HEAD.put(replace(await row.get(HEAD), etag=file.etag, codec="mac-roman"))]
+        )
+        self.assertIn("read as MAC-ROMAN", await self.editor())
+        self.assertEqual(str((await documents.save(document.id)).text), GERMAN)

@@ -19,6 +19,7 @@ from attrs import define, field
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Number, message_of, tr
 from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.platform.text.decoding import decode, find_codec
 from penncloud.services.calendars.ical.components import (
     MAX_LINES,
     TOO_MANY_LINES,
@@ -53,7 +54,6 @@ from penncloud.services.calendars.ical.value_repairs import (
 from penncloud.services.calendars.ical.zone_definitions import used_zones, zone_definition
 from penncloud.services.calendars.ical.zones import Zones
 from penncloud.services.collections.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge
-from penncloud.services.formats.charsets import decode_unlabelled, guess_codec
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.formats.times import day_message
 from penncloud.services.formats.zone_names import find_named_zone
@@ -117,10 +117,10 @@ class CalendarFile:
                 tr("it is larger than {limit} MB", limit=MAX_FILE_BYTES // 1000000)
             )
         if b"\0" in data[:100] and b"BEGIN:" not in data[:100]:  # UTF-16
-            data = decode_unlabelled(data).encode()
+            data = decode(data).text.encode()
         sample = re.search(rb"[\x80-\xff]", data[:MAX_OBJECT_BYTES])
         start = max(0, sample.start() - 100) if sample else 0
-        codec = guess_codec(data[start : start + 64_000], is_cut=True) if sample else ""
+        codec = find_codec(data[start : start + 64_000], is_cut=True) if sample else ""
         file = cls(environment, codec, is_joined=is_joined)
         async for lines in paced(environment, chunks(unfolded(data, file.notes))):
             for number, line in lines:

@@ -32,7 +32,7 @@ from penncloud.services.calendars.ical.times import (
     zone_of,
 )
 from penncloud.services.calendars.ical.zones import Zones
-from penncloud.services.formats.charset_labels import decode_bytes
+from penncloud.services.formats.mail_charsets import decode_bytes
 from penncloud.services.formats.zone_names import find_named_zone, guess_zone
 
 # Gets the line that was repaired, and a clause that says how.

@@ -25,9 +25,9 @@ from typing import Final, Literal
 
 from attrs import frozen
 
+from penncloud.platform.text.decoding import find_codec
 from penncloud.services.chat.slack.content import Json, object_at, objects_at, text_at, texts_at
 from penncloud.services.formats.archives import Directory, File, Trees
-from penncloud.services.formats.charsets import guess_codec
 from penncloud.services.formats.compression import peek
 from penncloud.services.formats.sources import PIECE_BYTES, Skipped, SourceError, Unreadable
 
@@ -262,7 +262,8 @@ def read_items(file: File) -> Iterator[Json]:
     if file.size > MAX_FILE_BYTES:
         raise Unreadable(f"the file has more than {MAX_FILE_BYTES // 1024**3} GiB")
     start, pieces = peek(file.read(), PIECE_BYTES)
-    text = _Text(codecs.iterdecode(pieces, guess_codec(start, is_cut=True), "replace"))
+    text = _Text(codecs.iterdecode(pieces, find_codec(start, is_cut=True), "replace"))
+    text.take("\ufeff")
     if text.take("null") and text.is_at_end():
         return
     if not text.take("["):

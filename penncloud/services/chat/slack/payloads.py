@@ -13,6 +13,7 @@ from urllib.parse import unquote_to_bytes
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.text.decoding import decode
 from penncloud.services.chat.model import is_message_id
 from penncloud.services.chat.posting.messages import MAX_CHARACTERS, clean_text
 from penncloud.services.chat.slack.content import (
@@ -27,7 +28,6 @@ from penncloud.services.chat.slack.lines import paragraphs
 from penncloud.services.chat.slack.mattermost import DELIMITER_ROW, is_markdown
 from penncloud.services.chat.slack.mrkdwn import Names
 from penncloud.services.chat.text.emojis import emoji_for
-from penncloud.services.formats.charsets import decode_unlabelled
 
 MAX_PAYLOAD_BYTES: Final = 256 * 1024
 MAX_SHOWN_CHARACTERS: Final = 80
@@ -72,7 +72,7 @@ def read_payload(body: bytes) -> Json:
         rest = body[field.end() :]
         candidates += [rest, unquote_to_bytes(rest.partition(b"&")[0].replace(b"+", b" "))]
     for candidate in candidates:
-        if isinstance(payload := _decode(decode_unlabelled(candidate)), dict):
+        if isinstance(payload := _decode(decode(candidate).text), dict):
             return payload
     raise BadPayload("invalid_payload")
 

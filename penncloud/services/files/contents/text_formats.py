@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections import defaultdict, deque
 from contextlib import suppress
@@ -11,24 +10,16 @@ from typing import Final
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.text.decoding import byte_order_mark, find_codec
 from penncloud.services.files.tree.entries import FilesError
-from penncloud.services.formats.charsets import guess_codec
-from penncloud.services.formats.code_pages import (
+from penncloud.services.formats.readings import (
+    CODECS,
     Reading,
     charset_name,
-    doubtful_readings,
-    file_codec,
-    is_surely_better,
+    continued_codec,
+    readings_of,
 )
 
-# That of UTF-32 begins with that of UTF-16.
-_MARKS: Final = {
-    codecs.BOM_UTF32_LE: "utf-32-le",
-    codecs.BOM_UTF32_BE: "utf-32-be",
-    codecs.BOM_UTF8: "utf-8",
-    codecs.BOM_UTF16_LE: "utf-16-le",
-    codecs.BOM_UTF16_BE: "utf-16-be",
-}
 _LINE_END: Final = re.compile(r"\r\n?|\n")
 
 
@@ -49,30 +40,29 @@ class StoredText:
     mark: bytes = b""
 
     @classmethod
-    def decode(cls, data: bytes) -> StoredText:
-        """Decode a file's bytes. Raises NotEditable unless encoding the text gives the same bytes again."""
-        mark = next((each for each in _MARKS if data.startswith(each)), b"")
-        if mark:
-            return cls._decode(data, _MARKS[mark], mark)
-        try:
-            return cls._decode(data, file_codec(data)[0])
-        except NotEditable:
-            # The best code page for the first words can lack a later byte.
-            return cls._decode(data, guess_codec(data))
+    def decode(cls, data: bytes, codec: str = "") -> StoredText:
+        """Decode a file's bytes, by default in the detected charset.
 
-    @classmethod
-    def _decode(cls, data: bytes, codec: str, mark: bytes = b"") -> StoredText:
-        raw = data[len(mark) :].decode(codec, "replace")
+        Raises NotEditable unless encoding the text gives the same bytes again.
+        """
+        mark = byte_order_mark(data)
+        found = find_codec(data, codec)
+        raw = data[len(mark) :].decode(found, "replace")
+        if "\ufffd" in raw and not codec:
+            # The editor has to open, because the user chooses the charset there.
+            for other in readings_of(data)[1:]:
+                with suppress(NotEditable):
+                    return cls.decode(data, other.codec)
         if "\0" in raw:
             raise NotEditable(tr("this is not a text file"))
-        if mark + raw.encode(codec, "replace") != data:
+        if mark + raw.encode(found, "replace") != data:
             raise NotEditable(
                 tr(
                     "this file has bytes that are not valid {charset}, and editing would change them",
-                    charset=charset_name(codec),
+                    charset=charset_name(found),
                 )
             )
-        return cls(raw, codec, mark)
+        return cls(raw, found, mark)
 
     @property
     def text(self) -> str:
@@ -84,22 +74,21 @@ class StoredText:
         return charset_name(self.codec)
 
     def read_as(self, codec: str) -> tuple[StoredText, list[Reading]]:
-        """Decode the same bytes in a chosen charset; also return `doubtful_readings`. Raises NotEditable."""
-        data = self.mark + self.raw.encode(self.codec)
-        readings = doubtful_readings(data, codec or self.codec)
-        return (self._decode(data, readings[0].codec) if readings else self), readings
+        """Decode the same bytes in the codec of one of their readings; return those too.
 
-    def corrects(self, codec: str) -> bool:
-        """Return whether this text's charset decodes the file clearly better than `codec` does."""
-        return is_surely_better(self.raw.encode(self.codec), self.codec, codec)
+        Raises NotEditable.
+        """
+        if self.codec.startswith("utf-"):
+            return self, []
+        data = self.raw.encode(self.codec)
+        chosen = self.decode(data, codec) if codec in CODECS else self
+        return chosen, readings_of(data, chosen.codec)
 
     def continuing(self, earlier: str, codec: str) -> StoredText:
-        """If the guessed charset is doubtful, use the previous one when it keeps more of the old words."""
-        words = set(earlier.split())
+        """Return the text in the file's previous charset, if that keeps more of the `earlier` words."""
+        data = self.mark + self.raw.encode(self.codec)
         with suppress(NotEditable):
-            if self.read_as("")[1]:
-                readings = self, self.read_as(codec)[0]
-                return max(readings, key=lambda each: len(words.intersection(each.raw.split())))
+            return self.decode(data, continued_codec(data, earlier, codec))
         return self
 
     def in_utf8(self) -> StoredText:

@@ -8,7 +8,6 @@ it, see `renewal`.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 from typing import Final
 
 from attrs import frozen
@@ -33,14 +32,14 @@ from penncloud.services.files.documents.rows import (
     Head,
     new_snapshot,
 )
-from penncloud.services.files.documents.saving import Saver, read_text
+from penncloud.services.files.documents.saving import Saver, read_content, read_text
 from penncloud.services.files.documents.shared_text import SharedText
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.cells import if_unchanged, new_id
 from penncloud.services.files.tree.document_marks import MARKS, MOVES, Mark
 from penncloud.services.files.tree.entries import FilesError, NoSuchEntry
-from penncloud.services.formats.code_pages import Reading
+from penncloud.services.formats.readings import Reading, readings_of
 from penncloud.services.identity.quotas import QuotaExceeded
 
 # A document that has not been edited for this long is renewed if it has this overhead.
@@ -83,14 +82,12 @@ class Documents:
         )
 
     async def check_charset(self, document: Document[Read]) -> list[Reading]:
-        """Return the candidate charsets of a document's file with samples, or [] if there is no doubt."""
+        """Return the readings of a document's file, or [] if it is Unicode."""
         head, file = await document.row.get(HEAD), document.file
         if head is None or head.codec.startswith("utf-") or head.etag != file.etag:
             return []
-        with suppress(NotEditable):
-            stored = await read_text(self.trees.tree(head.owner), file)
-            return (await self.trees.environment.run_in_thread(stored.read_as, head.codec))[1]
-        return []
+        content = await read_content(self.trees.tree(head.owner), file)
+        return await self.trees.environment.run_in_thread(readings_of, content, head.codec)
 
     async def threads(
         self, document: Document[Read], since: int = 0, reader: Author | None = None

@@ -8,9 +8,9 @@ from typing import Final, Protocol
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.text.decoding import detect_charset
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.files.tree.entries import Entry
-from penncloud.services.formats.code_pages import file_charset
 
 _SAMPLE_BYTES: Final = 64 * 1024
 
@@ -40,5 +40,6 @@ class Contents:
         """Guess the charset of a text file, as it is named in the `Content-Type` header."""
         length = min(text.size, _SAMPLE_BYTES)
         head = b"".join([piece async for piece in self.read(text, 0, length)])
-        # The first guess loads statistical models.
-        return await self._environment.run_in_thread(file_charset, head, is_cut=length < text.size)
+        return await self._environment.run_in_thread(
+            detect_charset, head, is_cut=length < text.size
+        )

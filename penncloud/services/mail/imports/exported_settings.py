@@ -11,10 +11,10 @@ from attrs import frozen
 from penncloud.platform.environment import RunInThread
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import decode_input
+from penncloud.platform.text.decoding import decode
 from penncloud.services.base.rights import Edit
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.formats.archives import File
-from penncloud.services.formats.charsets import decode_unlabelled
 from penncloud.services.formats.compression import peek
 from penncloud.services.formats.sources import Unreadable
 from penncloud.services.mail.mailbox.labels import MAX_LABELS, Label
@@ -65,7 +65,7 @@ class SourceWithSettings(Protocol):
 def read_settings(data: bytes) -> Settings:
     """Parse the contents of an exported `settings.json`. Raises Unreadable."""
     try:
-        return decode_input(decode_unlabelled(data), Settings)
+        return decode_input(decode(data).text, Settings)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         problem = tr(
             "it is damaged, or is not mail/settings.json of an export ({detail})",

@@ -15,7 +15,7 @@ from typing import Final
 
 from imapclient import imap_utf7
 
-from penncloud.services.formats.charset_labels import decode_bytes
+from penncloud.services.formats.mail_charsets import decode_bytes
 from penncloud.services.mail.mailbox.folders import (
     DEFAULT_FOLDERS,
     MAX_NAME_CHARS,

@@ -21,7 +21,7 @@ from typing import Final
 from attrs import evolve
 
 from penncloud.services.formats.archives import File
-from penncloud.services.formats.charset_labels import decode_bytes
+from penncloud.services.formats.mail_charsets import decode_bytes
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.formats.sources import Skipped, Unreadable
 from penncloud.services.mail.imports.source import EMPTY_LINE, Content, SourceMessage, note_message

@@ -19,7 +19,6 @@ from typing import Final
 
 from attrs import define, evolve, field, frozen
 
-from penncloud.services.formats.charsets import limits_guesses
 from penncloud.services.formats.media_types import UNKNOWN
 from penncloud.services.formats.rtf import read_rtf
 from penncloud.services.mail.message import converted_parts, html, mime, part_types, smime, tnef
@@ -129,7 +128,6 @@ class Contents:
         return next((item for item in items if item.part.number == number), None)
 
 
-@limits_guesses
 def read(
     message: bytes, structure: mime.Structure | None = None, budget: Budget | None = None
 ) -> Contents:

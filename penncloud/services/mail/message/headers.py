@@ -20,14 +20,14 @@ import attrs
 from attrs import frozen
 
 from penncloud.platform.cache import memoized
+from penncloud.platform.text.charset_labels import codec_of
 from penncloud.services.formats.addresses import (
     MAX_NAME_PARTS,
     NamedAddress,
     parse_address_list,
     with_whole_names,
 )
-from penncloud.services.formats.charset_labels import codec_of, decode_bytes, decode_header_bytes
-from penncloud.services.formats.charsets import limits_guesses
+from penncloud.services.formats.mail_charsets import decode_bytes, decode_header_bytes
 from penncloud.services.mail.message.transfer_encodings import decode_base64
 
 # Bytes and fields of one header section; the rest is ignored.
@@ -39,8 +39,6 @@ MAX_VALUE_CHARS = 32 * 1024
 MAX_PARAMETERS = 64
 # Encoded words of one value; additional ones stay as they are.
 _MAX_ENCODED_WORDS = 500
-# Runs of encoded words in one value whose charset may be guessed, which takes milliseconds.
-_MAX_GUESSES = 2
 
 # Lines that begin with "--" are delimiters of multiparts.
 _FIELD = re.compile(rb"(?!--)([!-9;-~]+)[ \t]*:(.*)", re.S)
@@ -106,7 +104,6 @@ class Headers:
         value = self.raw(name)
         return "" if value is None else decode_text(value, self.charset)
 
-    @limits_guesses
     def addresses(self, name: str, at_most: int = 1000) -> list[NamedAddress]:
         """Return the addresses in a field such as To. Entries without an address have only a name.
 
@@ -249,11 +246,7 @@ def _decode_words(text: str) -> str:
         else:
             runs.append(("" if is_adjacent else between, codec, [word]))
         at = word.end()
-    may_guess = len(runs) <= _MAX_GUESSES
-    pieces = (
-        before + decode_bytes(_word_bytes(words), codec, may_guess=may_guess)
-        for before, codec, words in runs
-    )
+    pieces = (before + decode_bytes(_word_bytes(words), codec) for before, codec, words in runs)
     return "".join(pieces) + text[at:]
 
 

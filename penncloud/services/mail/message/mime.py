@@ -14,8 +14,8 @@ from itertools import pairwise
 from attrs import define, evolve, field, frozen
 
 from penncloud.platform.scheduling.long_bytes import find_bytes
-from penncloud.services.formats.charset_labels import codec_of, decode_bytes, header_charset
-from penncloud.services.formats.charsets import limits_guesses
+from penncloud.platform.text.charset_labels import codec_of
+from penncloud.services.formats.mail_charsets import decode_bytes, header_charset
 from penncloud.services.mail.message import transfer_encodings
 from penncloud.services.mail.message.headers import (
     Headers,
@@ -324,7 +324,6 @@ class _Parser:
         return self._message.find(b"\n", at, self._stop) + 1 or self._stop
 
 
-@limits_guesses
 def parse(
     message: bytes, start: int = 0, end: int | None = None, budget: Budget | None = None
 ) -> Structure:

@@ -13,7 +13,7 @@ from typing import Final
 from attrs import define, field, frozen
 from compressed_rtf import decompress
 
-from penncloud.services.formats.charset_labels import decode_bytes
+from penncloud.services.formats.mail_charsets import decode_bytes
 from penncloud.services.formats.rtf import read_rtf
 from penncloud.services.mail.message.converted_parts import file_part, multipart, part, text_part
 from penncloud.services.mail.message.mime import MAX_PARTS

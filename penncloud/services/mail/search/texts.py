@@ -8,7 +8,6 @@ from typing import Final
 
 from attrs import evolve, frozen
 
-from penncloud.services.formats.charsets import limits_guesses
 from penncloud.services.formats.folding import fold
 from penncloud.services.mail.mailbox.cells import Entry, added_fields
 from penncloud.services.mail.message import contents
@@ -45,14 +44,12 @@ class MessageTexts:
             return self.bodies
         return self.filenames if name == FILENAME else field_values(self.headers, name)
 
-    @limits_guesses
     def header_lines(self) -> list[str]:
         """Return the fields of all header sections as "name: value", and the names of attachments."""
         sections = (self.headers, *self.inner_headers)
         return [*(line for each in sections for line in header_lines(each)), *self.filenames]
 
 
-@limits_guesses
 def read_texts(message: bytes) -> MessageTexts:
     """Extract the searchable texts of a message. Accepts any bytes."""
     found = contents.read(message)
@@ -105,7 +102,6 @@ def addresses(headers: Headers, name: str) -> Iterator[str]:
                 yield fold(f"{named.name} <{named.address}>")
 
 
-@limits_guesses
 def field_values(headers: Headers, name: str) -> list[str]:
     """Return the case-folded values of all headers with this name."""
     return [_decode(value, headers.charset) for known, value in headers.fields if known == name]

@@ -9,7 +9,7 @@ from typing import Final
 from attrs import define, field, frozen
 
 from penncloud.platform.i18n import tr, trn
-from penncloud.services.formats.charset_labels import decode_bytes
+from penncloud.services.formats.mail_charsets import decode_bytes
 from penncloud.services.formats.sources import Skipped, SourceError
 from penncloud.services.mail.imports.folder_names import EXPIRING_ROLES, target_name, unmarked_name
 from penncloud.services.mail.imports.outlook_names import folder_kind

@@ -17,7 +17,7 @@ from compressed_rtf import decompress
 
 from penncloud.platform.i18n import tr
 from penncloud.services.formats.addresses import NamedAddress
-from penncloud.services.formats.charset_labels import decode_bytes
+from penncloud.services.formats.mail_charsets import decode_bytes
 from penncloud.services.formats.rtf import read_rtf
 from penncloud.services.mail.message.headers import clean_text
 from penncloud.services.mail.message.plain_text import from_html

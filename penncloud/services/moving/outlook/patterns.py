@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from attrs import define, field, frozen
 
 from penncloud.services.calendars.ical.components import Component, Property
-from penncloud.services.formats.charset_labels import decode_bytes
+from penncloud.services.formats.mail_charsets import decode_bytes
 from penncloud.services.moving.outlook.items import EPOCH, Damaged
 
 _DAYS: Final = ("SU", "MO", "TU", "WE", "TH", "FR", "SA")

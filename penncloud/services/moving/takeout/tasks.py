@@ -15,12 +15,12 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import Number, tr
 from penncloud.platform.scheduling.long_work import CHUNK_ITEMS
+from penncloud.platform.text.decoding import decode
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
 from penncloud.services.calendars.ical.rules import Budget
 from penncloud.services.calendars.ical.times import time_property
 from penncloud.services.collections.collections import BadObject
 from penncloud.services.formats.archive_members import Member
-from penncloud.services.formats.charsets import decode_unlabelled
 from penncloud.services.formats.sources import Skipped, Unreadable
 from penncloud.services.moving.takeout.calendars_and_cards import read_whole
 from penncloud.services.moving.takeout.task_series import continuation
@@ -188,7 +188,7 @@ def _without_rule(position: str, title: str | None) -> Skipped:
 
 
 def _lists(member: Member) -> Iterator[_List]:
-    text = decode_unlabelled(read_whole(member, _MAX_BYTES))
+    text = decode(read_whole(member, _MAX_BYTES)).text
     if text.count(",") + text.count("{") > _MAX_VALUES:
         raise Unreadable(tr("it has too many tasks"))
     try:

@@ -12,7 +12,8 @@ from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 from webencodings.labels import LABELS
 
-from penncloud.services.formats.charset_labels import codec_of, decode_bytes
+from penncloud.platform.text.charset_labels import codec_of
+from penncloud.services.formats.mail_charsets import decode_bytes
 from penncloud.services.mail.message import headers, mime
 from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
 from tests.services.mail.forms import message, multi, part
@@ -129,7 +130,7 @@ class CharsetTests(SynchronousTestCase):
     )
     @settings(max_examples=300, deadline=None, derandomize=True)
     def test_any_bytes_with_any_label_become_valid_text(self, pieces, label):
-        text = decode_bytes(b"".join(pieces), label, may_guess=False)
+        text = decode_bytes(b"".join(pieces), label)
         self.assertEqual(text.encode().decode(), text)
 
 

@@ -1,14 +1,15 @@
 """The charset of an edited document after a change from outside."""
 
+from tests.services.formats.sample_texts import RUSSIAN
 from tests.web.files.documents.case import DocumentCase
 
-START, TYPED = "Die Tür ist zu, bitte klingeln: ", "MenüAuswahl ok\n"
+START, TYPED = "Die Tür ist zu, bitte klingeln: ", "£5 £6 £7 ok\n"
 
 
 class RereadingTests(DocumentCase):
     def setUp(self):
         super().setUp()
-        self.put(START.encode("cp850"))
+        self.put(START.encode("cp1252"))
         self.ann = self.editor("ann")
         self.settle()
         self.ann.type(TYPED)
@@ -20,6 +21,6 @@ class RereadingTests(DocumentCase):
         self.assertEqual(self.ann.text, f"{START}{TYPED}1")
 
     def test_a_converted_file_gets_its_new_charset(self):
-        self.put(START.encode("mac-roman"))
+        self.put(RUSSIAN.encode("cp1251"))
         self.settle()
-        self.assertEqual(self.ann.text, START)
+        self.assertEqual(self.ann.text, RUSSIAN)
