@@ -21,6 +21,7 @@ from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Lb, Smtp, read_file, section
 from penncloud.platform.disks.plain_files import as_owner_of
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.http.http_head import InvalidHead, ResponseParser
 from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.rpc.endpoints import client_endpoint, connect
@@ -100,12 +101,20 @@ async def _ask(reactor: Any, address: str, port: PublicPort, timeout_s: float) -
     except (ConnectError, DNSLookupError) as error:
         raise _BadAnswer("no connection") from error
     answer = await connection.answer
-    if not is_web:
-        if not answer.startswith(_GREETINGS[port.protocol]):
-            raise _BadAnswer("no greeting")
-    elif answer.split(b" ", 2)[1:2] != [b"200"]:
+    if is_web:
+        _check_web_response(answer)
+    elif not answer.startswith(_GREETINGS[port.protocol]):
+        raise _BadAnswer("no greeting")
+
+
+def _check_web_response(response: bytes) -> None:
+    try:
+        head, body = ResponseParser().parse(response)
+    except InvalidHead:
+        head, body = None, b""
+    if head is None or head.code != 200:
         raise _BadAnswer("no web server is available")
-    elif not answer.endswith(b"\r\n\r\nok\n"):
+    if body != b"ok\n":
         raise _BadAnswer("the store does not answer")
 
 

@@ -9,11 +9,10 @@ headers.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from attrs import define
+from attrs import define, field
 from twisted.internet.defer import Deferred, DeferredList
 from twisted.internet.interfaces import IPushProducer, IStreamClientEndpoint, ITCPTransport
 from twisted.internet.protocol import Factory, Protocol, connectionDone
@@ -25,9 +24,10 @@ from penncloud.lb.rotation import CONNECT_TIMEOUT_S, endpoint_of
 from penncloud.platform.connections.timeouts import Timeout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.http.http_body import body_decoder
+from penncloud.platform.http.http_head import InvalidHead, ResponseHead, ResponseParser
 from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.platform.tls import TlsEndpoint
-from penncloud.platform.twisted_internals import body_decoder
 from penncloud.rpc.endpoints import client_endpoint
 from penncloud.store.client.directory import NodeInfo
 
@@ -36,8 +36,6 @@ _IDLE_TIMEOUT_S: Final = 30
 _MAX_IDLE_CONNECTIONS: Final = 64
 # A frontend that sends a `Keep-Alive` header keeps the connection for a second, even if it is stopped.
 _KEPT_OPEN_S: Final = 0.25
-_MAX_HEAD_BYTES: Final = 256 * 1024
-_STATUS_LINE: Final = re.compile(rb"HTTP/1\.([01]) ([1-5][0-9][0-9])(?: ([^\r\n]*))?")
 
 
 class ConnectionEnded(PennCloudError):
@@ -68,7 +66,9 @@ class _Exchange:
     write: Callable[[bytes], None]
     responding: Deferred[Response]
     may_upgrade: bool
-    head: bytes = b""
+    parser: ResponseParser = field(factory=ResponseParser)
+    # The part of the head that has arrived.
+    unparsed: bytes = b""
     response: Response | None = None
     # Without it, the body of the response ends with the connection.
     decode: Callable[[bytes], None] | None = None
@@ -171,12 +171,7 @@ class FrontendConnection(Protocol):
         elif exchange.response is not None:
             self._body_received(exchange, data)
         else:
-            head, separator, rest = (exchange.head + data).partition(b"\r\n\r\n")
-            exchange.head = b"" if separator else head
-            if separator:
-                self._head_received(exchange, head, rest)
-            elif len(head) > _MAX_HEAD_BYTES:
-                self.close()
+            self._read_head(exchange, data)
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         was_open, self.is_open = self.is_open, False
@@ -189,17 +184,22 @@ class FrontendConnection(Protocol):
             exchange.responding.errback(ConnectionEnded(text))
         self.lost.callback(None)
 
-    def _head_received(self, exchange: _Exchange, head: bytes, rest: bytes) -> None:
-        first, *lines = head.split(b"\r\n")
-        status = _STATUS_LINE.fullmatch(first)
-        fields = (line.partition(b":") for line in lines)
-        headers = [(name.lower(), value.strip(b" \t")) for name, _, value in fields]
-        by_name = dict(headers)
-        length = by_name.get(b"content-length")
-        if status is None or not (length is None or (length.isdigit() and len(length) < 20)):
+    def _read_head(self, exchange: _Exchange, data: bytes) -> None:
+        try:
+            head, rest = exchange.parser.parse(exchange.unparsed + data)
+        except InvalidHead:
             self.close()
             return
-        code = int(status[2])
+        if head is None:
+            exchange.unparsed = rest
+        else:
+            exchange.parser, exchange.unparsed = ResponseParser(), b""
+            self._head_received(exchange, head, rest)
+
+    def _head_received(self, exchange: _Exchange, head: ResponseHead, rest: bytes) -> None:
+        code = head.code
+        by_name = dict(head.headers)
+        length = by_name.get(b"content-length")
         callbacks = exchange.write, self._response_ended, self.close
         if code == 101 and exchange.may_upgrade:
             pass  # The response ends with the connection.
@@ -213,9 +213,9 @@ class FrontendConnection(Protocol):
         elif length is not None:
             exchange.decode = body_decoder(int(length), *callbacks)
         is_last = b"close" in by_name.get(b"connection", b"").lower()
-        exchange.is_persistent = status[1] == b"1" and not is_last
+        exchange.is_persistent = head.version == b"HTTP/1.1" and not is_last
         self._is_promised = b"keep-alive" in by_name
-        exchange.response = Response(code, status[3] or b"", headers, Deferred(self._cancel))
+        exchange.response = Response(code, head.phrase, head.headers, Deferred(self._cancel))
         exchange.responding.callback(exchange.response)
         if self._exchange is exchange:
             self._body_received(exchange, rest)

@@ -139,31 +139,6 @@ def set_header_fields(headers: Any, fields: dict[bytes, list[bytes]]) -> None:
     headers._rawHeaders = fields
 
 
-def body_decoder(
-    length: int | None,
-    on_data: Callable[[bytes], None],
-    on_end: Callable[[bytes], None],
-    on_invalid: Callable[[], None],
-) -> Callable[[bytes], None]:
-    """Return a function that decodes a body of this length, or a chunked body if the length is None.
-
-    `on_end` gets the data behind the body.
-    """
-    from twisted.web import http
-
-    if length is not None:
-        return http._IdentityTransferDecoder(length, on_data, on_end).dataReceived
-    decoder = http._ChunkedTransferDecoder(on_data, on_end)
-
-    def decode(data: bytes) -> None:
-        try:
-            decoder.dataReceived(data)
-        except http._MalformedChunkedDataError:
-            on_invalid()
-
-    return decode
-
-
 class UpgradeHook:
     """Base class for an HTTP channel on which `WebSocketResource` calls `upgrade(protocol)`."""
 

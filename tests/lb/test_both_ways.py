@@ -300,7 +300,7 @@ class ConnectedTests(ProxyCase):
         self.assertEqual(request.getHeader("upgrade"), "websocket")
         server = Wire()
         request.channel.upgrade(server)
-        server.send(b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n\r\nhello")
+        server.send(b"HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nhello")
         response.callback(None)
         self.assertRegex(await client.until(b"\r\n\r\nhello"), b"(?is)^HTTP/1.1 101 .*upgrade: web")
         await server.until(b"early")

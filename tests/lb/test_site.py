@@ -184,8 +184,8 @@ class SiteTests(SynchronousTestCase):
 
     def test_invalid_targets(self) -> None:
         self.frontends.update([http(1)])
-        self.assertEqual(self.get(b"evil.example:80").code, 400)
-        for target in (b"", b"*", b"/\xc3\xa9", b"/a\tb", b"/a\x00"):
+        self.assertEqual(self.get(b"ftp://evil.example/").code, 400)
+        for target in (b"", b"*", b"evil.example:80", b"/\xc3\xa9", b"/a\tb", b"/a\x00"):
             with self.assertRaises(BadRequest, msg=target):
                 origin_form(target)
 

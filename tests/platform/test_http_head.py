@@ -1,4 +1,4 @@
-"""The parser of a request's head."""
+"""The parsers of the heads of requests and responses."""
 
 import tracemalloc
 
@@ -9,11 +9,14 @@ from twisted.trial.unittest import SynchronousTestCase
 from twisted.web.http import HTTPChannel
 
 from penncloud.platform.http.http_head import (
+    MAX_HEAD_BYTES,
     MAX_HEADERS,
     MAX_LINE_BYTES,
     Head,
-    HeadParser,
     InvalidHead,
+    RequestParser,
+    ResponseHead,
+    ResponseParser,
 )
 
 GET = b"GET / HTTP/1.1\r\n"
@@ -29,7 +32,7 @@ DAMAGE = [b"", b" ", b"\t", b"\r", b"\n", b"\r\n", b":", b"\0", b"\x0b", b"\xff"
 
 def parse(*pieces):
     """Return the head, None if it is incomplete, or the status of the refusal."""
-    parser, rest = HeadParser(), b""
+    parser, rest = RequestParser(), b""
     for piece in pieces:
         try:
             head, rest = parser.parse(rest + piece)
@@ -69,28 +72,57 @@ class HeadTests(SynchronousTestCase):
             channel = TwistedsChannel()
             channel.allContentReceived = lambda: None
             channel.makeConnection(StringTransport())
-            channel.dataReceived(data)
+            # llhttp allows more space before and within the request line (RFC 9112, 2.2 and 3).
+            line, separator, rest = data.lstrip().partition(b"\r\n")
+            channel.dataReceived(b" ".join(line.split()) + separator + rest)
             self.assertEqual(head, channel.head)
 
     def test_limits_apply_before_the_head_is_complete(self):
-        longest = b"a:".ljust(MAX_LINE_BYTES, b"b") + b"\r\n"
         for data, expected in (
             (GET + b"a: b\r\n" * MAX_HEADERS, None),
-            (GET + b"a: b\r\n" * (MAX_HEADERS + 1), 400),
-            (GET + longest, None),
-            (GET + b"a" + longest, 431),
-            (GET + longest * 2, 400),
+            (GET + b"a: b\r\n" * (MAX_HEADERS + 2), 431),
+            ((GET + b"a: ").ljust(MAX_HEAD_BYTES - 1, b"b"), None),
+            ((GET + b"a: ").ljust(MAX_HEAD_BYTES, b"b"), 431),
+            (b"GET " + b"/" * MAX_LINE_BYTES, None),
+            (b"GET " + b"/" * (MAX_LINE_BYTES + 1), 414),
             (b"\r\n" + GET, None),
             (b"\r\n\r\n", 400),
+            (b"\n" * MAX_HEAD_BYTES, 431),
             (b"hello\r\n", 400),
         ):
             self.assertEqual(parse(data), expected, data[:40])
 
-    def test_limits_start_again_with_each_request(self):
-        parser = HeadParser()
-        for _ in range(2 * MAX_HEADERS):
-            head, rest = parser.parse(b"\r\n" + GET + b"a: " + b"b" * 1000 + b"\r\n\r\nrest")
-            self.assertEqual((head.method, rest), (b"GET", b"rest"))
+    def test_limits_of_a_complete_head(self):
+        longest = b"a: " + b"b" * MAX_LINE_BYTES + b"\r\n"
+        for allowed, refused in (
+            (b"a: b\r\n" * MAX_HEADERS, b"a: b\r\n" * (MAX_HEADERS + 1)),
+            (longest, longest.replace(b" ", b" b")),
+            (longest, longest * 2),
+        ):
+            self.assertIsInstance(parse(GET + allowed + b"\r\n" + bytes(MAX_HEAD_BYTES)), Head)
+            self.assertEqual(parse(GET + refused + b"\r\n"), 431)
+
+    def test_only_versions_1_0_and_1_1_are_accepted(self):
+        self.assertEqual(parse(b"GET / HTTP/1.0\r\n\r\n").version, b"HTTP/1.0")
+        for line in (
+            b"GET /",
+            b"GET /\n\r\nGET / HTTP/1.1",
+            b"GET / HTTP/2.0",
+            b"GET / HTTP/1.2",
+            b"PRI * HTTP/2.0",
+        ):
+            self.assertEqual(parse(line + b"\r\n\r\n"), 400, line)
+
+    def test_target_is_not_changed(self):
+        for target in (bytes(range(0x21, 0x7F)).rjust(95, b"/"), b"*", b"http://[::1]:80/a?b"):
+            self.assertEqual(parse(b"OPTIONS %b HTTP/1.1\r\n\r\n" % target).target, target)
+
+    def test_header_can_have_raw_utf_8(self):
+        url = "/dav/Grüße".encode()
+        self.assertEqual(parse(GET + b"Destination: %b\r\n\r\n" % url).first(b"Destination"), url)
+
+    def test_unknown_method_is_refused(self):
+        self.assertEqual(parse(b"BREW / HTTP/1.1\r\n\r\n"), 400)
 
     def test_long_names_of_headers_do_not_stay_in_memory(self):
         self.assertEqual(parse(GET + b"a" * 10_000 + b" : b\r\n\r\n"), 400)
@@ -99,3 +131,14 @@ class HeadTests(SynchronousTestCase):
         for number in range(100):
             self.assertIsInstance(parse(GET + b"%010000d: b\r\n\r\n" % number), Head)
         self.assertLess(tracemalloc.get_traced_memory()[0], 500_000)
+
+
+class ResponseHeadTests(SynchronousTestCase):
+    def test_head_ends_before_the_body_however_it_is_split(self):
+        data = b"HTTP/1.1 207 Multi Status\r\nContent-Length: 9\r\nX: a\x01\x7f \r\n\r\n"
+        headers = [(b"content-length", b"9"), (b"x", b"a\x01\x7f")]
+        expected = ResponseHead(b"HTTP/1.1", 207, b"Multi Status", headers)
+        for at in range(len(data)):
+            parser = ResponseParser()
+            self.assertEqual(parser.parse(data[:at]), (None, data[:at]))
+            self.assertEqual(parser.parse(data + b"rest"), (expected, b"rest"))

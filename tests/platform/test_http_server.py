@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from twisted.internet.address import IPv4Address
@@ -105,6 +106,21 @@ class ClientSiteTests(SynchronousTestCase):
         self.connect(POST + b"Content-Length: 5\r\n\r\nhello")
         self.connect(POST + b"Transfer-Encoding: Chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n")
         self.assertEqual([each.content.read() for each in self.root.requests], [b"hello"] * 2)
+
+    def test_request_that_offers_an_upgrade_keeps_its_body_and_the_next_request(self) -> None:
+        """Java's client and `curl --http2` send these headers."""
+        offer = b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMA\r\n"
+        self.root.render = lambda request: b"[%b]" % request.content.read()
+        sized = POST + offer + b"Content-Length: 3\r\n\r\none"
+        chunked = POST + offer + b"Transfer-Encoding: chunked\r\n\r\n3\r\ntwo\r\n0\r\n\r\n"
+        transport = self.connect(sized + chunked + GET)
+        self.assertEqual(re.findall(rb"\[(.*?)]", transport.value()), [b"one", b"two", b""])
+
+    def test_limits_start_again_with_each_request(self) -> None:
+        self.root.render = lambda _: b"done"
+        transport = self.connect((b"\r\n" + POST + b"a: " + b"b" * 1000 + b"\r\n\r\n") * 200)
+        self.clock.advance(0)
+        self.assertEqual(transport.value().count(b"done"), 200)
 
     def test_pipelined_requests_give_way_to_other_clients(self) -> None:
         self.root.render = lambda _: b"done"

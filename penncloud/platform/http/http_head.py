@@ -1,32 +1,37 @@
-"""The request line and headers of an HTTP/1.1 request. No I/O.
+"""The heads of HTTP/1.1 requests and responses, parsed by llhttp (through httptools). No I/O.
 
 Twisted creates a request before it reads the headers, but a load balancer needs them to know whose request
-it is. This parser also refuses requests whose end is ambiguous. Twisted would accept some of them, and a
-proxy that reads them differently could be made to take part of a body for the next request (RFC 9112, 11.2).
+it is. Twisted also accepts some requests whose end is ambiguous, and a proxy that reads them differently
+could be made to take part of a body for the next request (RFC 9112, 11.2).
+
+A parser of httptools gets only a head, and `http_body` decodes what follows. Otherwise it would lose the
+body of a request with `Upgrade: h2c`, wait for a body after a response to HEAD, and parse all pipelined
+requests at once.
 """
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 import msgspec
-from twisted.web.http_headers import Headers, InvalidHeaderName
+from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser, HttpResponseParser
+from twisted.web.http_headers import Headers
 
 from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 
-# Forms and cookies of ours are far smaller.
+# Of a target, or of one header. Forms and cookies of ours are far smaller.
 MAX_LINE_BYTES: Final = 16 * 1024
 MAX_HEAD_BYTES: Final = 32 * 1024
 MAX_HEADERS: Final = 100
+_MAX_RESPONSE_HEAD_BYTES: Final = 256 * 1024
 # Digits of a Content-Length: more than any limit on a body needs, and less than int() refuses.
 _LENGTH_DIGITS: Final = 18
-# No header that we read has a longer name.
+# No header that we read has a longer name. Twisted would keep 10,000 such names in memory for ever.
 _MAX_NAME_BYTES: Final = 100
-_TOKEN: Final = rb"[-!#$%&'*+.^_`|~0-9A-Za-z]+"
-# RFC 9112, 3. The target has the characters that Twisted accepts.
-_REQUEST_LINE: Final = re.compile(rb"(%b) ([\x21-\xb0]+) (HTTP/1\.[01])" % _TOKEN)
+_END_OF_HEAD: Final = b"\r\n\r\n"
+_VERSIONS: Final = {"1.0": b"HTTP/1.0", "1.1": b"HTTP/1.1"}
+_TOO_LARGE: Final = b"431 Request Header Fields Too Large"
 
 # Values of headers by their `field_name`, as in Twisted's `Headers`.
 Fields = dict[bytes, list[bytes]]
@@ -41,7 +46,7 @@ def field_name(name: bytes | str) -> bytes:
 
 
 class InvalidHead(PennCloudError):
-    """The request is refused with `status`."""
+    """A head is malformed or too large. A request is refused with `status`."""
 
     def __init__(self, status: bytes = b"400 Bad Request") -> None:
         super().__init__(status.decode())
@@ -66,59 +71,123 @@ class Head(msgspec.Struct):
         return self.first(b"Expect").lower() == b"100-continue" and self.version == b"HTTP/1.1"
 
 
-class HeadParser:
-    """Parses the heads of the requests of one connection."""
+class ResponseHead(msgspec.Struct):
+    """The names of the headers are in lower case."""
 
-    _head: Head | None = None
-    _size_bytes = 0
-    _headers = 0
-    _has_skipped_line = False
+    version: bytes
+    code: int
+    phrase: bytes
+    headers: list[tuple[bytes, bytes]]
+
+
+class _Parts:
+    """Collects the parts of a head through the callbacks of httptools."""
+
+    def __init__(self) -> None:
+        # The target of a request, or the reason phrase of a response.
+        self.text = b""
+        self.headers: list[tuple[bytes, bytes]] = []
+        self.complete_heads = 0
+
+    def on_url(self, piece: bytes) -> None:
+        self.text += piece
+
+    on_status = on_url
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        self.headers.append((name, value.rstrip(b" \t")))
+
+    def on_headers_complete(self) -> None:
+        self.complete_heads += 1
+
+
+class _HeadParser:
+    """Parses one head. Each call gets all data since the beginning of that head."""
+
+    _llhttp: HttpRequestParser | HttpResponseParser
+
+    def __init__(self) -> None:
+        self._parts = _Parts()
+        self._size_bytes = 0
+
+    def _feed(self, data: bytes, max_bytes: int) -> bool:
+        """Parse new data up to the end of the head, and return whether it is complete. Raises InvalidHead."""
+        start = self._size_bytes
+        end = data.find(_END_OF_HEAD, max(0, start - len(_END_OF_HEAD)), max_bytes)
+        is_complete = end >= 0
+        self._size_bytes = end + len(_END_OF_HEAD) if is_complete else min(len(data), max_bytes)
+        try:
+            self._llhttp.feed_data(data[start : self._size_bytes])
+        except HttpParserUpgrade:
+            pass  # The response decides whether the protocol changes.
+        except HttpParserError as error:
+            raise InvalidHead from error
+        # llhttp skips any number of empty lines before a head, and ends one of HTTP/0.9 earlier.
+        if self._parts.complete_heads != int(is_complete):
+            raise InvalidHead
+        return is_complete
+
+    def _version(self) -> bytes:
+        if (version := _VERSIONS.get(self._llhttp.get_http_version())) is None:
+            raise InvalidHead
+        return version
+
+
+class RequestParser(_HeadParser):
+    """Parses the head of one request. A method that llhttp does not know is invalid."""
+
+    _llhttp: HttpRequestParser
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._llhttp = HttpRequestParser(self._parts)
 
     def parse(self, data: bytes) -> tuple[Head | None, bytes]:
-        """Return the head if it is complete, and the data that is left. Raises InvalidHead."""
-        head, start = self._head, 0
-        while (end := data.find(b"\r\n", start, start + MAX_LINE_BYTES + 2)) >= 0:
-            line, start = data[start:end], end + 2
-            self._size_bytes += len(line)
-            if head is None:
-                head = self._head = self._parse_request_line(line)
-            elif line:
-                self._add_header(head.fields, line)
-            else:
-                self._head, self._size_bytes, self._headers = None, 0, 0
-                head.length, head.cookies = _body_length(head), _cookies(head.fields)
-                return head, data[start:]
-        if len(data) - start >= MAX_LINE_BYTES + 2:
-            raise InvalidHead(
-                b"414 URI Too Long" if head is None else b"431 Request Header Fields Too Large"
-            )
-        return None, data[start:]
+        """Return the head and the data behind it, or None and all of `data`. Raises InvalidHead."""
+        is_complete = self._feed(data, MAX_HEAD_BYTES)
+        target, headers = self._parts.text, self._parts.headers
+        if len(target) > MAX_LINE_BYTES:
+            raise InvalidHead(b"414 URI Too Long")
+        if len(headers) > MAX_HEADERS or (not is_complete and len(data) >= MAX_HEAD_BYTES):
+            raise InvalidHead(_TOO_LARGE)
+        if not is_complete:
+            return None, data
+        head = Head(self._llhttp.get_method(), target, self._version(), _fields(headers))
+        head.length, head.cookies = _body_length(head), _cookies(head.fields)
+        return head, data[self._size_bytes :]
 
-    def _parse_request_line(self, line: bytes) -> Head | None:
-        # Some clients send an empty line after a body (RFC 9112, 2.2).
-        self._has_skipped_line = not line and not self._has_skipped_line
-        if self._has_skipped_line:
-            return None
-        match = _REQUEST_LINE.fullmatch(line)
-        if match is None:
-            raise InvalidHead
-        return Head(match[1], match[2], match[3], {})
 
-    def _add_header(self, fields: Fields, line: bytes) -> None:
-        self._headers += 1
-        if self._headers > MAX_HEADERS or self._size_bytes > MAX_HEAD_BYTES:
-            raise InvalidHead
-        name, separator, value = line.partition(b":")
-        # NUL, LF and CR (RFC 9110, 5.5).
-        if not separator or 0 in value or 10 in value or 13 in value:
-            raise InvalidHead
-        if len(name) > _MAX_NAME_BYTES and re.fullmatch(_TOKEN, name):
-            return  # Twisted would keep 10,000 such names in memory for ever.
-        try:
-            # A name has no spaces, so this also refuses a continued line (RFC 9112, 5.2).
-            fields.setdefault(field_name(name), []).append(value.strip(b" \t"))
-        except InvalidHeaderName as error:
-            raise InvalidHead from error
+class ResponseParser(_HeadParser):
+    """Parses the head of one response."""
+
+    _llhttp: HttpResponseParser
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._llhttp = HttpResponseParser(self._parts)
+        # A value can repeat a user's text. A control character there is no failure of the server.
+        self._llhttp.set_dangerous_leniencies(lenient_headers=True)
+
+    def parse(self, data: bytes) -> tuple[ResponseHead | None, bytes]:
+        """Return the head and the data behind it, or None and all of `data`. Raises InvalidHead."""
+        if not self._feed(data, _MAX_RESPONSE_HEAD_BYTES):
+            if len(data) >= _MAX_RESPONSE_HEAD_BYTES:
+                raise InvalidHead
+            return None, data
+        headers = [(name.lower(), value) for name, value in self._parts.headers]
+        code = self._llhttp.get_status_code()
+        head = ResponseHead(self._version(), code, self._parts.text, headers)
+        return head, data[self._size_bytes :]
+
+
+def _fields(headers: list[tuple[bytes, bytes]]) -> Fields:
+    fields: Fields = {}
+    for name, value in headers:
+        if len(value) > MAX_LINE_BYTES:
+            raise InvalidHead(_TOO_LARGE)
+        if len(name) <= _MAX_NAME_BYTES:
+            fields.setdefault(field_name(name), []).append(value)
+    return fields
 
 
 def _cookies(fields: Fields) -> dict[bytes, bytes]:
@@ -132,11 +201,14 @@ def _cookies(fields: Fields) -> dict[bytes, bytes]:
 
 
 def _body_length(head: Head) -> int | None:
-    """Return the length of the request body, or None if it is chunked (RFC 9112, 6.3). Raises InvalidHead."""
+    """Return the length of the request body, or None if it is chunked (RFC 9112, 6.3). Raises InvalidHead.
+
+    llhttp also accepts chunks with HTTP/1.0, and other codings before "chunked".
+    """
     match head.fields.get(b"Content-Length"), head.fields.get(b"Transfer-Encoding"):
         case None, None:
             return 0
-        case [length], None if length.isdigit() and len(length) <= _LENGTH_DIGITS:
+        case [length], None if len(length) <= _LENGTH_DIGITS:
             return int(length)
         case None, [coding] if coding.lower() == b"chunked" and head.version == b"HTTP/1.1":
             return None

@@ -24,13 +24,9 @@ from penncloud.platform.flow_control import (
     LARGE_TRANSFER_BYTES,
     use_large_buffers,
 )
-from penncloud.platform.http.http_head import Fields, Head, HeadParser, InvalidHead
-from penncloud.platform.twisted_internals import (
-    UpgradeHook,
-    body_decoder,
-    header_fields,
-    set_header_fields,
-)
+from penncloud.platform.http.http_body import body_decoder
+from penncloud.platform.http.http_head import Fields, Head, InvalidHead, RequestParser
+from penncloud.platform.twisted_internals import UpgradeHook, header_fields, set_header_fields
 
 # Seconds without a byte from the client after which a connection is closed.
 IDLE_S: Final = 60
@@ -123,7 +119,7 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
 
     def connectionMade(self) -> None:
         self.idle_timeout = Timeout(self.site.reactor, self.timeoutConnection)
-        self._parser = HeadParser()
+        self._parser = RequestParser()
         self.requests: list[ClientRequest] = []
         # Twisted's UNIX connections claim to be TCP, too.
         if ITCPTransport.providedBy(self.transport) and not IUNIXTransport.providedBy(
@@ -233,6 +229,7 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
 
     def _begin_request(self, head: Head) -> None:
         self._stop_headers_timeout()
+        self._parser = RequestParser()
         self._transferred_bytes = 0
         is_last = b"close" in head.first(b"Connection").lower().split(b" ")
         self.persistent = head.version == b"HTTP/1.1" and not is_last

@@ -6,7 +6,6 @@ by hand. The certificate is not verified: it can be from a private authority, an
 
 from __future__ import annotations
 
-import re
 from contextlib import suppress
 from io import BytesIO
 from typing import Any, Final
@@ -21,6 +20,7 @@ from twisted.internet.protocol import Protocol, connectionDone
 from twisted.protocols.basic import FileSender
 from twisted.python.failure import Failure
 
+from penncloud.platform.http.http_head import InvalidHead, ResponseHead, ResponseParser
 from penncloud.platform.http.public_address import PublicAddress
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.rpc.endpoints import client_endpoint, connect
@@ -77,9 +77,10 @@ class Probe:
     async def arrival(self) -> Arrival | int:
         """Return how the frontend sees a request. If it never arrives, return the response status, or 0."""
         answer = await self._ask("GET")
-        if found := re.search(rb"(?im)^%b:(.*)$" % ARRIVAL_HEADER.encode(), answer):
+        head = _head(answer)
+        if head and (found := dict(head.headers).get(ARRIVAL_HEADER.encode())):
             with suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-                return msgspec.json.decode(found[1], type=Arrival)
+                return msgspec.json.decode(found, type=Arrival)
         return _status(answer)
 
     async def buffers(self) -> bool:
@@ -141,9 +142,16 @@ class Probe:
             return b""
 
 
+def _head(answer: bytes) -> ResponseHead | None:
+    try:
+        return ResponseParser().parse(answer)[0]
+    except InvalidHead:
+        return None
+
+
 def _status(answer: bytes) -> int:
-    found = re.match(rb"HTTP/1\.[01] (\d{3})", answer)
-    return int(found[1]) if found else 0
+    head = _head(answer)
+    return head.code if head else 0
 
 
 class _Reader(Protocol):

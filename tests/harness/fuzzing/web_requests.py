@@ -12,7 +12,7 @@ from twisted.logger import globalLogPublisher
 from wsproto.events import TextMessage
 
 from penncloud.lb import headers
-from penncloud.platform.http.http_head import HeadParser, InvalidHead
+from penncloud.platform.http.http_head import InvalidHead, RequestParser
 from penncloud.platform.i18n import formats
 from penncloud.platform.i18n.catalogues import PSEUDO, languages
 from penncloud.platform.i18n.locales import choose_locale, speaking
@@ -76,7 +76,7 @@ _MANUAL = Manual(manual_dir)
 
 
 def _head(pieces):
-    parser, rest = HeadParser(), b""
+    parser, rest = RequestParser(), b""
     with suppress(InvalidHead):
         for piece in pieces:
             head, rest = parser.parse(rest + piece)

@@ -38,9 +38,9 @@ class ConnectionTests(ConnectionCase):
     def test_request_line_has_to_come_in_time(self) -> None:
         """A client that never completes its first line is disconnected."""
         channel, transport = self.connect()
-        for _ in range(5):
+        for byte in b"GET /":
             self.assertFalse(transport.aborted)
-            channel.dataReceived(b"G")
+            channel.dataReceived(bytes([byte]))
             self.clock.advance(4.0)
         self.assertTrue(transport.aborted)
 
@@ -238,7 +238,7 @@ class ConnectionTests(ConnectionCase):
         """Metrics have only the method and the status."""
         channel, _ = self.connect()
         channel.dataReceived(b"GET /secret-name HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        channel.dataReceived(b"BREW /pot HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        channel.dataReceived(b"PURGE /pot HTTP/1.1\r\nHost: localhost\r\n\r\n")
         count = self.registry.get_sample_value
         labels = {"method": "GET", "status": "404"}
         self.assertEqual(count("penncloud_http_requests_total", labels), 1.0)
