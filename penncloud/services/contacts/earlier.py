@@ -24,9 +24,9 @@ from penncloud.services.contacts.csv_dates import Birthdays
 from penncloud.services.contacts.fields import Fields, fields_of, members_of, photo_of
 from penncloud.services.contacts.index import photo_id
 from penncloud.services.contacts.vcard import Card, read_card
-from penncloud.services.formats.code_pages import CODECS
 from penncloud.services.formats.headed_tables import is_placeholder
 from penncloud.services.formats.import_notes import ImportNotes
+from penncloud.services.formats.readings import CODECS
 
 CONTENT_UID: Final = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-5[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}")
 _ENCODINGS: Final = ("utf-8", *CODECS)
