@@ -101,7 +101,7 @@ class _Client:
         self._newest_post = f"Lunch at noon, says {token}"
         body = json.dumps({"id": token, "text": self._newest_post}).encode()
         headers = {"Content-Type": "application/json"}
-        await self._browser.request("POST", "/chat/messages", body, headers)
+        await self._browser.request("POST", "/chat/c/general/messages", body, headers)
 
     async def poll(self) -> None:
         # The polls of a real client are too far apart to share a connection.

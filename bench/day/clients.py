@@ -18,6 +18,7 @@ from urllib.parse import urlencode
 
 from bench.day import history
 from penncloud.platform.http.http_server import IDLE_S
+from penncloud.services.chat.model import GENERAL_ID
 
 HOST: Final = "127.0.0.1"
 _LINE_BYTES: Final = 1024 * 1024
@@ -204,6 +205,7 @@ class Browser(HttpClient):
         super().__init__(port, {"Accept": "text/html", "Accept-Encoding": "identity"}, tls)
         self._name = name
         self._awaited: dict[bytes, asyncio.Event] = {}
+        self._is_listening = asyncio.Event()
 
     async def log_in(self) -> None:
         token = rb'<meta name="csrf" content="([^"]+)">'
@@ -221,18 +223,27 @@ class Browser(HttpClient):
         """Receive live updates until the task is cancelled."""
 
         def received(chunk: bytes) -> None:
+            if GENERAL_ID.encode() in chunk:
+                self._is_listening.set()
             for text, event in self._awaited.items():
                 if text in chunk:
                     event.set()
 
-        await self.request("GET", "/events?topics=chat,mail", on_chunk=received)
+        path = f"/events?topics=channel:{GENERAL_ID},mail"
+        try:
+            await self.request("GET", path, on_chunk=received)
+        finally:
+            self._is_listening.clear()
         raise WrongAnswer("the stream of events has ended")
 
     async def chat(self, token: str) -> None:
         """Post a message, and wait until it comes back as a live update."""
+        await self._is_listening.wait()  # The stream has no messages from before its start.
         arrived = self._awaited[token.encode()] = asyncio.Event()
         body = json.dumps({"id": token, "text": f"Lunch at noon? {token}"}).encode()
-        await self.request("POST", "/chat/messages", body, {"Content-Type": "application/json"})
+        await self.request(
+            "POST", "/chat/c/general/messages", body, {"Content-Type": "application/json"}
+        )
         await arrived.wait()
         del self._awaited[token.encode()]
 

@@ -133,11 +133,12 @@ class Chat(_Chromium):
         texts, query = [], ""
         while True:
             fetch = "async (url) => (await fetch(url)).json()"
-            found = self._page.evaluate(fetch, f"/chat/messages{query}")
-            texts += [each["text"] for each in found["messages"]]
-            if not found["more"]:
+            found = self._page.evaluate(fetch, f"/chat/c/general/messages{query}")
+            paths = [f"/chat/c/general/messages/{each['id']}" for each in found["messages"]]
+            texts += [self._page.evaluate(fetch, path)["text"] for path in paths]
+            if not found["older"]:
                 return texts
-            query = f"?before={found['messages'][0]['cursor']}"
+            query = f"?before={found['older']}"
 
 
 class Pages(_Chromium):

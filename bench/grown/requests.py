@@ -88,7 +88,7 @@ class Visit:
     async def post(self) -> None:
         body = json.dumps({"id": secrets.token_hex(16), "text": "Lunch at noon?"}).encode()
         headers = {"Content-Type": "application/json"}
-        await self._browser.request("POST", "/chat/messages", body, headers)
+        await self._browser.request("POST", "/chat/c/general/messages", body, headers)
 
     async def find_post(self) -> None:
         marked = b"<mark[^>]*>" + self._post_word.encode()

@@ -44,7 +44,6 @@ from penncloud.web import (
     dav,
     guests,
     home,
-    legacy,
     meetings,
     moving,
     nextcloud,
@@ -84,7 +83,6 @@ _PACKAGES: Final = (
     moving,
     api,
     proxy_check,
-    legacy,
 )
 # The feature without which a package has nothing to serve.
 _NEEDS: Final = ((nextcloud, "files"), (moving, "moving"), (applications, "applications"))

@@ -26,7 +26,7 @@ _OURS = (str(Path(penncloud.__file__).parent), "<template>")
 _ITEMS = 30
 _FILES = "/remote.php/dav/files/owner"
 _DELIVER = "SMTP"
-_POST = 'POST /chat/messages {"id": "0a000000-0000-4000-8000-00000000$fresh", "text": "Hello"}'
+_POST = 'POST /chat/c/general/messages {"id": "0a000000-0000-4000-8000-00000000$fresh", "text": "Hello"}'
 _UPLOAD = f"PUT {_FILES}/Own/$fresh.txt Hello"
 # With the change that each has to show.
 _REQUESTS = {

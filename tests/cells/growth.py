@@ -23,7 +23,7 @@ from tests.rights.table import OWNER
 from tests.services.calendars.case import event
 
 _OURS = (str(Path(penncloud.__file__).parent), "<template>")
-_POST = 'POST /chat/messages {"id": "0a000000-0000-4000-8000-%012d", "text": "report"}'
+_POST = 'POST /chat/c/general/messages {"id": "0a000000-0000-4000-8000-%012d", "text": "report"}'
 _SELECT = "IMAP SELECT INBOX ; FETCH 1:* FLAGS"
 _LEFT_IN_INBOX = 10
 

@@ -59,10 +59,12 @@ class DataChecks:
         ):
             self.fail("\n".join(changed))
         alice = self.browser("alice")
-        for link, message in self.expected["links"].items():
-            answer = alice.request("GET", f"{link}/raw")
-            content = alice.get(answer.headers["Location"]) if answer.status == 303 else answer.body
-            self.assertEqual(digest(content), message.removeprefix("unread "), link)
+        # Before 0.3, the URL of a message had its position instead of its UID.
+        links = self.expected["links"] if self.release >= (0, 3) else {}
+        for link, message in links.items():
+            self.assertEqual(
+                digest(alice.get(f"{link}/raw")), message.removeprefix("unread "), link
+            )
         self.cloud.user("alice").log_in(password_of("alice"))
         self.assertRaises(RequestFailed, self.cloud.user("carol").log_in, password_of("carol"))
 

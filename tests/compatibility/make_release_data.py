@@ -136,8 +136,9 @@ def fill(cloud, release):
     alice, bob, _ = users = [cloud.user(name) for name in ("alice", "bob", "carol")]
     for user in users:
         user.sign_up(password_of(user.name))
+    chat = "/chat/messages" if release < (0, 4) else "/chat/c/general/messages"
     for number, text in enumerate(("first", "Grüße 👋 <b>", "two\nlines")):
-        users[number].post_chat(text, token_hex(16))
+        users[number].post_chat(text, token_hex(16), chat)
     cloud.run_all("user disable carol")
     _fill_files(release, alice, bob)
     _fill_mail(cloud, release, alice, bob)

@@ -80,6 +80,8 @@ def survey(cloud, release, secrets):
 
 def differences(old, new, path=""):
     """Yield where `new` lacks or changes something. Objects with "id" or of the API may get more keys."""
+    if path == " > chat":
+        old, new = _in_whole_seconds(old), _in_whole_seconds(new)
     if isinstance(old, dict) and isinstance(new, dict):
         if path.endswith(" > shares") and not path.startswith(" > api"):
             old, new = _with_short_ids(old), _with_short_ids(new)
@@ -123,8 +125,27 @@ def messages(user, path):
 
 
 def _chat(user):
-    page = json.loads(user.get("/chat/messages"))
-    return page["messages"]
+    """Return the messages of `general` in the form of a route that releases up to 0.8 have."""
+    answer = user.request("GET", "/chat/messages")
+    if answer.status == 200:
+        return json.loads(answer.body)["messages"]
+    found = []
+    for message in json.loads(user.get("/chat/c/general/messages"))["messages"]:
+        shown = dict(re.findall(r'data-(author|sent|client-id)="(.*?)"', message["html"]))
+        found.append(
+            {
+                "cursor": message["id"],
+                "id": shown["client-id"],
+                "author": shown["author"],
+                "sent": int(shown["sent"]),
+                "text": user.chat_text(message["id"]),
+            }
+        )
+    return found
+
+
+def _in_whole_seconds(messages):
+    return [each | {"sent": int(each["sent"])} for each in messages]
 
 
 def _search(user, query):

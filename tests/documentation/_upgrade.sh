@@ -23,7 +23,7 @@ add_data() {
     local token="X-CSRF-Token: $(csrf /account)"
     printf 'file %s' "$1" >~/file
     browser -H "$token" -T ~/file "$url/dav/$1" --user "admin:$password"
-    browser -H "$token" $url/chat/messages --json "{\"id\": \"$(md5sum <~/file | cut -c-32)\", \"text\": \"chat $1\"}"
+    browser -H "$token" $url/chat/c/general/messages --json "{\"id\": \"$(md5sum <~/file | cut -c-32)\", \"text\": \"chat $1\"}"
     printf 'Subject: mail %s\r\n\r\nHello\r\n' "$1" >~/mail
     curl -fsS smtp://127.0.0.1:2500 --mail-from zoe@example.com --mail-rcpt admin@penncloud -T ~/mail
     names+=("$1")
@@ -34,7 +34,7 @@ check_data() {
     local name
     for name in "${names[@]}"; do
         [ "$(browser "$url/files/$name")" = "file $name" ]
-        browser $url/chat/messages | grep -o "chat $name"
+        browser $url/chat/c/general/messages | grep -o "chat $name"
         browser $url/mail | grep -o "mail $name"
     done
 }

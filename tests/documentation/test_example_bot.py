@@ -8,7 +8,6 @@ from unittest import mock
 from twisted.internet.threads import deferToThread
 
 from penncloud.services.base.rights import SYSTEM
-from penncloud.services.chat.access import general_history
 from tests.harness.chat import say
 from tests.web.api.case import ApiCase
 
@@ -27,5 +26,6 @@ class BotTests(ApiCase):
         ping = await say(self.cloud, "grace", "ping")
         for _ in range(2):
             await deferToThread(bot["answer"], cursor)
-        replies = await general_history(self.cloud.table).following(thread=ping.id)
+        general = await self.cloud.chat.channels.open("ada", "general")
+        replies = await general.history.following(thread=ping.id)
         self.assertEqual([(each.author, each.text) for each in replies.messages], [("ada", "pong")])

@@ -1,11 +1,15 @@
 """Short ways to write and read chat in tests."""
 
+import re
+
 from twisted.internet.defer import CancelledError, Deferred
 
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.chat.channels.lists import MAX_CHANNELS_PER_USER
 from penncloud.services.chat.model import BY_NAME, GENERAL_ID, Channel
 from penncloud.services.chat.posting.flood import BURST, MAX_WAIT_S, PER_SECOND, TooManyMessages
+
+GENERAL_TOPIC = f"channel:{GENERAL_ID}"
 
 
 async def say(cloud, author, text, client_id="", *, channel="general", thread="", is_watched=False):
@@ -15,6 +19,12 @@ async def say(cloud, author, text, client_id="", *, channel="general", thread=""
     return await cloud.chat.messages.post(
         access, text, client_id, thread=thread, is_watched=is_watched
     )
+
+
+def shown_texts(messages):
+    """Return the plain texts of the messages in a response or an event for a page."""
+    bodies = (re.search(r'(?s)"message-text">(.*?)</div>', each["html"])[1] for each in messages)
+    return [re.sub("<.*?>", "", body).strip() for body in bodies]
 
 
 def flood(case, post):

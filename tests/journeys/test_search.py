@@ -32,7 +32,7 @@ class SearchJourney(Journey):
         page = sabine.page
         form = {"text": "The Zürich quokka is back", "id": "quokka-1"}
         form["csrf"] = page.locator("meta[name=csrf]").get_attribute("content") or ""
-        page.request.post(self.origin(sabine) + "/chat", form=form)
+        page.request.post(self.origin(sabine) + "/chat/c/general/messages", form=form)
         held = []
         intercept(page, re.compile(r"q=sabine&"), lambda route, _request: held.append(route))
         page.keyboard.press("/")

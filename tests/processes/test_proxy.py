@@ -78,7 +78,7 @@ class ProxyTests(SynchronousTestCase):
             pid = self.cluster.pid(frontend)
             goal = results["succeeded"] + 5
             pause_s = 0.0
-            with alice.open("GET", "/events?topics=chat&since=") as events:
+            with alice.open("GET", "/events?topics=mail&since=") as events:
                 self.assertEqual((events.status, len(events.read(1))), (200, 1))
                 self.cluster.kill(frontend)
                 retry(lambda name=f"file-{number}": alice.upload(name, data))  # type: ignore[misc]
@@ -102,7 +102,7 @@ class ProxyTests(SynchronousTestCase):
             self.assertEqual(alice.download(f"file-{number}"), data)
 
     def read_event(self, user: User) -> None:
-        with user.open("GET", "/events?topics=chat&since=") as events:
+        with user.open("GET", "/events?topics=mail&since=") as events:
             if events.status != 200 or not events.read(1):
                 raise RequestFailed(f"events: {events.status}")
 

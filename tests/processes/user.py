@@ -22,6 +22,7 @@ _LINK: Final = re.compile(r'href="(/mail/inbox/[^"]+)"')
 _SUBJECT: Final = re.compile(
     r'<span class="subject">(?:<span class="visually-hidden">[^<]*</span>)?([^<]*)<'
 )
+_CHAT: Final = "/chat/c/general/messages"
 _OLDER: Final = re.compile(r'<a rel="next" href="([^"]+)">Older</a>')
 _TOKEN: Final = re.compile(rb'<meta name="csrf" content="([^"]+)">')
 
@@ -122,27 +123,27 @@ class User:
 
     # -- chat ------------------------------------------------------------------------------------
 
-    def post_chat(self, text: str, message_id: str) -> None:
+    def post_chat(self, text: str, message_id: str, path: str = _CHAT) -> None:
         """Post a chat message. A repeated request with the same id posts it only once."""
         body = msgspec.json.encode({"id": message_id, "text": text})
-        answer = self.request(
-            "POST", "/chat/messages", [body], {"content-type": "application/json"}
-        )
+        answer = self.request("POST", path, [body], {"content-type": "application/json"})
         if answer.status != 200:
             raise RequestFailed(f"chat: {answer.status}: {answer.body[:200]!r}")
 
     def chat_messages(self) -> list[str]:
         """Return the texts of all chat messages, oldest first."""
-        texts: list[str] = []
-        before = ""
+        ids: list[str] = []
+        query = ""
         while True:
-            page = msgspec.json.decode(
-                self.get(f"/chat/messages?before={before}" if before else "/chat/messages")
-            )
-            texts[:0] = [message["text"] for message in page["messages"]]
-            if not page["more"]:
-                return texts
-            before = page["messages"][0]["cursor"]
+            page = msgspec.json.decode(self.get(_CHAT + query))
+            ids[:0] = [message["id"] for message in page["messages"]]
+            if not page["older"]:
+                return [self.chat_text(each) for each in ids]
+            query = f"?before={page['older']}"
+
+    def chat_text(self, message_id: str) -> str:
+        """Return the text of a chat message as it was typed."""
+        return msgspec.json.decode(self.get(f"{_CHAT}/{message_id}"))["text"]
 
     # -- requests --------------------------------------------------------------------------------
 

@@ -46,7 +46,6 @@ const page = {
 };
 Object.entries(page).forEach(([name, value]) => Object.defineProperty(globalThis, name, { value }));
 const { allActions, cancelAction, enqueue, offlineSettings, saveAction, sendOrEnqueue } = await import("../../static/js/offline/actions.js");
-const { adoptOldChatMessages } = await import("../../static/js/offline/chat.js");
 const { edited, sendAgain } = await import("../../static/js/offline/sending.js");
 const { adoptBegunMessages, begunMessages, unsavedMessages } = await import("../../static/js/offline/mail.js");
 const { contact } = await import("../../static/js/offline/contact.js");
@@ -178,24 +177,13 @@ test("another account gets neither the copy nor the outbox", async () => {
 
 test("a login deletes the copy of the previous user, whose outbox stays hidden until that user returns", async () => {
   const id = enqueue(message("one"));
-  const others = { "chat-outbox/grace/2": "{}", "offline-outbox/grace/1": "{}" };
+  const others = { "offline-outbox/grace/1": "{}" };
   Object.assign(page.localStorage, { user: "grace", "chat-draft-grace-1": "{}", ...others });
   await (await import("../../static/js/app/privacy.js?next-page")).forgotten;
   assert.deepEqual(Object.keys(page.localStorage).sort(), [...Object.keys(others), `offline-outbox/ada/${id}`, "last-user", "user"].sort());
   assert.deepEqual(deletedCaches, ["device-copy"]);
   page.document.body.dataset.identity = "ada";
   assert.deepEqual(allActions().map((each) => each.id), [id]);
-});
-
-test("messages in the old queue of the chat move into the outbox with their ids, and wait for the user", async () => {
-  page.localStorage["chat-outbox/ada/a"] = JSON.stringify({ id: "a", channel: "c", createdMs: 1, text: "Old", attachments: [{ id: "f" }] });
-  page.localStorage["chat-outbox/ada/taken"] = null;
-  adoptOldChatMessages();
-  await contact();
-  assert.deepEqual([posted, page.localStorage["chat-outbox/ada/a"]], [[], undefined]);
-  sendAgain(allActions()[0], {});
-  await contact();
-  assert.deepEqual(posted, [{ id: "a", receipt: "a", text: "Old", attachments: ["f"] }]);
 });
 
 test("without a copy, an action is sent under the login of its page, unless the cloud was restored since", async () => {

@@ -74,7 +74,6 @@ class OldSettingsTests(ApiCase):
     async def test_old_addresses_show_their_section_without_a_redirect(self):
         for path, selector in {
             "/account?section=account": "[name=full_name]",
-            "/account?section=apps": "[data-asked] [href='/account/mail-apps']",
             "/account?done=app-password-deleted": "[data-asked] #app-passwords",
             "/account/groups": "[data-asked] #groups",
             "/account/moves": "[data-asked] #move-in",

@@ -35,7 +35,6 @@ from penncloud.services.chat.history import History
 from penncloud.services.chat.model import (
     COUNT,
     DELETED_IDS,
-    GENERAL_ID,
     INFO,
     MEMBERS,
     REMOVALS,
@@ -201,11 +200,6 @@ async def find_messages(
 def unchecked_access(table: Table, channel: Channel, user: Actor, count: int = 0) -> Access[Edit]:
     """Return an `Access` without a permission check, for imports, notifications and the like."""
     return Access(table, channel, user, bool(user), count)
-
-
-def general_history(table: Table) -> History:
-    """Return the history of the channel `general`, which every user may read."""
-    return History(channel_row(table, GENERAL_ID))
 
 
 async def group_members(table: Table, name: str) -> tuple[str, ...]:

@@ -25,12 +25,11 @@ _BROWSERS: Final = "account/browsers.html"
 _APP_GUIDES: Final = "account/app_guides.html"
 _APP_PASSWORDS: Final = "account/app_passwords.html"
 _STORAGE: Final = "account/storage.html"
-# By the argument `section`. Only bookmarks have "apps".
+# By the argument `section`.
 _SECTIONS: Final = {
     "profile": _PROFILE,
     "security": _SECURITY,
     "devices": _BROWSERS,
-    "apps": _APP_GUIDES,
     "data": _STORAGE,
 }
 # Sections with their confirmations, by the argument `done`.

@@ -58,8 +58,6 @@ class AddressPages(AdminPages):
         The argument `aliases` is the name after which the list begins.
         """
         cloud, starts = self._cloud, _starts(request)
-        if not starts and (after := request.query.text("groups", "")):  # from a bookmark
-            return see_other(request, f"/admin/groups?{urlencode({'after': after})}")
         aliases = await cloud.mail.aliases.following(starts.get("aliases", ""), PER_PAGE + 1)
         people = await cloud.people.get_many(name for each in aliases for name in each.targets)
         return self._page(

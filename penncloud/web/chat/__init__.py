@@ -17,7 +17,6 @@ from penncloud.web.chat import (
     _timeline,
     _views,
     _webhooks,
-    legacy,
 )
 from penncloud.web.chat._offline import ChatCopies
 from penncloud.web.core.application import Application
@@ -31,7 +30,6 @@ def mount(app: Application, context: WebContext) -> None:
     _api_channels.admin_api.mount(app, context)
     _api_messages.api.mount(app, context)
     _attachments.mount(app, context)
-    legacy.mount(app, context)
     _composing.mount(app, context)
     _channels.mount(app, context)
     with context.gates.of("forms"):

@@ -63,7 +63,7 @@ class _Pin(msgspec.Struct, forbid_unknown_fields=True):
     on: bool
 
 
-async def post_form(context: WebContext, request: WebRequest, access: Access[Read]) -> bytes:
+async def _post_form(context: WebContext, request: WebRequest, access: Access[Read]) -> bytes:
     """Post a chat message from a plain HTML form, as sent by a browser without JavaScript.
 
     If it is refused, the page keeps the typed text.
@@ -94,7 +94,7 @@ class _Posting(ChatPages):
     async def post(self, request: WebRequest, name: str) -> bytes:
         access = await self._open(request, name)
         if request.wants_page:
-            return await post_form(self._context, request, access)
+            return await _post_form(self._context, request, access)
         new = request.json(_NewMessage)
         message = await self._cloud.chat.messages.post(
             access,

@@ -134,8 +134,7 @@ class Actions(FilePages):
         if not arguments.items:
             raise WebError(400, tr("Select files or folders first."))
         action = request.form().text("do", "")
-        # Only the pages of earlier releases send "delete".
-        if action not in {"share", "rename", "move", "copy", "delete"}:
+        if action not in {"share", "rename", "move", "copy"}:
             raise WebError(400, tr("Unknown action."))
         if action in {"share", "rename"} and len(arguments.items) > 1:
             raise WebError(400, tr("Select only one file or folder."))

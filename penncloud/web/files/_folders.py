@@ -143,7 +143,7 @@ class FolderPages(FilePages):
             with suppress(FilesError):  # The viewer also takes what is too long, or no text.
                 if is_word_file(found.name):
                     return await user_word_page(self._context, request, address)
-                return await user_editor(self._context, request, address, None, kind_of(found.name))
+                return await user_editor(self._context, request, address, kind_of(found.name))
         preview = await requested_preview(
             self._context, request, home, found, file, folder_url=url_of(folder)
         )

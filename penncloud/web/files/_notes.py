@@ -85,11 +85,8 @@ class Editor(FilePages):
         if not request.query.text("plain", "") and (file := await home.find(folder.id, name)):
             # The plain editor tells why a file cannot be edited. It also takes files that have no node yet.
             with suppress(NotEditable, NoSuchEntry):
-                # Scripts that send no `id` read the text from the page.
-                is_script = not address and not request.getHeader(b"sec-fetch-dest")
-                note = await self._notes(request, home).open(folder.id, name) if is_script else None
                 (address,) = await addresses_of(home.places, [file])
-                return await user_editor(self._context, request, address, note)
+                return await user_editor(self._context, request, address)
         return await self._plain_page(request, home, folder, name)
 
     async def _plain_page(

@@ -55,7 +55,6 @@ from penncloud.web.mail._senders import answering_owner
 from penncloud.web.mail._template_filters import shown_messages
 from penncloud.web.mail._thread_drafts import draft_url, latest_draft, message_to_answer
 from penncloud.web.mail._views import ViewPages
-from penncloud.web.mail.legacy import is_obsolete_position
 
 # New messages in one response. More notifications at the same time would not be read.
 _MAX_ANNOUNCED = 5
@@ -109,8 +108,6 @@ class MailboxPages(MessagePages):
         if is_view(folder_id):
             return await self._views.view(request, folder_id)
         before = request.query.text("before", "")
-        if is_obsolete_position(before):
-            before = ""
         if before and not _POSITION.fullmatch(before):
             raise WebError(400, tr("Invalid message position."))
         sent = request.query.text("sent", "")

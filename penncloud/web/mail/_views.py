@@ -21,7 +21,6 @@ from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._layout import MailPages, known_rows
 from penncloud.web.mail._template_filters import shown_messages
-from penncloud.web.mail.legacy import needs_single_messages
 
 _POSITION: Final = re.compile(r"([0-9]{1,15})-([0-9]{1,10})-(.{1,200})")
 
@@ -34,8 +33,8 @@ class ViewPages(MailPages):
         if label is None and view not in (STARRED, UNREAD, MUTED):
             raise WebError(404, tr("There is no such label."))
         frame = await self._frame(request, overview)
-        wants_conversations = frame["are_conversations_on"] and not needs_single_messages(request)
-        page = await self.rows(request, overview, view, before, are_grouped=wants_conversations)
+        are_grouped = frame["are_conversations_on"]
+        page = await self.rows(request, overview, view, before, are_grouped=are_grouped)
         if (labelled := await self._with_labels_of(request, overview, page.items)) is not overview:
             frame = await self._frame(request, labelled)
         shown = chain(*map(shown_messages, page.items))
@@ -48,7 +47,6 @@ class ViewPages(MailPages):
             view_id=view,
             label=label,
             page=page,
-            wants_conversations=wants_conversations,
             is_first_page=before is None,
             correspondents=await Correspondents.of(self._cloud, shown),
             selection=select_view(view, overview.folders),

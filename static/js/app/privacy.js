@@ -18,8 +18,6 @@ const OF_GUEST = /^guest-|document:guest\//;
 export const COPY = "device-copy";
 /** Followed by the user. If a session ends without a logout, these keys wait for that user's next login, because nobody could be warned. */
 export const OUTBOX = "offline-outbox/";
-/** The same for the queue that chat had in earlier releases. */
-export const OLD_CHAT_OUTBOX = "chat-outbox/";
 /** The keys of a user's unsent edits of documents, spreadsheets and plain text. They wait for that user too. */
 export const UNSENT_EDITS = /^(?:(?:(?:text|refused|sheet|returned|name):)?document|note):(?!guest\/)(?<user>[^:]+):(?<file>[^:]+)/;
 
@@ -36,7 +34,7 @@ export const hasSessionExpired = () => (hasSessionEnded() || hasLoginEnded()) &&
 const hasUserLeft = () => hasLoginEnded() && localStorage.getItem(LAST_USER) !== userName;
 
 /** Return whether a key names its user, and stays for that user if the session ends without a logout. @param {string} key */
-const waitsForUser = (key) => UNSENT_EDITS.test(key) || key.startsWith(OUTBOX) || key.startsWith(OLD_CHAT_OUTBOX);
+const waitsForUser = (key) => UNSENT_EDITS.test(key) || key.startsWith(OUTBOX);
 
 /** Return whether this page may still write a key of either storage. @param {string} key */
 export function mayStore(key) {

@@ -6,7 +6,6 @@ import { tr, trn } from "../core/i18n.js";
 import { showNotice, withdrawNotice } from "../core/notice.js";
 import { unsavedWordFiles } from "../word/storage-keys.js";
 import { allActions, isReserved, offlineSettings } from "./actions.js";
-import { adoptOldChatMessages } from "./chat.js";
 import { stayInContact } from "./contact.js";
 import { begunMessages } from "./mail.js";
 
@@ -46,11 +45,6 @@ function start() {
   document.getElementById("main")?.before(banner);
   // This page came from the server, so compose forms restore their own drafts and the offline backups are not needed.
   begunMessages.names().forEach((token) => begunMessages.remove(token));
-  try {
-    adoptOldChatMessages();
-  } catch (/** @type {any} */ error) {
-    showNotice(error.message);
-  }
   sendWordFiles();
   addEventListener("online", sendWordFiles);
   document.addEventListener("visibilitychange", sendWordFiles);

@@ -1,10 +1,6 @@
 // Converts between chat messages and the actions that send them.
 
-import { OLD_CHAT_OUTBOX } from "../app/privacy.js";
-import { Drafts } from "../core/drafts.js";
-import { userName } from "../core/http.js";
 import { tr } from "../core/i18n.js";
-import { enqueue } from "./actions.js";
 
 /** @import { Action } from "./actions.js" */
 
@@ -34,17 +30,4 @@ export function chatMessageOf({ id, url, fields, attachments, createdMs }) {
   }
   const files = attachments ?? fields.attachments?.map((/** @type {string} */ each) => ({ id: each, name: tr("Attachment"), size: 0 })) ?? [];
   return { id, channel, thread: fields.thread, text: fields.text, attachments: files, alsoToChannel: Boolean(fields.also_to_channel), createdMs };
-}
-
-/** Move the messages from the queue that chat had in earlier releases into the outbox. Throws like `enqueue`. */
-export function adoptOldChatMessages() {
-  const old = new Drafts(`${OLD_CHAT_OUTBOX}${userName}/`);
-  for (const id of old.names()) {
-    const message = old.read(id); // Another tab may have taken it meanwhile.
-    if (message) {
-      // The session in which it was written is unknown, so the user has to confirm it.
-      enqueue({ ...chatRequest(message), problem: tr("This may already have been sent. Please check that first.") });
-    }
-    old.remove(id);
-  }
 }

@@ -7,7 +7,6 @@ import { clickedLink } from "../core/leaving.js";
 import { showNotice } from "../core/notice.js";
 import { localizeTimes } from "../core/times.js";
 import { allActions, offlineSettings } from "./actions.js";
-import { adoptOldChatMessages } from "./chat.js";
 import { openCopy, stayInContact } from "./contact.js";
 import { KEPT, itemAt, plainUrl, readIndex } from "./copy.js";
 import { find, findAll } from "./elements.js";
@@ -158,7 +157,6 @@ addEventListener("outbox", () => {
 });
 setInterval(showState, MINUTE_MS);
 
-reporting(adoptOldChatMessages);
 reporting(() => {
   if (adoptBegunMessages() && location.pathname.startsWith("/mail")) {
     history.pushState(null, "", "/offline/outbox");

@@ -28,7 +28,7 @@ ROWS = [
         selector=".channel-page form",
     ),
     TestedBy(_MESSAGE, "tests/static/chat/chat.test.js: two edits of a message meet"),
-    NoEdit("creates", "/chat /chat/messages /chat/new /chat/direct /hooks/<path:token>"),
+    NoEdit("creates", "/chat/new /chat/direct /hooks/<path:token>"),
     NoEdit(
         "creates", _below(_CHANNEL, "messages attachments attachments/copy document poll webhooks")
     ),

@@ -67,9 +67,8 @@ ROWS = [
     ),
     NoEdit(
         "marks, moves or deletes messages, whose content never changes",
-        "/mail/<box:box>/<message>/delete /mail/<box:box>/<message>/mark /mail/<folder_id>/mark "
-        "/mail/<folder_id>/move /mail/<folder_id>/star /mail/change /mail/delete /mail/snooze "
-        "/mail/trash/delete",
+        "/mail/<folder_id>/mark /mail/<folder_id>/move /mail/<folder_id>/star /mail/change "
+        "/mail/snooze /mail/trash/delete",
     ),
     NoEdit(
         "sends or stops one finished message",

@@ -31,6 +31,7 @@ from zope.interface import implementer
 from penncloud.platform.config import Cluster
 from penncloud.smtp.client import ClientSession, Content, Timeouts, Transaction
 from penncloud.store.table import Unavailable
+from tests.harness.chat import shown_texts
 from tests.harness.checkers.history import Outcome
 from tests.harness.checkers.workload import SETTLE_S, LivenessError, User, Workload, must_succeed
 from tests.harness.clouds import cloud_on
@@ -254,7 +255,9 @@ class ServiceWorkload(Workload):
         operation = self.history.begin(user.name, user.now_s(), "chat", "post", text)
         for _ in range(3):
             try:
-                status, page = await person.browser.post("/chat/messages", fields, deadline_s)
+                status, page = await person.browser.post(
+                    "/chat/c/general/messages", fields, deadline_s
+                )
             except Unavailable:
                 continue
             if status in (200, 303):
@@ -359,15 +362,15 @@ class ServiceWorkload(Workload):
     async def _read_chat(self, person: _Person) -> None:
         before = ""
         while True:
-            path = "/chat/messages" + (f"?before={before}" if before else "")
+            path = "/chat/c/general/messages" + (f"?before={before}" if before else "")
             status, page = await must_succeed("read chat", person.browser.get(path, SETTLE_S))
             if status != 200:
                 raise LivenessError(f"the chat returns {status}")
             read = json.loads(page)
-            self._found.chat += [message["text"] for message in read["messages"]]
-            if not read["more"]:
+            self._found.chat += shown_texts(read["messages"])
+            before = read["older"]
+            if not before:
                 return
-            before = read["messages"][0]["cursor"]
 
     async def _read_mail(self, user: User, own: str) -> None:
         table, environment = user.access.table, user.access.environment

@@ -198,15 +198,12 @@ CONVERSATION = [
 OPEN_TO_USERS = [
     does("GET /chat(|/list|/emoji)", WITH_GUEST),
     does("GET /chat(/new|/direct|/with/newcomer)", USERS),
-    sees("GET /chat/messages", USERS),
-    changes(f"POST /chat(|/messages) {NEW}", USERS),
     changes("POST /chat/(new name=new|direct people=newcomer)", USERS),
     changes('POST /api/v1/chat/channels {"name": "new"}', USERS),
     changes('POST /api/v1/chat/conversations {"people": ["newcomer"]}', USERS),
     does("GET /chat/status", USERS),
     does("POST /chat/status (text=Away|clear=1)", USERS),
     does("LIVE channels:statuses", USERS),
-    hears("chat", USERS, WRITE),
 ]
 TRASH = [
     sees("GET /trash?part=chat", READ),

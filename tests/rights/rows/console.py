@@ -116,7 +116,7 @@ PEOPLE_API = [
 ]
 OPERATIONS = [
     is_notified("health", ADMINS),
-    only("GET /admin(|/servers|/servers.json|/history|/tablets|/add-machine|/backups)"),
+    only("GET /admin(|/servers|/history|/tablets|/add-machine|/backups)"),
     only("GET /admin/(mail-queue|jobs|upgrade)"),
     only("POST /admin/upgrade/finalize confirm=on"),
     only(f"GET (/admin|{V1})/mail-reports"),

@@ -181,8 +181,6 @@ PERSONAL = [
     changes('PATCH /api/v1/mail/view {"conversations": false}', HOLD),
     changes(f"PUT /api/v1/mail/filters {FILTERS}", HOLD, scope="forwarding"),
     changes('PUT /api/v1/mail/forwarding {"addresses": ["a@b.test"]}', HOLD, scope="forwarding"),
-    does("GET /mail/inbox/0123456789abcdef(|/html|/raw|/reply|/forward|/attachments/1)", USERS),
-    changes("POST /mail/(inbox/1/mark|inbox/1/delete|delete uid=1)", HOLD),
     does("IMAP (LOGIN|AUTHENTICATE|NAMESPACE|ENABLE CONDSTORE|UNSUBSCRIBE INBOX)", USERS),
     does("IMAP SELECT INBOX ; UNSELECT", USERS),
     does("IMAP (CAPABILITY|ID NIL|LOGOUT)", ANYBODY),

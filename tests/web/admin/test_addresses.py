@@ -45,8 +45,6 @@ class AddressPagesTests(FrontendCase):
         for number in "123":
             await self.post("group", "create", f"g{number}", "ada")
             await self.post("alias", "create", f"a{number}@example.net", "ada")
-        old = await self.admin.get("/admin/addresses?groups=g2")
-        self.assertEqual(old.header("location"), "/admin/groups?after=g2")
         address, shown = "/admin/groups", []
         for _ in range(4):
             page = html.unescape((await self.admin.get(address)).text)

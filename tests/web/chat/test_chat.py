@@ -15,9 +15,15 @@ from twisted.python.failure import Failure
 
 from penncloud.web.core import events
 from penncloud.web.core.events import MAX_PER_SESSION, parse_id
-from tests.harness.chat import say
+from tests.harness.chat import GENERAL_TOPIC, say, shown_texts
 from tests.web.core.case import FrontendCase
 from tests.web.frontend import Browser, Frontend
+
+MESSAGES = "/chat/c/general/messages"
+
+
+def texts_of(event):
+    return shown_texts(event.data["messages"])
 
 
 @define
@@ -87,7 +93,7 @@ class ChatPageTests(FrontendCase):
         fields = {"id": client_id[1], "text": "hello <script>alert(1)</script>"}
         for _ in range(2):
             # Sent twice by a double click, it shows once.
-            answer = await browser.post("/chat", fields)
+            answer = await browser.post(MESSAGES, fields)
             self.assertEqual((answer.status, answer.header("location")), (303, "/chat#end"))
         page = (await browser.get("/chat")).text
         self.assertEqual(page.count("hello &lt;script&gt;"), 1)
@@ -98,7 +104,7 @@ class ChatPageTests(FrontendCase):
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         await browser.get("/chat")
-        answer = await browser.post("/chat", {"id": "x", "text": "precious"})
+        answer = await browser.post(MESSAGES, {"id": "x", "text": "precious"})
         self.assertEqual(answer.status, 422)
         self.assertIn("precious</textarea>", answer.text)
 
@@ -110,26 +116,22 @@ class ChatPageTests(FrontendCase):
         for number in range(3):
             answer = await browser.send(
                 "POST",
-                "/chat/messages",
+                MESSAGES,
                 json.dumps({"id": f"id-{number:08d}", "text": f"number {number}"}).encode(),
                 {"x-csrf-token": browser.csrf, "content-type": "application/json"},
             )
-            posted.append(json.loads(answer.body))
-        self.assertEqual([m["author"] for m in posted], ["anna"] * 3)
-        before = await browser.get(f"/chat/messages?before={posted[2]['cursor']}")
-        self.assertEqual(json.loads(before.body), {"messages": posted[:2], "more": False})
-        after = await browser.get(f"/chat/messages?after={posted[0]['cursor']}")
-        self.assertEqual(json.loads(after.body), {"messages": posted[1:], "more": False})
-        self.assertEqual((await browser.get("/chat/messages?after=nonsense")).status, 400)
+            posted.append(json.loads(answer.body)["id"])
+        for query, ids in ((f"before={posted[2]}", posted[:2]), (f"after={posted[0]}", posted[1:])):
+            found = json.loads((await browser.get(f"{MESSAGES}?{query}")).body)
+            self.assertEqual([each["id"] for each in found["messages"]], ids)
+        self.assertEqual((await browser.get(f"{MESSAGES}?after=nonsense")).status, 400)
 
     async def test_malformed_json(self) -> None:
         """The response is 400 with a reason."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         for body in (b"", b"{", b"[]", b'{"id": 1}', b'{"id":"12345678","text":"x","more":1}'):
-            answer = await browser.send(
-                "POST", "/chat/messages", body, {"x-csrf-token": browser.csrf}
-            )
+            answer = await browser.send("POST", MESSAGES, body, {"x-csrf-token": browser.csrf})
             self.assertEqual(answer.status, 400)
 
 
@@ -162,57 +164,59 @@ class EventStreamTests(FrontendCase):
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         other = self.start(table=self.frontend.table)
-        reader = await self.open(browser, "topics=chat", frontend=other)
+        reader = await self.open(browser, f"topics={GENERAL_TOPIC}", frontend=other)
         self.assertIn(b"text/event-stream", reader.head_bytes)
+        await reader.next()  # The first event has only the cursor.
         cloud = self.frontend.context.cloud
         await say(cloud, "berta", "live", "12345678")
         event = await reader.next()
-        self.assertEqual(event.name, "chat")
-        self.assertEqual([m["text"] for m in event.data["messages"]], ["live"])
+        self.assertEqual((event.name, texts_of(event)), (GENERAL_TOPIC, ["live"]))
 
     async def test_resumes_without_gap_or_repetition(self) -> None:
         """The stream continues after the last event, on any frontend."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         cloud = self.frontend.context.cloud
-        reader = await self.open(browser, "topics=chat")
+        reader = await self.open(browser, f"topics={GENERAL_TOPIC}")
+        await reader.next()
         await say(cloud, "berta", "first", "id-first")
         event = await reader.next()
         await self.close(reader)
         await say(cloud, "berta", "second", "id-second")
         await say(cloud, "berta", "third", "id-third-")
         other = self.start(table=self.frontend.table)
-        reader = await self.open(browser, "topics=chat", event.id, other)
+        reader = await self.open(browser, f"topics={GENERAL_TOPIC}", event.id, other)
         resumed = await reader.next()
-        self.assertEqual([m["text"] for m in resumed.data["messages"]], ["second", "third"])
-        self.assertEqual(resumed.data["after"], event.data["messages"][-1]["cursor"])
+        self.assertEqual(texts_of(resumed), ["second", "third"])
+        self.assertEqual(resumed.data["after"], event.data["cursor"])
         await say(cloud, "berta", "fourth", "id-fourth")
-        texts = [m["text"] for m in (await reader.next()).data["messages"]]
-        self.assertEqual(texts, ["fourth"])
+        self.assertEqual(texts_of(await reader.next()), ["fourth"])
 
     async def test_since(self) -> None:
-        """Pages send the cursor of their last message in the address, because they cannot set a header."""
+        """Pages send their cursor in the address, because they cannot set a header."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         cloud = self.frontend.context.cloud
-        first = await say(cloud, "berta", "first", "id-first")
+        await say(cloud, "berta", "first", "id-first")
+        cursor = await (await cloud.chat.channels.open("anna", "general")).history.position()
         await say(cloud, "berta", "second", "id-second")
-        reader = await self.open(browser, f"topics=chat&since=chat%3D{first.id}")
-        texts = [m["text"] for m in (await reader.next()).data["messages"]]
-        self.assertEqual(texts, ["second"])
+        reader = await self.open(
+            browser, f"topics={GENERAL_TOPIC}&since={GENERAL_TOPIC}%3D{cursor}"
+        )
+        self.assertEqual(texts_of(await reader.next()), ["second"])
 
     async def test_streams_of_a_session_are_bounded(self) -> None:
         """More streams than a browser opens are refused, and a closed one makes room."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
-        readers = [await self.open(browser, "topics=chat") for _ in range(MAX_PER_SESSION)]
-        answer = await browser.get("/events?topics=chat")
+        readers = [await self.open(browser, "topics=files") for _ in range(MAX_PER_SESSION)]
+        answer = await browser.get("/events?topics=files")
         self.assertEqual(answer.status, 429)
         await self.close(readers[0])
         metrics = self.frontend.registry
         while metrics.get_sample_value("penncloud_http_event_streams") == MAX_PER_SESSION:
             await _turn()
-        await self.open(browser, "topics=chat")
+        await self.open(browser, "topics=files")
 
     async def test_streams_of_an_account_are_bounded(self) -> None:
         """One account cannot take all streams by logging in again and again."""
@@ -222,24 +226,24 @@ class EventStreamTests(FrontendCase):
         for browser in sessions:
             await browser.log_in("anna")
         for browser in sessions[:-1]:
-            await self.open(browser, "topics=chat")
-        self.assertEqual((await sessions[-1].get("/events?topics=chat")).status, 429)
+            await self.open(browser, "topics=files")
+        self.assertEqual((await sessions[-1].get("/events?topics=files")).status, 429)
         other = self.frontend.browser()
         await other.log_in("berta")
-        await self.open(other, "topics=chat")
+        await self.open(other, "topics=files")
 
     async def test_unknown_topics(self) -> None:
         """Without a valid topic, the response is an error."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
-        for query in ("", "topics=", "topics=nothing", "topics=chat,nothing"):
+        for query in ("", "topics=", "topics=nothing", "topics=files,nothing"):
             self.assertEqual((await browser.get(f"/events?{query}")).status, 400)
 
     async def test_end_of_the_server_ends_streams(self) -> None:
         """A frontend ends its streams when it stops, so that clients connect to another one."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
-        reader = await self.open(browser, "topics=chat")
+        reader = await self.open(browser, "topics=files")
         self.frontend.context.events.end()
         await self.frontend.site.end()
         await reader.ended

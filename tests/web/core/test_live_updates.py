@@ -11,7 +11,7 @@ from twisted.internet.testing import MemoryReactorClock
 from penncloud.services.chat.model import BY_GROUP, DIRECTORY
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.web.core.events import HEARTBEAT_S
-from tests.harness.chat import say
+from tests.harness.chat import GENERAL_TOPIC, say
 from tests.harness.memory_table import READS, MemoryTable
 from tests.services.files.case import FilesCase
 from tests.web.core.stream_request import StreamRequest
@@ -78,12 +78,15 @@ class LiveUpdateTests(FilesCase):
         self.assertEqual(self.table.watched_rows(), [])
 
     def test_former_member_gets_nothing_more(self):
-        bob, carl = self.listen("bob", f"{self.topic},chat"), self.listen("carl", self.topic)
+        bob, carl = (
+            self.listen("bob", f"{self.topic},{GENERAL_TOPIC}"),
+            self.listen("carl", self.topic),
+        )
         bob.events(), carl.events()
         self.run_now(self.cloud.groups.remove("lab", "bob"))
         self.add_folder(self.data)
         self.run_now(say(self.cloud, "ann", "hello", "12345678"))
-        self.assertEqual((bob.events(), carl.events()), (["denied", "chat"], [self.topic]))
+        self.assertEqual((bob.events(), carl.events()), (["denied", GENERAL_TOPIC], [self.topic]))
 
     def test_former_member_is_denied_without_another_event(self):
         bob, carl = self.listen("bob", self.topic), self.listen("carl", self.topic)
@@ -172,6 +175,7 @@ class LiveUpdateTests(FilesCase):
     def test_chat_message_is_read_once(self):
         self.run_now(say(self.cloud, "ann", "The first message also schedules a job."))
         reads = self.check_reads_do_not_depend_on_listeners(
-            "chat", lambda text: self.run_now(say(self.cloud, "ann", text, text, is_watched=True))
+            GENERAL_TOPIC,
+            lambda text: self.run_now(say(self.cloud, "ann", text, text, is_watched=True)),
         )
-        self.assertEqual(reads, 2)  # one by the author, and one for all listeners
+        self.assertEqual(reads, 3)  # one by the author, and two for all listeners

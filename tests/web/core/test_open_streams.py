@@ -6,7 +6,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.collections.collections import DEFAULT
-from tests.harness.chat import say
+from tests.harness.chat import GENERAL_TOPIC, say
 from tests.harness.memory_table import MemoryTable
 from tests.web.core.stream_request import StreamRequest
 from tests.web.frontend import start_frontend
@@ -29,7 +29,7 @@ class StreamTests(SynchronousTestCase):
         self.do(self.cloud.accounts.create("ann", "a good password"))
         self.do(self.cloud.accounts.create("bob", "a good password"))
 
-    def listen(self, topics="chat"):
+    def listen(self, topics=GENERAL_TOPIC):
         session = self.do(self.cloud.sessions.start(self.do(self.cloud.accounts.get("bob"))))
         request = StreamRequest(session, topics)
         self.addCleanup(self.do, Deferred.fromCoroutine(self.events.serve(request)))
@@ -49,7 +49,9 @@ class StreamTests(SynchronousTestCase):
         }
         for way, end in ways.items():
             self.do(accounts.set_enabled("bob", True))
-            page = self.listen("chat,mail,files,calendars,channels,notifications,presence")
+            page = self.listen(
+                f"{GENERAL_TOPIC},mail,files,calendars,channels,notifications,presence"
+            )
             self.do(end(page.login))
             self.do(say(self.cloud, "ann", "secret"))
             self.assertEqual((page.events(), page.finished), (["logout"], True), way)
@@ -59,7 +61,7 @@ class StreamTests(SynchronousTestCase):
         ended, other = self.listen(), self.listen()
         self.do(self.cloud.sessions.end(ended.login))
         self.do(say(self.cloud, "ann", "secret"))
-        self.assertEqual((ended.events(), other.events()), (["logout"], ["chat"]))
+        self.assertEqual((ended.events(), other.events()), (["logout"], [GENERAL_TOPIC]))
 
     def test_message_does_not_overtake_the_check(self):
         page = self.listen()

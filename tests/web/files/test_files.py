@@ -217,9 +217,7 @@ class Actions(FilesCase):
         gone = await self.browser.post("/file/delete", item, **html)
         self.assertEqual(gone.status, 409)
         self.assertIn("does not exist", gone.text)
-        nothing = await self.browser.post(
-            "/file/selection", {"folder": ROOT, "do": "delete"}, **html
-        )
+        nothing = await self.browser.post("/file/selection", {"folder": ROOT, "do": "move"}, **html)
         self.assertEqual(nothing.status, 400)
 
     async def test_store_is_unavailable(self) -> None:

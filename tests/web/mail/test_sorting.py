@@ -212,18 +212,6 @@ class SortingTests(MailCase):
         await self.bob.post("/mail/unread/view", {"conversations": ""})
         self.assertEqual(await self.uids("/mail/unread"), [9, 8, 7, 5, 4, 3, 2, 1])
 
-    async def test_view_lists_single_messages_for_an_open_page_of_0_6(self):
-        for _ in range(2):
-            await self.arrive("ann", topic="party")
-        script = {"accept": "text/html", "referer": "http://localhost/mail"}
-        for headers, rows in (
-            (script, 2),
-            (script | {"x-fragment": "with-sidebar"}, 1),
-            (script | {"accept": "text/html,*/*;q=0.8"}, 1),
-        ):
-            page = await self.bob.get("/mail/unread", **headers)
-            self.assertEqual(page.text.count('<li class="message-row'), rows)
-
     async def test_row_of_a_view_stands_for_all_its_folders_but_no_later_reply(self):
         for _ in range(5):
             await self.arrive("ann", topic="party")

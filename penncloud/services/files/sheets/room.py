@@ -35,7 +35,6 @@ from penncloud.services.files.sheets.changes import (
     encode_checked,
     extents_after,
 )
-from penncloud.services.files.sheets.legacy import OutdatedEditors
 from penncloud.services.files.sheets.log import Log
 from penncloud.services.files.sheets.rows import (
     SHEET_LOG,
@@ -88,7 +87,6 @@ class SheetRoom(BaseRoom):
         self._sheets = sheets
         self._log: Log | None = None
         self._sent: WeakKeyDictionary[Participant, Tip] = WeakKeyDictionary()
-        self._outdated = OutdatedEditors()
 
     def _unload(self) -> None:
         self._log = None
@@ -198,9 +196,6 @@ class SheetRoom(BaseRoom):
         news, texts = encode(messages.News(people=people)), dict[Tip, str]()
         async for each, tip in paced(self._environment, tips.items()):
             connection, entries = each.connection, older.get(tip.position, log.since(tip.position))
-            if self._outdated.must_reload(each, entries or ()):
-                connection.end(tr("the server does not understand this editor; reload the page"))
-                continue
             if each.hello:
                 connection.send(encode(messages.State("", b"", each.key, self._presence.people)))
             elif people:

@@ -14,7 +14,7 @@ from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.access import Document, Guest, User
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.home.addresses import Address
-from penncloud.services.files.home.notes import MAX_NOTE_BYTES, Note
+from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.shares.links import OpenLink
 from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import Entry
@@ -74,12 +74,11 @@ async def user_editor(
     context: WebContext,
     request: WebRequest,
     address: Address,
-    note: Note | None,
     sheet_kind: Kind | None = None,
 ) -> bytes:
     """Render the document editor for a logged-in user. Raises FilesError.
 
-    The page contains the text of `note` for scripts. With `sheet_kind`, it has a spreadsheet grid.
+    With `sheet_kind`, the page has a spreadsheet grid.
     """
     document = await _open_file(context.cloud, User(request.login.name), address, sheet_kind)
     return await _page(
@@ -90,7 +89,6 @@ async def user_editor(
         token="",
         file_url=address.url,
         close_url=url_of(document.folder.names),
-        note=note,
     )
 
 
@@ -115,7 +113,6 @@ async def guest_editor(
         token=guest.token,
         file_url="",
         close_url=close_url,
-        note=None,
     )
 
 

@@ -63,22 +63,6 @@ class EditingTests(SheetCase):
         self.assertEqual(read[0][-3:], [66, 126, 132])
         self.assertEqual([row[:2] for row in read[4:]], [[2, 61], [4, 63], [0, 66]])
 
-    def test_an_editor_of_0_6_has_to_reload_at_the_first_operation_that_it_would_skip(self):
-        self.document_id = self.open_sheet(self.put(LEDGER, "a.xlsx"))
-        ann, bob = self.sheet(), self.sheet("bob")
-        bob.disconnect()
-        del bob.greeting["version"]
-        bob.connect()
-        ann.edit(setting(9, 0, 1))
-        self.wait()
-        ann.edit({"op": "copy_sheet", "sheet": 9, "name": "Copy", "at": 0, "source": 1})
-        self.wait()
-        self.assertIn("reload the page", bob.ending)
-        bob.connect()
-        self.wait()
-        self.assertIn("reload the page", bob.ending)
-        self.assertEqual([len(each.operations) for each in (ann, bob)], [2, 1])
-
     def test_only_a_change_that_crosses_a_move_or_appended_rows_is_sent_back(self):
         ann, bob = self.sheet(), self.sheet("bob")
         ann.edit(setting(1, 1, "1"))
