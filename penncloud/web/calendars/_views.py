@@ -65,9 +65,7 @@ def mount(app: Application, context: WebContext) -> None:
     @app.route("/calendar", guests=True)
     async def show(request: WebRequest) -> bytes:
         if request.query.text("view", "") == "tasks":
-            return see_other(
-                request, "/tasks?done=1" if request.query.text("done", "") else "/tasks"
-            )
+            return see_other(request, "/tasks")  # Reminders were once sent with this link.
         zone = time_zone(request)
         now = datetime.fromtimestamp(context.environment.now(), zone)
         view = request.query.text("view", "") or request.cookie(_VIEW_COOKIE)

@@ -86,9 +86,9 @@ class ListTests(TaskCase):
             self.assertEqual(answer.header("location"), target)
         self.assertIn('name="undo"', (await self.browser.post(TASK, {"delete": "1"})).text)
 
-    async def test_the_address_of_the_previous_release_leads_here(self):
-        answer = await self.browser.get("/calendar?view=tasks&done=1")
-        self.assertEqual(answer.header("location"), "/tasks?done=1")
+    async def test_the_link_in_old_reminders_leads_here(self):
+        answer = await self.browser.get("/calendar?view=tasks")
+        self.assertEqual(answer.header("location"), "/tasks")
 
     async def test_bad_fields_get_a_reason(self):
         await self.task()
