@@ -10,6 +10,7 @@ from contextlib import closing
 from pathlib import Path
 
 from penncloud.services.mail.imports.files import MailFiles
+from penncloud.services.mail.mailbox.import_marks import IMPORTED, ImportedCopy
 from tests.services.mail.import_case import ImportTestCase, mbox_of
 
 SEPARATOR = b"From ben@other.test Thu Dec 24 09:00:00 2020\n"
@@ -75,6 +76,11 @@ class FilesTestCase(ImportTestCase):
         self, content: bytes, name: str = "export", folder: str | None = None
     ) -> tuple[int, int, int]:
         return await self.import_tree({name: content}, name, folder)
+
+    async def empty_marks(self) -> None:
+        """Make the marks of imports those of the releases up to 0.6, which name no body."""
+        for token in await self.box.row.keys(IMPORTED):
+            await self.box.row.write([IMPORTED[token].put(ImportedCopy())])
 
     async def overview(self) -> dict[str, list[str]]:
         """Return the subjects in each folder that has messages."""

@@ -306,20 +306,41 @@ class TakeoutTests(FilesTestCase):
 
 
 class EarlierImportTests(FilesTestCase):
-    """An .eml file with the text that release 0.3 stored leaves the same mark as that release."""
+    """An .eml file with the text that release 0.3 stored leaves the same token as that release."""
 
     async def test_takeout_that_went_into_one_folder(self) -> None:
         stored = letter(1, fields=b"X-GM-THRID: 17\nX-Gmail-Labels: Sent,Lab\n")
         await self.import_file(stored, "a.eml", "Gmail")
+        await self.empty_marks()
         self.assertEqual(await self.import_file(takeout(b"Sent,Lab")), (0, 2, 0))
 
     async def test_takeout_whose_language_was_unknown(self) -> None:
         await self.import_file(letter(1), "a.eml", "Innboks")
+        await self.empty_marks()
         self.assertEqual(await self.import_file(takeout(b"Innboks,Ulest", b"Innboks")), (1, 1, 0))
         self.assertEqual(await self.overview(), {"Innboks": ["1"], "INBOX": ["2"]})
 
+    async def test_message_whose_wrong_folder_is_gone_is_added_only_if_it_is_gone_too(self) -> None:
+        message_id = b"Message-ID: <1@x>\n"
+        await self.import_file(letter(1, fields=message_id), "a.eml", "Innboks")
+        await self.empty_marks()
+        wrong = (await self.box.folders())[-1].folder
+        await self.box.folder_list.rename(wrong.id, "Old")
+        labels = b"X-GM-THRID: 17\nX-Gmail-Labels: Innboks,Ulest\n"
+        export = mbox_of(letter(1, fields=labels + message_id))
+        self.assertEqual(await self.import_file(export), (0, 1, 0))
+        await self.box.editor.delete(wrong.id, [1])
+        self.assertEqual(await self.import_file(export), (1, 0, 0))
+
+    async def test_a_new_label_and_another_parent_folder_get_their_copies(self) -> None:
+        await self.import_file(takeout(b"Inbox"))
+        await self.empty_marks()
+        self.assertEqual(await self.import_file(takeout(b"Inbox,Lab")), (1, 1, 0))
+        self.assertEqual(await self.import_file(takeout(b"Inbox"), folder="Gmail"), (1, 0, 0))
+
     async def test_label_that_was_taken_for_junk(self) -> None:
         await self.import_file(letter(1), "a.eml", "Junk")
+        await self.empty_marks()
         self.assertEqual(await self.import_file(takeout(b"Junk", b"Junk")), (1, 1, 0))
         self.assertEqual(await self.overview(), {"Junk": ["1"], "Junk (Gmail)": ["2"]})
 

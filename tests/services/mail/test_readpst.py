@@ -82,6 +82,7 @@ class LayoutTests(FilesTestCase):
 
     async def test_folder_that_release_0_5_took_for_a_maildir(self) -> None:
         await self.import_tree({"Lab/new/1.host": single(1, READ)})
+        await self.empty_marks()
         files = {"Lab/new/1": single(1, READ), "Lab/new/2": single(2)}
         self.assertEqual(await self.import_tree(files), (1, 1, 0))
         self.assertEqual(await self.overview(), {"Lab": ["1"], "Lab/new": ["2"]})
@@ -129,9 +130,10 @@ class LayoutTests(FilesTestCase):
         self.assertRegex(calendar, "B: 2 files .*penncloud import calendar")
 
     async def test_mail_that_release_0_5_imported_is_not_added_again(self) -> None:
-        """An .eml file with the text that this release stored leaves the same mark."""
+        """An .eml file with the text that this release stored leaves the same token."""
         await self.import_file(single(1)[:-1], "a.eml", "INBOX/mbox")
         await self.import_file(single(2), "a.eml", "Lab")
+        await self.empty_marks()
         files = {"Ada/Inbox/mbox": boxed(1, READ), "Ada/Lab/1": single(2), "Ada/Lab/1-a.png": PNG}
         self.assertEqual(await self.import_tree(files), (0, 2, 0))
         self.assertEqual(await self.import_tree(files, folder="Again"), (2, 0, 0))

@@ -7,7 +7,7 @@ mark's key, its *token*, consists of the message's content digest and a hash of 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from typing import Final
 
 from attrs import frozen
@@ -15,12 +15,13 @@ from attrs import frozen
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Read
 from penncloud.services.mail.imports.folder_names import is_discarded
-from penncloud.services.mail.imports.legacy import possible_marks
 from penncloud.services.mail.imports.source import SourceFolder, SourceMessage
-from penncloud.services.mail.mailbox.cells import PLACES
-from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS, JUNK, TRASH
+from penncloud.services.mail.mailbox.cells import BY_MESSAGE_ID, FOLDERS, PLACES
+from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS, INBOX, JUNK, SEPARATOR, TRASH
 from penncloud.services.mail.mailbox.import_marks import IMPORTED, ImportedCopy
 from penncloud.services.mail.mailbox.row import MailboxRow
+from penncloud.services.mail.message.headers import parse_headers
+from penncloud.services.mail.message.summary import message_id_of
 
 EXPIRING_FOLDERS: Final = (JUNK, TRASH)
 
@@ -42,8 +43,8 @@ class EarlierImports:
         self, messages: Sequence[SourceMessage], folder: SourceFolder, target: str
     ) -> list[bool]:
         """Return for each message whether it was imported before, and must be skipped for this folder."""
-        if folder.has_copies or any(x.former_digest or x.former_targets for x in messages):
-            return await gather(self._has_added(each, folder, target) for each in messages)
+        if folder.has_copies or any(x.former_digest or x.root is not None for x in messages):
+            return await gather(self.has_added(each, folder, target) for each in messages)
         # Each has only one possible mark, so one read finds them all.
         marks = await self._row.get_many([IMPORTED[token_of(x.id, target)] for x in messages])
         return [each is not None for each in marks]
@@ -64,23 +65,45 @@ class EarlierImports:
         """Return whether a message is in a folder in which it does not expire."""
         return any(folder not in EXPIRING_FOLDERS for folder, _ in await self.places_of(copy))
 
-    async def _has_added(self, message: SourceMessage, folder: SourceFolder, target: str) -> bool:
+    async def has_added(
+        self,
+        message: SourceMessage,
+        folder: SourceFolder,
+        target: str,
+        message_id: str | None = None,
+    ) -> bool:
+        """Like `have_added`, for one message. Its `message_id` is needed if its content is closed."""
+        digests = list(filter(None, (message.id, message.former_digest)))
         if folder.has_copies:
             is_rescued = not (is_discarded(target) or folder.shows_junk)
-            if await self._has_any_mark(message.id, ignores_junk=is_rescued):
-                return True
-            former = message.former_digest
-            return bool(former) and await self._has_any_mark(former, ignores_junk=is_rescued)
-        for digest, targets in possible_marks(message, target):
-            if await self._has_mark(digest, targets):
-                return True
-        return False
+            return any([await self._has_any_mark(x, ignores_junk=is_rescued) for x in digests])
+        marks: dict[str, ImportedCopy] = {}
+        for digest in digests:
+            marks |= await self.copies_of(digest)
+        if any(token_of(digest, target) in marks for digest in digests):
+            return True
+        # The imports that left empty marks can have derived other folders from the same file.
+        expected = {token_of(message.id, each) for each in message.targets}
+        others = {token for token, copy in marks.items() if not copy.id} - expected
+        if not others or message.root is None:
+            return False
+        if message_id is None:
+            message_id = message_id_of(parse_headers(message.content.head())[0])
+        return await self._is_within(message.root, others, message_id)
 
-    async def _has_mark(self, digest: str, targets: Sequence[str] | None) -> bool:
-        if targets is None:
-            return bool(await self.copies_of(digest))
-        columns = [IMPORTED[token_of(digest, each)] for each in targets]
-        return any(each is not None for each in await self._row.get_many(columns))
+    async def _is_within(self, root: str, tokens: Set[str], message_id: str) -> bool:
+        """Return whether a message was imported into an existing folder within `root`, or is in one now."""
+        prefix = "" if root == DEFAULT_FOLDERS[INBOX] else f"{root}{SEPARATOR}".casefold()
+        names = {
+            each.id: each.name
+            for each in await self._row.get(FOLDERS) or ()
+            if f"{each.name}{SEPARATOR}".casefold().startswith(prefix)
+        }
+        if any(token_of(digest_in(x), name) == x for x in tokens for name in names.values()):
+            return True
+        threaded = await self._row.get(BY_MESSAGE_ID[message_id]) if message_id else None
+        places = await self.places_of(ImportedCopy(threaded.id)) if threaded else []
+        return any(folder_id in names for folder_id, _ in places)
 
     async def _has_any_mark(self, digest: str, *, ignores_junk: bool) -> bool:
         """Return whether a message was imported into any folder before.

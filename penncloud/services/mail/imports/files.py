@@ -84,11 +84,9 @@ class MailFiles:
         progress = _Progress(sum(each.file.size for each in files))
         for each in files:
             file, end = each.file, progress.done + each.file.size
-            former = self._target(each.former_path)
             try:
                 for read in self._read(each, progress, max_bytes):
-                    is_moved = former != folder.target and not read.targets
-                    message = evolve(read, former_targets=[former]) if is_moved else read
+                    message = evolve(read, root=self._parent) if each.is_converted else read
                     if each.is_of_readpst:
                         yield from readpst.complete(message, each.attachments, max_bytes)
                     else:

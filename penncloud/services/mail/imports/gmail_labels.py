@@ -20,7 +20,6 @@ from penncloud.services.mail.imports.folder_names import (
     unmarked_name,
 )
 from penncloud.services.mail.imports.gmail_languages import LANGUAGES, MEANINGS, UNKNOWN
-from penncloud.services.mail.imports.legacy import former_folder, former_meanings, mistaken_folders
 from penncloud.services.mail.imports.source import as_keywords
 from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS, SEPARATOR
 from penncloud.services.mail.mailbox.keywords import IMPORTANT
@@ -40,14 +39,10 @@ _MAX_EXAMPLES: Final = 3
 
 @frozen
 class Labels:
-    """What a message's Gmail labels translate to: the folders that get a copy of it, and its flags.
-
-    `former_folders` have the message if an earlier import took its labels for those of another language.
-    """
+    """What a message's Gmail labels translate to: the folders that get a copy of it, and its flags."""
 
     folders: Sequence[str]
     flags: frozenset[str]
-    former_folders: Sequence[str]
     names: Sequence[str] = ()  # the labels that are imported as labels, not as folders
 
 
@@ -73,18 +68,13 @@ class LabelReader:
 
     def read(self, value: str) -> Labels:
         labels = _split(value)
-        in_languages = _in_languages(labels)
-        meanings = self._choose(in_languages)
+        meanings = self._choose(_in_languages(labels))
         own, found = _own_labels(labels, meanings), set(meanings.values())
         self._found |= found
         self._examples = list(dict.fromkeys([*self._examples, *own]))[:_MAX_EXAMPLES]
         if self._keeps_labels:
-            return Labels(_folders(found, ())[:1], _flags(found, labels), (), own)
-        folders = _folders(found, map(_own_folder, own))
-        old = former_meanings(in_languages)
-        former = _folders(set(old.values()), map(former_folder, _own_labels(labels, old)))
-        former += mistaken_folders(meanings)
-        return Labels(folders, _flags(found, labels), sorted(set(former) - set(folders)))
+            return Labels(_folders(found, ())[:1], _flags(found, labels), own)
+        return Labels(_folders(found, map(_own_folder, own)), _flags(found, labels))
 
     def _choose(self, in_languages: Sequence[Mapping[str, str]]) -> Mapping[str, str]:
         """Return the meanings of a message's Gmail system labels, choosing among the languages."""

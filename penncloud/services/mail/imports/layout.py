@@ -29,7 +29,6 @@ from penncloud.services.mail.imports import readpst
 from penncloud.services.mail.imports.emlx import DetachedParts
 from penncloud.services.mail.imports.folder_names import decode_name, target_name
 from penncloud.services.mail.imports.formats import Format, recognize
-from penncloud.services.mail.imports.legacy import former_readpst_path
 from penncloud.services.mail.imports.mbox_splitter import begins_with_separator
 from penncloud.services.mail.imports.message_files import read_keywords
 from penncloud.services.mail.imports.outlook_names import folder_kind, is_data_file
@@ -79,8 +78,8 @@ _CONVERTED_MBOX: Final = re.compile(rf"(?:(.+)\.)?mbox(?:\d{{8}})?{_COMPRESSED}"
 class MailFile:
     """A file with mail. `keywords` are those of its Maildir, if it is in one.
 
-    `former_path` can also have its marks, see `legacy`. `parent` is the folder of the directory, if the name
-    of the file is the rest of that path.
+    `parent` is the folder of the directory, if the name of the file is the rest of that path. If the file
+    `is_converted` by a tool such as readpst, its folder is not simply its path.
     """
 
     file: File
@@ -90,7 +89,7 @@ class MailFile:
     is_of_readpst: bool = False
     attachments: Sequence[File] = ()
     parent: FolderPath | None = None
-    former_path: FolderPath = ()
+    is_converted: bool = False
 
 
 @frozen
@@ -122,12 +121,12 @@ class Layout:
         moved: dict[FolderPath, list[MailFile]] = {
             path: [] for path, found in self._folders.items() if not found
         }
-        former_paths = {*moved, *(_former_path(path, each) for path, each in files)}
-        former_depth = self._store_depth(former_paths, is_outlook=False)
         for path, each in files:
-            former = _former_path(path, each)[former_depth:]
-            new = _converted_path(path, each) if is_converted or each.is_of_readpst else path
-            moved.setdefault(new, []).append(evolve(each, former_path=former))
+            if is_converted or each.is_of_readpst:
+                converted = evolve(each, is_converted=True)
+                moved.setdefault(_converted_path(path, each), []).append(converted)
+            else:
+                moved.setdefault(path, []).append(each)
         depth = self._store_depth(moved, is_outlook=is_outlook)
         folders: dict[FolderPath, list[MailFile]] = {}
         for path, found in sorted(moved.items()):
@@ -342,12 +341,6 @@ def _mbox_path(name: str, directory: Directory, place: _Place) -> FolderPath:
 def _is_named_by_directory(mail: MailFile) -> bool:
     """Return whether a file is like `Lab/mbox` or `Lab/Lab.mbox`."""
     return bool(mail.parent) and _converted_path((), mail) == mail.parent
-
-
-def _former_path(path: FolderPath, mail: MailFile) -> FolderPath:
-    if mail.is_of_readpst and mail.format == "message":
-        return former_readpst_path(path, mail.file.name)
-    return path
 
 
 def _converted_path(path: FolderPath, mail: MailFile) -> FolderPath:

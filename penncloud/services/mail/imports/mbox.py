@@ -138,8 +138,8 @@ def _message(
         problem=content.problem(),
     )
     if len(body) != len(unquoted):
-        with closing(_content(header, unquoted, STATUS_FIELDS, max_bytes)) as former:
-            message = evolve(message, former_digest=former.digest)
+        with closing(_content(header, unquoted, STATUS_FIELDS, max_bytes)) as other:
+            message = evolve(message, former_digest=other.digest)
     if not _is_from_takeout(raw, fields):
         return message
     labels = reader.read(fields.get("x-gmail-labels", ""))
@@ -148,7 +148,7 @@ def _message(
             message,
             flags=message.flags | labels.flags,
             targets=list(dict.fromkeys(name_within(parent, each) for each in labels.folders)),
-            former_targets=[name_within(parent, each) for each in labels.former_folders],
+            root=parent,
             labels=labels.names,
             digest=constant.digest,
             former_digest=message.former_digest or content.digest,

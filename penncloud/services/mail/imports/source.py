@@ -157,8 +157,9 @@ class SourceMessage:
     A source can continue after `checkpoint`. For `key`, see `Listed`; it is 0 if there is none.
 
     `targets` replace the target of the folder. `digest` replaces the digest of the content, if that has parts
-    that change between exports. `former_digest` and `former_targets` can also have its marks, see
-    `legacy`. `labels` are names.
+    that change between exports. `former_digest` can also have its marks: it is that of the text as the file
+    has it, or without its quoting. `labels` are names. If its folders are derived from its labels or from a
+    converter's file names, `root` is their parent, see `name_within`.
 
     With a `note`, it is no message, and only passes the note on to the user. With `known`, it stands for so
     many messages before the checkpoint, which have `known_bytes`.
@@ -174,7 +175,7 @@ class SourceMessage:
     targets: Sequence[str] = ()
     digest: str = ""
     former_digest: str = ""
-    former_targets: Sequence[str] = ()
+    root: str | None = None
     note: Skipped | None = None
     labels: Sequence[str] = ()
     known: int = 0

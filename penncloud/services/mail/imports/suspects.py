@@ -150,18 +150,21 @@ class UnmatchedMessages:
         problem = tr("it is missing")
         if is_here:
             problem = tr("here it is only in Junk or Trash, where it expires")
-        if not await self._was_added(folder, message):
+        if not await self._was_added(suspect):
             self._name_missing(folder, listed, subject, problem)
         elif is_here:
             self._name(listed, subject, problem, "expiring")
         else:
             self._name_deleted(listed, subject)
 
-    async def _was_added(self, folder: SourceFolder, message: SourceMessage) -> bool:
+    async def _was_added(self, suspect: UnmatchedMessage) -> bool:
         """Return whether the next import would skip a message because it was already imported."""
-        targets = message.targets or [folder.target]
-        marks = [await self._earlier.have_added([message], folder, each) for each in targets]
-        if all(is_marked for [is_marked] in marks):
+        folder, message = suspect.folder, suspect.message
+        marks = [
+            await self._earlier.has_added(message, folder, each, suspect.message_id)
+            for each in message.targets or [folder.target]
+        ]
+        if all(marks):
             return True
         return await self._is_deleted(await self._copy_of(folder, message.key, message.date))
 
