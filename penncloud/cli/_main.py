@@ -15,7 +15,6 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from penncloud.cli import legacy
 from penncloud.cli._command import (
     DONE,
     FAILED,
@@ -105,12 +104,12 @@ _PASTED: Final = re.compile(
 _QUOTED_PATH: Final = re.compile(r"(--[\w-]+=)?[\u2018-\u201f](/|~/|\./)")
 
 
-def parser(command: str = "") -> argparse.ArgumentParser:
+def parser(command: str = "") -> ArgumentParser:
     """Return a parser, which sets `run` to a function that takes the arguments and returns the exit code.
 
     If `command` is the name of a module, only this module is imported, because all of them take long.
-    Only `completion` needs all, without the names of earlier releases. `--version` has to import all, too:
-    `penncloud upgrade` of each release runs it to check a new installation.
+    `completion` needs all. `--version` imports all, too, because `penncloud upgrade` runs it to check a new
+    installation.
     """
     top = ArgumentParser(
         prog="penncloud",
@@ -121,12 +120,9 @@ def parser(command: str = "") -> argparse.ArgumentParser:
     top.add_argument("--version", action="version", version=f"PennCloud {version()}")
     commands = top.add_subparsers(metavar="COMMAND", required=True)
     top.set_defaults(top_parser=top)
-    is_completion = command == "completion"
     named = [each for each in _MODULES if each.endswith("." + command.replace("-", "_"))]
     for name in named or _MODULES:
         import_module(f"penncloud.cli.{name}").add_to(commands)
-    if not is_completion:
-        legacy.add_to(commands)
     return top
 
 
@@ -157,12 +153,11 @@ def _run_parser(
     except SystemExit as exit_:
         return exit_.code if isinstance(exit_.code, int) else USAGE
     for option in overridden_options(parsed):
-        # This is no error, because scripts override their own defaults in this way.
+        # This is no error, because scripts and PENNCLOUD_OPTIONS override defaults in this way.
         warning = f"{option} was given more than once, and only the last value is used"
         print(f"penncloud: warning: {warning}", file=sys.stderr)
     parsed.connector = connector
     try:
-        legacy.check(parsed)
         choose_cloud(parsed, connector.installed_clouds if connector else installed_clouds)
         code: int = parsed.run(parsed)
     except (Unavailable, AgentUnreachable) as error:

@@ -298,5 +298,3 @@ def _report_optional_parts(registry: CollectorRegistry) -> None:
     text = "Components of LibreOffice that are not installed here."
     gauge = Gauge("penncloud_http_missing_office_components", text, registry=registry)
     gauge.set_function(lambda: sum(find_installation(each) is None for each in COMPONENTS))
-    text = "Always 0, because the formula engine is now a part of each installation."
-    Gauge("penncloud_http_missing_formula_engine", text, registry=registry)

@@ -39,8 +39,6 @@ class CompletionTests(SynchronousTestCase):
         self.assertEqual(complete("completion "), ["bash", "fish", "zsh"])
         self.assertEqual(complete("status --data cl"), ["cloud"])
         self.assertEqual(complete("status --config cl"), ["cloud", "cloud.toml"])
-        # Names of earlier releases are not offered.
-        self.assertEqual(complete("status --sec") + complete("simul"), [])
 
     def test_other_shells(self):
         self.assertIn("#compdef penncloud", script("zsh"))

@@ -1,6 +1,7 @@
-"""Lists what the code offers to scripts and programs, one line for each name.
+"""Lists what the manual offers to scripts and programs, one line for each name.
 
-`offered.txt` has the lines of all releases. After a release, this adds the new ones:
+`offered.txt` has the names in the manual of the last release, and `offered-api.txt` the parameters, fields
+and error codes in its OpenAPI description. After a release, this records them:
 
     UPDATE_OFFERED=1 scripts/test tests.compatibility.test_offered
 """
@@ -18,29 +19,30 @@ from twisted.internet import reactor
 
 from penncloud.cli._main import parser
 from penncloud.platform.config import SECTIONS, Cluster, Http
-from penncloud.platform.legacy import OLD_KEYS
-from penncloud.services.files.tree.entries import ROOT as FILES
-from penncloud.services.identity.profiles import PROFILE_TEXTS
-from penncloud.web.mail._rules import _SWITCHES
+from penncloud.store import table
 from penncloud.web.workers import WorkerPool
-from tests.processes.cluster import ROOT
 
 LIST = Path(__file__).with_name("offered.txt")
+API_LIST = Path(__file__).with_name("offered-api.txt")
 ROLES = ("coordinator", "storage", "http", "smtp", "imap", "lb", "single")
-_SCRIPTS = ("up", "test", "simulate", "torture")
-_CLIENT = (ROOT / "penncloud/store/client").glob("[a-z]*.py")
-_INTERNAL = ("compatibility", "floor")
-_MODULES = ("table", *(f"client.{path.stem}" for path in _CLIENT if path.stem not in _INTERNAL))
+# The routes of the API, of the protocols of apps, and of links that people are given. The pages' own
+# routes can change.
+_PUBLIC_ROUTE = re.compile(
+    r"route (?!HEAD)(\S+ /(api/v1|\.well-known|dav|calendars|addressbooks|principals|ocs|\w+\.php|oauth"
+    r"|hooks|[aA]utodiscover|mail/config-v1\.1\.xml|healthz)(/.*)?"
+    r"|GET /((book|f|lists|public/calendars|s)/<>.*)|POST /s/<>/(unlock|upload))"
+)
 
 
 def commands(parser, prefix="cli"):
+    """Yield what the reference of commands shows, which is generated from the same parser."""
     position = 0
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
             for name, subparser in action.choices.items():
                 yield f"{prefix} {name}"
                 yield from commands(subparser, f"{prefix} {name}")
-        elif not isinstance(action, argparse._HelpAction):
+        elif action.help != argparse.SUPPRESS and action.dest != "help":
             position += not action.option_strings
             for name in action.option_strings or [f"arg{position}"]:
                 yield f"{prefix} {name}"
@@ -56,27 +58,24 @@ def server_options(role):
             yield f"twistd penncloud-{role} -{short}"
 
 
-def python_names(module, names=None):
-    """Yield the public names that a module defines or exports again, with their members and arguments."""
-    source = inspect.getsource(import_module(module))
-    for name, value in vars(import_module(module)).items():
-        is_own = re.search(rf"(?m)^(class |def |async def )?{name}\b|\b{name} as {name}\b", source)
-        if name in names if names else is_own and not name.startswith("_"):
-            yield from _describe(f"python {module}.{name}", value, is_member=False)
+def table_classes():
+    """Yield the classes that users of `Table` see, with their members and the arguments of their methods."""
+    for name, kind in inspect.getmembers(table, inspect.isclass):
+        if kind.__module__ == table.__name__ and not name.startswith("_"):
+            line = f"python {table.__name__}.{name}"
+            yield line
+            for member, value in vars(kind).items():
+                if not member.startswith("_"):
+                    yield f"{line}.{member}"
+                    yield from _arguments(f"{line}.{member}", value)
 
 
-def _describe(line, value, is_member):
-    yield line
-    if inspect.isfunction(value):
-        for number, one in enumerate(inspect.signature(value).parameters.values()):
-            if one.name != "self":
-                place = "" if one.kind is one.KEYWORD_ONLY else f"{number + 1 - is_member}:"
-                yield f"{line} {place}{one.name}"
-    elif inspect.isclass(value) and not is_member:
-        for base in value.__mro__:
-            for name in vars(base) if base.__module__.startswith("penncloud.store") else ():
-                if name == "__init__" or not name.startswith("_"):
-                    yield from _describe(f"{line}.{name}", getattr(value, name), is_member=True)
+def _arguments(line, member):
+    if inspect.isfunction(member):
+        for number, each in enumerate(inspect.signature(member).parameters.values()):
+            if each.name != "self":
+                place = "" if each.kind is each.KEYWORD_ONLY else f"{number}:"
+                yield f"{line} {place}{each.name}"
 
 
 def json_keys(line, value):
@@ -90,32 +89,14 @@ def json_keys(line, value):
             yield from json_keys(line, item)
 
 
-def fields():
-    """Yield the names that routes read from forms and queries."""
-    yield from (f"field {name}" for name in (*PROFILE_TEXTS, *_SWITCHES))  # read in loops
-    for path in (ROOT / "penncloud/web").rglob("*.py"):
-        for name in re.findall(
-            r'(?:form|query|fields)[()]*(?:\.\w+\(|,)\s*"([\w-]+)"', path.read_text()
-        ):
-            yield f"field {name}"
-
-
 def of_code():
     """Yield the lines for which no server has to run."""
     yield from commands(parser())
-    yield from fields()
     for name, kind in SECTIONS.items():
-        keys = {*kind.__struct_fields__, *OLD_KEYS.get(name, ())} - {"store"}
-        yield from (f"config {name}.{key}" for key in keys)
+        yield from (f"config {name}.{key}" for key in kind.__struct_fields__ if key != "store")
     for role in ROLES:
         yield from server_options(role)
-        yield from python_names(f"penncloud.taps.{role}", ("Options", "makeService"))
-    yield from python_names("penncloud.cli", ("main",))
-    for module in _MODULES:
-        yield from python_names(f"penncloud.store.{module}")
-    yield from (
-        f"script {path.name}" for path in (ROOT / "scripts").iterdir() if path.name in _SCRIPTS
-    )
+    yield from table_classes()
     registry = CollectorRegistry()
     WorkerPool(reactor, Cluster(), Http(), registry, count=1, command=[])
     yield from (f"metric {metric.name}" for metric in registry.collect())
@@ -125,9 +106,11 @@ def routes(application):
     for rule in application.url_map.iter_rules():
         path = re.sub(r"<(?!path:)[^>]*>", "<>", rule.rule)
         path = re.sub(r"<path:\w+>", "<path>", path)
-        # A route for paths also serves single names.
-        for form in (path, path.replace("<path>", "<>")):
-            yield from (f"route {method} {form}" for method in rule.methods)
+        yield from (f"route {method} {path}" for method in rule.methods)
+
+
+def public_routes(application):
+    return filter(_PUBLIC_ROUTE.fullmatch, routes(application))
 
 
 def api(description):
@@ -168,18 +151,19 @@ def of_cloud(cloud):
     lines = ("status --json", "lb list --json", "doctor --json")
     for line, output in zip(lines, cloud.run_all(*lines), strict=True):
         yield from json_keys(f"json {line} ", json.loads(output))
-    admin = cloud.user("admin")
-    yield from api(json.loads(admin.get("/api/v1/openapi.json")))
-    admin.log_in("password")
-    admin.change_password("password", "correct horse")
-    admin.upload("a.txt", b"a")
-    admin.post_chat("a", "0" * 32)
-    for path in ("/admin/servers.json", "/chat/messages", f"/file/list?folder={FILES}"):
-        answer = admin.request("GET", path)
-        if answer.status == 200:
-            yield from json_keys(f"json {path.partition('?')[0]} ", json.loads(answer.body))
+    yield from api(json.loads(cloud.user("admin").get("/api/v1/openapi.json")))
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     for server in cloud.cluster.document.servers:
         with direct.open(f"http://127.0.0.1:{server.metrics_port}/metrics") as response:
             names = re.findall(r"(?m)^# TYPE (penncloud_\w+)", response.read().decode())
         yield from (f"metric {name}" for name in names if not name.endswith("_created"))
+
+
+def recorded():
+    return {line for path in (LIST, API_LIST) for line in path.read_text().splitlines()}
+
+
+def record(lines):
+    of_api = {line for line in lines if line.startswith("api ")}
+    for path, part in ((LIST, lines - of_api), (API_LIST, of_api)):
+        path.write_text("".join(f"{line}\n" for line in sorted(part)))

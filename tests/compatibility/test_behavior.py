@@ -1,7 +1,6 @@
 """This release answers as the previous one did, except where `replay/differences.txt` gives a reason."""
 
 import json
-import re
 import shutil
 import subprocess
 import time
@@ -10,9 +9,11 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
+from twisted.internet.testing import MemoryReactorClock
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
+from tests.compatibility import offered
 from tests.compatibility.cloud import DOMAIN, Cloud
 from tests.compatibility.replay import formulas
 from tests.compatibility.replay.clients import Player
@@ -22,6 +23,7 @@ from tests.compatibility.replay.script import read_cases
 from tests.packaging.releases import PREVIOUS
 from tests.processes.cluster import ROOT
 from tests.tiers import second_tier
+from tests.web.frontend import start_frontend
 
 _OPTIONS = (
     *("--single", "--tls=off", "--coordinators=1", "--storage=1", "--http=1"),
@@ -30,10 +32,12 @@ _OPTIONS = (
 
 
 def _previous_routes():
+    """Return the methods and paths that both releases have. `test_offered` checks which ones must stay."""
     command = ["git", "show", f"{PREVIOUS.commit}:tests/compatibility/offered.txt"]
-    return re.findall(
-        r"(?m)^route (\S+) (\S+)$", subprocess.check_output(command, cwd=ROOT, text=True)
-    )
+    previous = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
+    present = set(offered.routes(start_frontend(MemoryReactorClock()).site.application))
+    present |= {line.replace("<path>", "<>") for line in present}  # A path can be a single name.
+    return [tuple(line.split()[1:]) for line in previous if line in present]
 
 
 def _replay(cases, directory, codes):

@@ -1,4 +1,4 @@
-"""Nothing that a release has offered disappears. See docs/reference/compatibility.md."""
+"""Nothing that the manual has offered disappears. See docs/reference/compatibility.md."""
 
 import os
 import re
@@ -40,17 +40,16 @@ ERROR_CODES = (
 
 
 class OfferedTests(TestCase):
-    async def test_everything_that_a_release_offered_is_still_offered(self):
+    async def test_everything_in_the_manual_of_the_last_release_is_still_offered(self):
         frontend = start_frontend(reactor)
-        present = {*offered.of_code(), *offered.routes(frontend.site.application)}
+        present = {*offered.of_code(), *offered.public_routes(frontend.site.application)}
         await frontend.stop()
         with Cloud(self.mktemp()) as cloud:
             cloud.start("--single", "--tls=off")
             present.update(offered.of_cloud(cloud))
-        promised = set(offered.LIST.read_text().splitlines())
-        self.assertEqual(sorted(promised - present), [])
+        self.assertEqual(sorted(offered.recorded() - present), [])
         if os.environ.get("UPDATE_OFFERED"):
-            offered.LIST.write_text("".join(f"{line}\n" for line in sorted(present)))
+            offered.record(present)
 
     def test_example_of_the_manual_uses_the_store(self):
         page = (ROOT / "docs/reference/compatibility.md").read_text()

@@ -162,8 +162,7 @@ def configuration():
     yield from (line[2:] for line in introduction)
     yield ""
     yield f"{secrets} cannot be command-line options, which all users of a machine can read."
-    yield "See also [how to apply a change](../running/configure.md#change-the-configuration) and"
-    yield "[the keys of older releases](compatibility.md#old-names)."
+    yield "See also [how to apply a change](../running/configure.md#change-the-configuration)."
     roles = [name for name, kind in SECTIONS.items() if issubclass(kind, Role)]
     common = Role.__struct_fields__
     for name, keys in sections.items():

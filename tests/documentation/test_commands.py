@@ -185,8 +185,6 @@ EXECUTED_BY = {
     ),
     r"restic -r \S+ init": "tests.interop.suite_rclone.RcloneTests.test_restic",
     r"rclone touch": "tests.web.dav.test_current_rclone.CurrentRcloneTests",
-    r"(node add|node drain|up) --within|status --json": "tests.compatibility.test_old_commands.OptionTests",
-    r"penncloud (simulate|torture)": "tests.compatibility.test_old_commands.ScriptTests",
     r"twistd penncloud-(ROLE|http --admin-password)": "tests.compatibility.test_old_keys.ServerOptionTests",
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks_of_files",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",

@@ -112,8 +112,7 @@ class DocumentTests(SynchronousTestCase):
         offered = (_ROOT / "tests/compatibility/offered.txt").read_text()
         names = re.findall(r"(?m)^metric (\w+)", offered)
         self.assertGreater(len(names), 50)
-        pages = ("reference/metrics.md", "reference/compatibility.md")
-        text = "".join((_DOCS / page).read_text() for page in pages)
+        text = (_DOCS / "reference/metrics.md").read_text()
         self.assertEqual([name for name in names if f"`{name}`" not in text], [])
 
     def test_all_jobs_and_notifications_are_described(self) -> None:

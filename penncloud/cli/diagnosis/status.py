@@ -120,7 +120,6 @@ def as_document(
                 "id": tablet.id,
                 "range": [tablet.lo, tablet.hi],
                 "epoch": tablet.epoch,
-                "cfg": tablet.epoch,  # Scripts can still use this name.
                 "primary": tablet.primary,
                 "members": tablet.members,
                 "learners": tablet.learners,

@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
-import select
 import sys
 from collections.abc import Callable
-from contextlib import suppress
-from typing import Final
 
 from penncloud.platform.errors import ConfigurationError
 
-_OPTIONAL_WAIT_S: Final = 60.0
 
-
-def optional_input(prompt: str, wait_s: float = _OPTIONAL_WAIT_S) -> str:
-    """Like `input`, but return "" if nobody answers, because older scripts may run with a terminal."""
-    print(prompt, end="", flush=True)
-    if select.select([sys.stdin], [], [], wait_s)[0]:
-        with suppress(EOFError):
-            return input("")
-    print("\nNo answer, so the default is used.")
-    return ""
+def optional_input(prompt: str) -> str:
+    """Like `input`, but the end of the input (Ctrl+D) is an empty answer."""
+    try:
+        return input(prompt)
+    except EOFError:
+        print()
+        return ""
 
 
 def ask(

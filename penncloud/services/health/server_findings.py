@@ -82,7 +82,6 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
         *_check_libraries(complete),
         *_check_confinement(complete),
         *_check_libreoffice(complete),
-        *_check_formula_engine(complete),
         *_check_open_files(complete),
     ]
 
@@ -157,16 +156,6 @@ def _check_libreoffice(reports: Sequence[ServerReport]) -> Iterable[Finding]:
             servers=servers,
         )
         yield Finding("ok", tr("office files"), text)
-
-
-def _check_formula_engine(reports: Sequence[ServerReport]) -> Iterable[Finding]:
-    metric = "penncloud_http_missing_formula_engine"
-    if servers := ", ".join(report.id for report in reports if report.highest(metric)):
-        text = tr(
-            "saved with outdated results of formulas on {servers}. Upgrade PennCloud there",
-            servers=servers,
-        )
-        yield Finding("ok", tr("spreadsheets"), text)
 
 
 def _check_libraries(reports: Sequence[ServerReport]) -> Iterable[Finding]:

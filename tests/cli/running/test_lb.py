@@ -139,7 +139,6 @@ class DirectoryCommandTests(SynchronousTestCase):
                     "id": 4,
                     "range": [0, 2**31],
                     "epoch": 2,
-                    "cfg": 2,
                     "primary": "storage-1",
                     "members": ["storage-1", "storage-2"],
                     "learners": [],

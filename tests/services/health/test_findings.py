@@ -284,10 +284,6 @@ class ServerTests(SynchronousTestCase):
     def found(self, *reports: ServerReport) -> dict[str, Finding]:
         return {finding.subject: finding for finding in check_servers(reports, "1.0")}
 
-    def test_missing_formula_engine_is_named_with_its_cure(self) -> None:
-        lacking = replace(report("b"), samples={"penncloud_http_missing_formula_engine": 1})
-        self.assertRegex(self.found(report("a"), lacking)["spreadsheets"].text, r"on b\. Upgrade")
-
     def test_missing_libreoffice_is_named_without_a_warning(self) -> None:
         metric = "penncloud_http_missing_office_components"
         complete = replace(report("a"), samples={metric: 0})
