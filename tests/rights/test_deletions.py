@@ -9,11 +9,11 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.jobs.runner import JobRunner
 from penncloud.services.calendars import leaving
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.leaving import STALE_INVITATIONS
 from penncloud.services.calendars.scheduling.incoming import read_message
 from penncloud.services.calendars.scheduling.reception import Origin
 from penncloud.services.collections.collections import ObjectTooLarge
 from penncloud.services.mail.sending_limits import SendingLimits, TooManyToday
+from penncloud.services.migrations.calendars_meetings import STALE_INVITATIONS
 from penncloud.store.table import Unavailable
 from tests.rights.attempts import world
 from tests.rights.rows.calendars import event

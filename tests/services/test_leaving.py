@@ -14,7 +14,6 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.base.declarations import ExportedFile
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.identity.accounts import AccountLeaving, NameTaken, NoSuchAccount
@@ -22,7 +21,7 @@ from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.services.leaving.deletions import LATE_ROUND_S, DeletionRefused, NotConfirmed
 from penncloud.services.mail.addresses.aliases import BadAlias
 from penncloud.services.mail.mailbox.row import UPKEEP
-from penncloud.store.table import StorageFailed, Unavailable, delete_all
+from penncloud.store.table import StorageFailed, Unavailable
 from tests.harness.chat import latest, say
 from tests.harness.memory_table import SCANS
 from tests.services.leaving_world import LARGE, PASSWORD, LeavingWorld, Notes
@@ -337,19 +336,6 @@ class DeletionTests(LeavingCase):
         self.do(self.deletions.delete_group("team", actor="admin", is_confirmed=True))
         self.fails(NoSuchGroup, self.cloud.groups.get("team"))
 
-    def test_grants_of_version_0_3_are_found_without_a_search_after_the_migrations(self):
-        for row in self.world.rows(b"grants/"):
-            self.do(delete_all(self.world.table, row, b"", b""))
-        migrations = self.cloud.migrations
-        for owner, convert in itertools.product(
-            ("leavy", "other"), migrations.conversions.values()
-        ):
-            self.do(convert(owner))
-        self.do(migrations.advance(DataVersion(*[migrations.latest] * 3)))
-        self.refuse_reads_of(b"files/heir")
-        self.do(self.world.delete("leavy"))
-        self.check_deleted(self.world)
-
     def test_release_completes_after_a_crash_at_any_write(self):
         self.do(self.world.delete("leavy"))
         self.do(self.world.upload("leavy", "late.txt", b"late"))
@@ -520,15 +506,6 @@ class NameTests(LeavingCase):
         self.do(say(self.cloud, "leavy", "I am new", "message-1"))
         authors = [each.author for each in self.do(latest(self.cloud))]
         self.assertEqual(authors, ["leavy (former member)", "other", "leavy"])
-
-    def test_account_that_an_old_server_creates_under_a_reserved_name_is_kept(self):
-        cell = self.do(self.world.table.get(b"user/leavy", b"account"))
-        self.do(self.world.delete("leavy"))
-        self.do(self.world.table.put(b"user/leavy", b"account", cell.value))
-        self.do(self.world.upload("leavy", "new.txt", b"new"))
-        self.world.serve(LATE_ROUND_S + 100)
-        self.assertEqual(self.do(self.world.read("leavy", "new.txt")), b"new")
-        self.assertFalse(self.do(self.cloud.accounts.get("leavy")).disabled)
 
     def test_name_of_a_group_without_data_is_free_at_once(self):
         self.do(self.deletions.delete_group("team", actor="admin", is_confirmed=True))

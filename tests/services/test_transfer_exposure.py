@@ -8,11 +8,11 @@ from penncloud.services.base.consequences import Action
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.calendars.birthdays import Birthdays
 from penncloud.services.chat.model import NoSuchChannel
-from penncloud.services.files.legacy import EARLIER_TRANSFERS
 from penncloud.services.files.lifecycle.inheritance import CannotTransfer
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import team_folder_id
 from penncloud.services.leaving.deletions import DeletionRefused
+from penncloud.services.migrations.files_transfers import EARLIER_TRANSFERS
 from tests.harness.chat import latest, say
 from tests.services.leaving_world import KeptCase
 

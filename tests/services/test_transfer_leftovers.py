@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.records import UNKNOWN
-from penncloud.services.files.legacy import EARLIER_TRANSFERS
 from penncloud.services.files.shares.links import LINKS, NoSuchLink
 from penncloud.services.identity.grants import Terms
 from penncloud.services.leaving.deletions import NotConfirmed
 from penncloud.services.mail.mailbox.cells import DELETED
+from penncloud.services.migrations.files_transfers import EARLIER_TRANSFERS
 from tests.services.forms.case import NOTE, FormsCase
 from tests.services.leaving_world import DAY_S, KeptCase
 from tests.services.mail.leaving_steps import add, letter

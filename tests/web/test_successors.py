@@ -1,43 +1,8 @@
 """A user or group that gets a released name is not taken for the earlier owner."""
 
-from msgspec.structs import replace
-
-from penncloud.services.base.rights import SYSTEM
-from penncloud.services.identity.accounts import ACCOUNT
-from penncloud.services.identity.rows import DELETION_ROW, TAGS, USER_ROWS
-from penncloud.services.leaving.legacy import TAG_NAMES
 from tests.services.calendars.reminder_case import alarm
 from tests.web.calendars.pages_case import LIST, GroupCase
-from tests.web.team_case import TeamCase
-
-FORMER = "bob (former member)"
-
-
-class SuccessorCase(TeamCase):
-    async def release(self):
-        await self.cloud.deletions.start("bob", actor="admin", erase_now=True)
-        await self.cloud.deletions.complete("bob")
-        await self.cloud.deletions.release("bob", actor="admin")
-
-    async def add_successor(self, group="lab"):
-        await self.cloud.accounts.create("bob", "correct horse")
-        self.passwords["bob"] = await self.cloud.authenticator.app_passwords.create(
-            "bob", "sync", requester=SYSTEM
-        )
-        await self.cloud.people.update("bob", full_name="Bob Newman")
-        await self.cloud.groups.add(group, "bob")
-
-    async def replace(self):
-        await self.release()
-        await self.add_successor()
-
-    async def write(self, name):
-        await self.dav("bob", 201, "PUT", f"lab/{name}", b"1")
-
-    async def assert_actors(self, **expected):
-        changes = (await self.api("ann").call("GET", "/activity?path=/lab"))["activity"]
-        found = {each["path"]: each["actor"] for each in changes}
-        self.assertEqual({name: found[f"/lab/{name}"] for name in expected}, expected)
+from tests.web.successor_case import FORMER, SuccessorCase
 
 
 class SuccessorTests(SuccessorCase):
@@ -119,58 +84,3 @@ class TaskTests(GroupCase):
         await self.assign("grace")
         self.assertIn("Poster", await self.listed("view=assigned", browser=successor))
         self.assertEqual(await self.news(), ["Poster"])
-
-
-class EarlierReleaseTests(SuccessorCase):
-    """Version 0.5 knows no tags."""
-
-    async def release(self):
-        row = DELETION_ROW.open(self.table)
-        tag = await row.get(TAGS["bob"])
-        await super().release()
-        await row.update(TAGS["bob"], lambda _: tag)
-
-    async def drop_tag(self):
-        await USER_ROWS.open(self.table, "bob").update(ACCOUNT, lambda old: replace(old, tag=""))
-
-    async def upgrade(self):
-        await self.cloud.jobs.schedule(TAG_NAMES, "")
-        await self.cloud.job_runner.run_now(TAG_NAMES, "")
-
-    async def test_a_name_that_it_has_released_gets_a_tag_that_it_cannot_remove(self):
-        await self.write("first")
-        await self.release()
-        await self.upgrade()
-        await self.add_successor()
-        await self.drop_tag()
-        await self.upgrade()
-        await self.write("second")
-        await self.assert_actors(first=FORMER, second="bob")
-        await self.release()
-        await self.upgrade()
-        await self.add_successor()
-        await self.assert_actors(second=FORMER)
-
-    async def test_a_share_gives_its_maker_nothing_with_or_without_the_tag(self):
-        await self.cloud.groups.create("choir")
-        await self.release()
-        await self.upgrade()
-        await self.add_successor()
-        await self.cloud.groups.add("choir", "bob")
-        await self.api("bob").call("POST", "/shares", {"path": "/lab", "recipient": "choir"})
-        await self.drop_tag()
-        await self.api("bob").call("POST", "/shares", {"path": "/lab/data", "recipient": "choir"})
-        await self.cloud.groups.remove("lab", "bob")
-        grants = self.cloud.grants
-        for _ in range(2):
-            items = [each.item for each in await grants.given("files", "lab")]
-            self.assertEqual([await grants.right("files", "lab", x, "bob") for x in items], [0, 0])
-            await self.upgrade()
-
-    async def test_its_successor_keeps_their_own_link_and_gets_no_other(self):
-        old = await self.link("bob", "/lab/data")
-        self.now += 1
-        await self.replace()
-        own = await self.link("bob", "/lab/data")
-        await self.upgrade()
-        self.assertEqual((await self.link_status(old), await self.link_status(own)), (404, 200))

@@ -1,7 +1,7 @@
 """Calendars: events, tasks and journal entries in the iCalendar format.
 
 Start at `calendars`, which opens a `view` of one calendar with a user's right. `feature` builds the services,
-`cells` declares the rows, and `ical/` has the format. `legacy` handles what earlier releases stored.
+`cells` declares the rows, and `ical/` has the format.
 
 One calendar
 - `time_index`, `word_index`, `search`, `busy`: finding events, and busy times

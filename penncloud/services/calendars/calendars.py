@@ -31,11 +31,6 @@ from penncloud.services.calendars.cells import (
 )
 from penncloud.services.calendars.ical.components import clean_text
 from penncloud.services.calendars.kept_shares import share_notes
-from penncloud.services.calendars.legacy import (
-    complete_indexes,
-    is_withheld,
-    may_have_shared_with_self,
-)
 from penncloud.services.calendars.notes_index import audiences_of_owner
 from penncloud.services.calendars.view import (
     COLOR,
@@ -62,7 +57,7 @@ from penncloud.services.collections.store import Collections
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.accounts import is_valid_name
-from penncloud.services.identity.grants import Grant, member_right
+from penncloud.services.identity.grants import Grant
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import find_zone
 from penncloud.services.identity.rows import is_guest
@@ -316,8 +311,7 @@ class Calendars:
         await self._common.offered(SharedDocuments).audience_changed(audiences_of_owner(owner))
 
     async def clean_up(self, owner: str) -> float | None:
-        """Run the `CLEANUP` job: complete an owner's legacy indexes, and clean up the collections."""
-        await complete_indexes(self.collections, owner)
+        """Run the `CLEANUP` job: clean up an owner's collections and the list of links."""
         due = await self.collections.clean_up(owner)
         await self._remove_stale_links(owner)
         return due
@@ -376,16 +370,9 @@ class Calendars:
         right, group = await both(
             grants.right(FEATURE, owner, collection.id, user), find_group(self._common.table, owner)
         )
-        if is_withheld(collection, is_of_group=bool(group)):
-            return None
-        has_managed = may_have_shared_with_self(group, user)
-        if has_managed and right > member_right(group, user):
-            right = await grants.right(FEATURE, owner, collection.id, user, needs_maker=True)
         if right >= Right.EDIT:
             right = Right.MANAGE if group and user in group.managers else Right.EDIT
-        elif not right and not await grants.right(
-            FEATURE, owner, busy_item(collection), user, needs_maker=has_managed
-        ):
+        elif not right and not await grants.right(FEATURE, owner, busy_item(collection), user):
             return None
         personal = await self._personal_row(user).get(PERSONAL[owner, collection.id], {})
         view = self._view(user, collection, right, personal, is_of_group=bool(group))

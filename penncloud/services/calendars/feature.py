@@ -17,7 +17,6 @@ Three methods remove data:
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
-from functools import partial
 from typing import Self
 
 from penncloud.platform.i18n import tr, trc
@@ -48,7 +47,6 @@ from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
 from penncloud.services.calendars.given_access import GivenCalendars
 from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.leaving import (
-    STALE_INVITATIONS,
     check_transfer,
     decline_inherited,
     end_assignments,
@@ -56,10 +54,8 @@ from penncloud.services.calendars.leaving import (
     exported_files,
     hand_over,
     remove_personal,
-    remove_stale_invitations,
     send_pending,
 )
-from penncloud.services.calendars.legacy import hide_copies_of_private_meetings
 from penncloud.services.calendars.link_administration import CalendarLinks
 from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.planner import CalendarPlanner
@@ -189,7 +185,6 @@ class CalendarsFeature(Feature):
             REMIND: self.reminders.run,
             REFRESH: self.subscriptions.run,
             SENDING: self.scheduling.dispatch.run,
-            STALE_INVITATIONS: partial(remove_stale_invitations, self._common, self.calendars),
         }
 
     async def search(
@@ -268,12 +263,6 @@ class CalendarsFeature(Feature):
         return (ROOMS,)
 
     async def _clean_up(self, owner: str) -> float | None:
-        await hide_copies_of_private_meetings(
-            self._common,
-            self.calendars.collections,
-            owner,
-            self.scheduling.reception.pass_on_privacy,
-        )
         await self._purging.request(owner)
         await self._bin.remove_moved(owner)
         times = await self.alarms.clean_up(owner), await self.calendars.clean_up(owner)

@@ -48,6 +48,10 @@ async def share_notes(common: Common, user: str, grants: Sequence[Grant]) -> dic
         tuple(KeptShare(x, latest[name]) for name, x in zip(names, identities, strict=True)),
         is_complete=len(names) == len(latest),
     )
+    return notes_of(kept)
+
+
+def notes_of(kept: KeptShares) -> dict[str, str]:
     return {_NOTE: msgspec.json.encode(kept).decode()}
 
 

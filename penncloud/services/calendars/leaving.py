@@ -7,7 +7,6 @@ import re
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import suppress
 from datetime import UTC
-from math import inf
 from typing import Final
 
 from attrs import evolve
@@ -15,7 +14,6 @@ from attrs import evolve
 from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import ExportedFile
-from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.calendars import (
     FEATURE,
@@ -64,13 +62,8 @@ from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import DELETION_ROW, DELETIONS, read_all_groups
 from penncloud.services.identity.skipped_items import skipping
 
-STALE_INVITATIONS: Final = JobKind(
-    "calendars-transferred",
-    "Removes the invitations that earlier versions have transferred, but that get no updates.",
-    is_standing=True,
-)
 _AT_ONCE: Final = 200
-_INHERITED: Final = "from-"
+INHERITED: Final = "from-"
 
 
 def as_file(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes, None]:
@@ -156,7 +149,7 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         puts = list[Put]()
         async for item in view.items():
             async with skipping(common.table, owner, _label(view, item.name)):
-                if item.content.is_private or await _is_out_of_reach(
+                if item.content.is_private or await is_out_of_reach(
                     common, calendars, target, item
                 ):
                     continue
@@ -181,12 +174,12 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
     for view, target, name, uid in meetings:
         if _label(view, name) not in skipped:
             async with skipping(common.table, owner, _label(view, name)):
-                await _absorb_invitation(calendars, target, uid)
+                await absorb_invitation(calendars, target, uid)
             await retry_on_conflict(view.write)([Delete(name)])
 
 
 @retry_on_conflict
-async def _absorb_invitation(calendars: Calendars, target: CalendarView[Manage], uid: str) -> None:
+async def absorb_invitation(calendars: Calendars, target: CalendarView[Manage], uid: str) -> None:
     """Delete the heir's invitation to a meeting that they have inherited. The meeting gets its alarms."""
     meeting = await target.find(uid)
     if meeting is None or ORGANIZER not in meeting.notes:
@@ -209,7 +202,7 @@ def _with_alarms_of(source: CalendarObject, content: CalendarObject) -> Calendar
     return CalendarObject.build(draft.calendar)
 
 
-async def _is_out_of_reach(
+async def is_out_of_reach(
     common: Common, calendars: Calendars, target: CalendarView[Manage], item: Item
 ) -> bool:
     """Return whether an item is a coming invitation whose updates would not reach a transferred calendar.
@@ -226,24 +219,6 @@ async def _is_out_of_reach(
 
 def _is_coming(common: Common, item: Item) -> bool:
     return item.content.bounds[1] > common.environment.now()
-
-
-async def remove_stale_invitations(common: Common, calendars: Calendars, _key: str) -> None:
-    """Move the invitations that `hand_over` leaves out from transferred calendars to the trash.
-
-    Also delete the heirs' own invitations to the meetings that they have inherited.
-    """
-    heirs = {x.heir for x in await DELETION_ROW.open(common.table).values(DELETIONS) if x.heir}
-    for heir in sorted(heirs):
-        for view in await calendars.owned_by(heir):
-            if not view.collection.name.startswith(_INHERITED):
-                continue
-            async for item in view.between(common.environment.now(), inf, kind="VEVENT"):
-                if await _is_out_of_reach(common, calendars, view, item):
-                    with suppress(NoSuchObject):
-                        await view.delete(item.name, schedules=False)
-                elif ORGANIZER in item.notes:
-                    await _absorb_invitation(calendars, view, item.uid)
 
 
 async def decline_inherited(
@@ -391,9 +366,7 @@ async def _inherited(
     A retry finds the same calendar.
     """
     old = view.collection
-    name = (
-        _INHERITED + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
-    )
+    name = INHERITED + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
     properties = {key: x for key, x in old.properties.items() if key in (COLOR, COMPONENTS)}
     with suppress(BadCollection):  # It exists, or the heir has too many.
         await calendars.create(

@@ -31,7 +31,7 @@ from penncloud.services.calendars.ical.locations import location_of
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant, zone_of
 from penncloud.services.calendars.tasks import Task
-from penncloud.services.calendars.time_index import has_task_index, task_key, task_rank, task_ranks
+from penncloud.services.calendars.time_index import task_key, task_rank, task_ranks
 from penncloud.services.calendars.view import CalendarView, Item, event_title, event_url
 from penncloud.services.calendars.word_index import MAX_HITS, hits, nearest, texts_of
 from penncloud.services.common import Common
@@ -184,10 +184,7 @@ class EventSearch:
 
 async def _listed_tasks(view: CalendarView[Read]) -> _Candidates:
     """Return a calendar's tasks as search candidates, ordered as in the task list."""
-    if has_task_index(view.collection):
-        return _ordered(await task_ranks(view.stored(), MAX_SEARCHED_TASKS))
-    lists = [await view.tasks(MAX_SEARCHED_TASKS, are_done=each) for each in (False, True)]
-    return _by_rank([item for some in lists for item in some])
+    return _ordered(await task_ranks(view.stored(), MAX_SEARCHED_TASKS))
 
 
 def _by_rank(items: Sequence[Item]) -> _Candidates:

@@ -24,13 +24,12 @@ from penncloud.platform.stored import Stored, decode_json
 from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.notifications import Notification
-from penncloud.services.base.records import UNKNOWN, Identity, name_of
+from penncloud.services.base.records import Identity, name_of
 from penncloud.services.base.rights import SYSTEM, Manage, NotAllowed, Right
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item, link_position
 from penncloud.services.calendars.cells import LINK_ROW, LINKS
 from penncloud.services.calendars.ical.calendar_files import join_objects
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.legacy import is_withheld
 from penncloud.services.calendars.notifications import SHARED, share_key
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.view import (
@@ -261,9 +260,7 @@ class CalendarSharing:
         grants, group = self._common.grants, await find_group(self._common.table, group_name)
         if group is not None and user in group.former_managers:
             for grant in await grants.given(FEATURE, group_name):
-                if grant.grantee == user and (
-                    UNKNOWN in grant.makers or await grants.is_made_by(grant, user)
-                ):
+                if grant.grantee == user and await grants.is_made_by(grant, user):
                     await grants.revoke(FEATURE, group_name, grant.item, user)
 
     async def link(self, view: CalendarView[BusyTimes]) -> PublicLink | None:
@@ -329,8 +326,6 @@ class CalendarSharing:
             ):
                 shows_all = each.properties.get(LINK_RIGHT) == "read"
                 is_of_group = not await self._common.accounts.exists(owner)
-                if is_withheld(each, is_of_group=is_of_group):
-                    break
                 return self._calendars.for_visitor(
                     each, shows_details=shows_all, is_of_group=is_of_group
                 )

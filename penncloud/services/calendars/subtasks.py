@@ -14,8 +14,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.alarms_of_others import AlarmsOfOthers
-from penncloud.services.calendars.legacy import unindexed_subtasks
-from penncloud.services.calendars.tasks import MAX_LISTED_TASKS, BadTask, Task, Tasks
+from penncloud.services.calendars.tasks import BadTask, Task, Tasks
 from penncloud.services.calendars.time_index import child_names
 from penncloud.services.calendars.undo import Step
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
@@ -44,11 +43,9 @@ async def _all_subtasks(task: Task) -> list[Task]:
 async def _subtasks(task: Task, limit: int) -> list[Task]:
     """Return up to `limit` subtasks. Cycles are tolerated."""
     view, found, parents = task.view, {task.item.uid: task}, [task.item.uid]
-    listed = await unindexed_subtasks(view, MAX_LISTED_TASKS)
     while parents and (room := limit + 1 - len(found)):
         names = await gather_limited(8, (child_names(view.stored(), x, room) for x in parents))
-        items = [item for uid in parents for item in listed.get(uid, ())]
-        items += await view.get_many([name for some in names for name in some][:room])
+        items = await view.get_many([name for some in names for name in some][:room])
         new = {x.uid: x for x in items if x.uid not in found and not x.is_masked}
         parents = list(new)[:room]
         found |= {uid: Task.of(view, new[uid]) for uid in parents}

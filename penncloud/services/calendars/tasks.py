@@ -15,6 +15,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.calendars.ical import todos
 from penncloud.services.calendars.ical.components import (
+    PRODUCT,
     Component,
     Property,
     new_calendar,
@@ -37,7 +38,6 @@ from penncloud.services.calendars.ical.todo_details import (
     set_assignee,
     set_reminder,
 )
-from penncloud.services.calendars.legacy import with_short_months
 from penncloud.services.calendars.scheduling.assignments import tell_assignees
 from penncloud.services.calendars.view import (
     BusyTimes,
@@ -164,7 +164,7 @@ class Tasks:
             return task.item
         now = self._common.environment.now()
         if is_done:
-            components = todos.ticked(with_short_months(content), now, zone)
+            components = todos.ticked(_with_short_months(content), now, zone)
         else:
             components = todos.reopened(content)
         return await self._put(view, task, self._stamped(content, components))
@@ -221,6 +221,17 @@ class Tasks:
             for name in ("DTSTAMP", "LAST-MODIFIED"):
                 task.set(stamp_property(name, self._common.environment.now()))
         return rebuilt(old, components)
+
+
+def _with_short_months(content: CalendarObject) -> CalendarObject:
+    """Keep an imported task from skipping the months that lack its day. Rules from apps are not changed."""
+    first = content.series.first
+    if first is None or content.calendar.text("PRODID") != PRODUCT:
+        return content
+    components = [each.copy() for each in content.components]
+    task = components[content.components.index(first.component)]
+    todos.change_rule(task, without_gaps, first.start)
+    return rebuilt(content, components)
 
 
 def _edited(draft: CalendarObject) -> tuple[Component, Component]:

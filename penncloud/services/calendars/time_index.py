@@ -5,12 +5,10 @@ their length, and within a class by their start, so a query reads each class fro
 range. The longest spans, among them series without an end, are sorted by their end.
 
 A series without an end can be in any range. So an anniversary, such as a birthday, has its day of the year
-after that end, and all others have `ANY_DAY`. Each query also reads the entries without a day,
-until `legacy` has replaced them.
+after that end, and all others have `ANY_DAY`.
 
-Each task has a second entry: an open one by its due date, and any other by when it was done. Lists read all
-spans until `Collection.index_level` tells that `legacy` has added the missing entries. A subtask also has an
-entry by its parent, see `Collection.has_parent_index`.
+Each task has a second entry: an open one by its due date, and any other by when it was done. A subtask also
+has an entry by its parent.
 """
 
 from __future__ import annotations
@@ -49,9 +47,7 @@ _OPEN: Final = "k/open/"
 _DONE: Final = "k/done/"
 _PARENT: Final = "k/parent/"
 MAX_DUE_TASKS: Final = 100
-# Values of `Collection.index_level`.
-BEGUN: Final = 1
-COMPLETE: Final = 2
+_COMPLETE: Final = 2  # a `Collection.index_level`
 
 
 class Span(Stored, frozen=True, array_like=True):
@@ -96,27 +92,23 @@ async def candidates(
     zone: tzinfo,
     kind: str,
     due: Sequence[tuple[float, float]] = (),
-) -> tuple[dict[str, bool], bool]:
+) -> dict[str, bool]:
     """Return the names of the objects that may be in a range, and for each whether that is certain.
 
     The same request adds the first open tasks whose `task_key` is in each of the ranges `due`.
-    The second result tells whether `legacy` has work to do.
     """
     found: dict[str, bool] = {}
-    lacks_days = False
     if not contents.collection.count or start_s > end_s:
-        return found, lacks_days
+        return found
     low_s, high_s = start_s - DAY_S, end_s + DAY_S  # for floating times
     ranges = _ranges(low_s, high_s, ANY_DAY)
     day_ranges, days_beside = _anniversaries(start_s, end_s, zone)
     heads = [(_open_key(first_s), _open_key(stop_s), MAX_DUE_TASKS) for first_s, stop_s in due]
-    lacks_days = bool(due) and not has_task_index(contents.collection)
     async for key, name, value in contents.index_ranges(BYTES, ranges + day_ranges, heads=heads):
         if key.startswith(_OPEN):
             found[name] = False
             continue
         span = _SPAN.decode(value)
-        lacks_days |= key == ENDLESS
         if kind not in ("", span.kind) or span.end_s < low_s or span.start_s > high_s:
             continue
         if span.is_floating and key in days_beside:
@@ -126,7 +118,7 @@ async def candidates(
             first_s, last_s = (instant(clock_in_utc(each), zone) for each in (first_s, last_s))
         if not span.is_exact or overlaps(first_s, last_s, start_s, end_s):
             found[name] = span.is_exact
-    return found, lacks_days
+    return found
 
 
 async def spanning(contents: Contents, low_s: float, high_s: float, limit: int) -> list[str] | None:
@@ -158,15 +150,13 @@ def task_entries(content: CalendarObject) -> dict[str, bytes]:
     return {task_key(content): b""} | ({_parent_key(parent): b""} if parent else {})
 
 
-def has_task_index(collection: Collection) -> bool:
-    return collection.index_level >= COMPLETE
+def marked_as_indexed(collection: Collection) -> Collection:
+    """Return a calendar's record with the marks that tell migrations that its index is complete."""
+    return replace(collection, index_level=_COMPLETE, has_parent_index=True)
 
 
 def marked_if_empty(collection: Collection) -> Collection:
-    """Return a calendar's record, flagged as fully indexed if it is empty and so has nothing to index."""
-    if collection.count:
-        return collection
-    return replace(collection, index_level=COMPLETE, has_parent_index=True)
+    return collection if collection.count else marked_as_indexed(collection)
 
 
 async def first_tasks(contents: Contents, limit: int, *, are_done: bool) -> list[str]:

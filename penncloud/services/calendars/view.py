@@ -57,7 +57,6 @@ from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import parse_time, time_text
 from penncloud.services.calendars.ical.todo_details import keep_clock_of_other, parent_of
-from penncloud.services.calendars.ical.todos import is_done
 from penncloud.services.calendars.notes_index import (
     AUDIENCE_KEY,
     document_urls,
@@ -67,11 +66,9 @@ from penncloud.services.calendars.notes_index import (
 from penncloud.services.calendars.time_index import (
     candidates,
     first_tasks,
-    has_task_index,
     index_entries,
     marked_if_empty,
     task_entries,
-    task_key,
 )
 from penncloud.services.calendars.word_index import word_entries
 from penncloud.services.collections.collections import (
@@ -451,15 +448,7 @@ class CalendarView(Generic[_Checked_co]):
         """
         if not self.collection.count:
             return []
-        if has_task_index(self.collection):
-            return await self.get_many(await first_tasks(self._contents, limit, are_done=are_done))
-        await self._collections.jobs.report_change(self._collections.cleanup, self.owner)
-        found = [
-            (task_key(item.content), item)
-            async for item in self.of_kind("VTODO", UTC)
-            if is_done(item.content) == are_done
-        ]
-        return [item for _, item in sorted(found, key=lambda each: each[0])[:limit]]
+        return await self.get_many(await first_tasks(self._contents, limit, are_done=are_done))
 
     async def entries(self) -> AsyncIterator[Entry]:
         """Yield name and ETag of each object. The `size` of a private object includes its hidden parts."""
@@ -781,12 +770,7 @@ class CalendarView(Generic[_Checked_co]):
         kind: str,
         due: Sequence[tuple[float, float]] = (),
     ) -> dict[str, bool]:
-        found, lacks_days = await candidates(
-            self._contents, start_s, end_s, zone=zone, kind=kind, due=due
-        )
-        if lacks_days:
-            await self._collections.jobs.report_change(self._collections.cleanup, self.owner)
-        return found
+        return await candidates(self._contents, start_s, end_s, zone=zone, kind=kind, due=due)
 
     async def _read(self, names: Iterable[str]) -> AsyncIterator[Item]:
         pace = Pace(self.environment, free_steps=20)

@@ -18,5 +18,5 @@ The modules beside them work on the whole: `sharing` with its `notifications`, `
 scripts, `watches` for sync clients, and the declaration in `feature`.
 `waiting_edits` saves documents before they are shared, `access_requests` asks for a share,
 `audience_documents` creates the documents of channels and events, and `audience_folders` keeps them with the
-members. `given_access` pauses shares at a revocation, and `legacy` repairs the transfers of earlier releases.
+members. `given_access` pauses shares at a revocation.
 """

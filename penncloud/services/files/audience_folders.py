@@ -17,7 +17,6 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.scheduling.awaiting import next_or_none
-from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.files.documents.pasted_pictures import PastedPictures
@@ -59,7 +58,6 @@ PASSING_ON: Final = JobKind(
     "Moves the documents of channels and events to a member when their owner has left.",
     delay_s=10.0,
     is_per_owner=True,
-    is_standing=True,
 )
 # This many members are tried, because some may have no space.
 _MAX_SUCCESSORS: Final = 20
@@ -79,19 +77,6 @@ class AudienceFolders:
     """Keeps the folders of channels and events with their members. Every method raises Unavailable."""
 
     _trees: Trees
-
-    async def run(self, owner: str) -> None:
-        """Run `PASSING_ON` for an owner. Without one, request it for those who need it.
-
-        A frontend does the latter at its start, because earlier releases have moved no folders.
-        """
-        if owner:
-            await self.pass_on(owner)
-            return
-        index = await AUDIENCE_INDEX.open(self._trees.table).values(FOLDERS)
-        owners = sorted({name for folders in index for name, _ in folders})
-        async for each in paced(self._trees.environment, owners):
-            await self.request_run(each)
 
     async def request_run(self, owner: str, prefix: str = "") -> None:
         """Schedule the job if an owner has left an audience whose name starts with `prefix`."""
@@ -118,7 +103,7 @@ class AudienceFolders:
     async def _abandoned(self, owner: str, prefix: str = "") -> list[Grant]:
         """Return an owner's grants to the audiences that the owner has left, or is leaving by deletion."""
         grants = self._trees.grants
-        given = await grants.given_as_stored(FILES, owner)
+        given = await grants.given(FILES, owner)
         given = [each for each in given if each.audience and each.audience.startswith(prefix)]
         account = await find_account(self._trees.table, owner) if given else None
         if account and account.is_leaving:

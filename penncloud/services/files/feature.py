@@ -11,7 +11,6 @@ from penncloud.services.base.blobs import BLOB_PREVIEWS
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, GuestItem, Inheritance
 from penncloud.services.base.jobs.queue import Handler, JobKind
-from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
 from penncloud.services.base.records import Row
@@ -34,11 +33,7 @@ from penncloud.services.files.given_access import GivenFiles
 from penncloud.services.files.home import team_folders
 from penncloud.services.files.home.addresses import HEIR_ROW, add_heir, address_of, remove_heir
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.legacy import (
-    EARLIER_TRANSFERS,
-    end_exposing_links,
-)
-from penncloud.services.files.lifecycle import inheritance, legacy
+from penncloud.services.files.lifecycle import inheritance
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
 from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore
@@ -144,16 +139,12 @@ class FilesFeature(Feature):
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {
-            CLEANUP: self._clean_up,
-            EARLIER_TRANSFERS: partial(end_exposing_links, self._trees),
+            CLEANUP: self.files.clean_up,
             INDEXING: self._index,
-            PASSING_ON: self._audience_folders.run,
+            PASSING_ON: self._audience_folders.pass_on,
             SAVING: self.documents.look_after,
             SHEET_SAVING: self.sheets.look_after,
         }
-
-    def migrations(self) -> Mapping[Migration, Conversion]:
-        return legacy.conversions(self._trees)
 
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
@@ -247,7 +238,7 @@ class FilesFeature(Feature):
         await self.files.purge(key, is_urgent=is_urgent)
 
     async def repair_restored(self, row: bytes) -> None:
-        # It was saved at another moment than the files. The migrations start over, and request a new one.
+        # It was saved at another moment than the files. The owner's jobs build a new one.
         if any(each.matches(row) for each in (WORD_ROWS, NAME_ROWS, PHOTO_SIZE_ROWS)):
             await Row(self._table, row).delete_all()
         for owner in FILE_ROWS.values_of(row) or ():
@@ -264,8 +255,3 @@ class FilesFeature(Feature):
 
     def _photo_sizes(self, owner: str) -> photo_sizes.PhotoSizes:
         return photo_sizes.PhotoSizes(self.files.as_owner(owner))
-
-    async def _clean_up(self, owner: str) -> float | None:
-        due = await self.files.clean_up(owner)
-        await legacy.ensure_counters(self._trees, owner)
-        return due

@@ -102,9 +102,8 @@ async def find_latest(
             results.offer((entry.name,), entry)
             if entry.is_folder:
                 by_owner[shared.tree.user].append((shared, (entry.name,)))
-    is_indexed = await place.tree.is_indexed()
     searches = (_Search(tops, results, files.trees.memory.names) for tops in by_owner.values())
-    await gather(search.run(is_indexed=is_indexed) for search in searches)
+    await gather(search.run() for search in searches)
     return results.sorted()
 
 
@@ -164,15 +163,15 @@ class _Search:
         self._locator = Locator(self._tree)
         self._pace = Pace(self._tree.environment)
 
-    async def run(self, *, is_indexed: bool) -> None:
+    async def run(self) -> None:
         bounds = self._bounds
         is_latest_first = not self._results.query.is_oldest_first
         has_times = (bounds.earliest, bounds.latest) != (-math.inf, math.inf)
-        if is_indexed and (bounds.ids is not None or bounds.id_prefix):
+        if bounds.ids is not None or bounds.id_prefix:
             await self._find_ids()
         elif fold(bounds.word).strip() and await self._find_word():
             pass
-        elif is_indexed and is_latest_first and (bounds.only_media or has_times):
+        elif is_latest_first and (bounds.only_media or has_times):
             await self._find_by_time()
         else:
             async for _ in self._walk(_PAGE_ENTRIES):

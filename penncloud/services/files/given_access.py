@@ -13,7 +13,7 @@ from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.records import name_of
 from penncloud.services.common import Common
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.shares.links import LINKS, Link, pause_link, with_limits
+from penncloud.services.files.shares.links import LINKS, Link, pause_link
 from penncloud.services.files.tree.entries import NoSuchEntry
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
@@ -47,8 +47,6 @@ class GivenFiles(GivenSource):
         ids = {x.item for x in grants} | {x.entry_id for x in links}
         paths = await self._paths(owner, ids)
         names = await recipient_names(common.guests, common.renamed.username, grants)
-        if not await common.accounts.exists(owner):
-            links = [await with_limits(common.table, each) for each in links]
         return [
             *(self._share(x, paths[x.item], names[x.grantee]) for x in grants),
             *(self._link(owner, x, paths[x.entry_id]) for x in links),
@@ -101,7 +99,7 @@ class GivenFiles(GivenSource):
         slot = await row.read(LINKS[token])
         if not slot.value:
             return
-        link = await with_limits(table, slot.value)
+        link = slot.value
         await self._save_waiting_edits(owner, link.entry_id)
         maker, now = await link_maker(table, user, self._common.environment.now())
         if user != owner and maker != link.creator:

@@ -13,21 +13,18 @@ from penncloud.services.base.records import name_of
 from penncloud.services.common import Common
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.links import (
-    INDEX_LINKS,
     INDEXED_LINKS,
     LINK_INDEX,
     LINKS,
     Link,
     NoSuchLink,
-    find_pointer,
+    find_link_owner,
     is_suspended,
-    with_limits,
 )
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.public_links import LinkInfo, LinkSource
-from penncloud.services.identity.rows import next_owners
 
 _ADDRESS: Final = re.compile(r"/s/([\w-]{22})(?![\w-])")
 
@@ -60,7 +57,7 @@ class FileLinks(LinkSource):
         """Return the link with this token or URL, or None. The URL may point below the link's folder."""
         token = address[1] if (address := _ADDRESS.search(text)) else text
         try:
-            owner = (await find_pointer(self._common.table, token)).owner
+            owner = await find_link_owner(self._common.table, token)
             link = await self._trees.shares(owner).find_link(token)
         except NoSuchLink:
             return None
@@ -74,15 +71,11 @@ class FileLinks(LinkSource):
             stored = await self._trees.shares(link.owner).find_link(link.id)
         except NoSuchLink:
             return []
-        stored = await with_limits(self._common.table, stored)
         return [name_of(each) for each in (stored.creator, *dict(stored.opened_by))]
 
     async def _next_owners(self, last: str, limit: int) -> list[str]:
         """Return the next owners who may have links."""
-        table = self._common.table
-        if not await self._common.migrations.is_done(INDEX_LINKS):
-            return await next_owners(table, last, limit)
-        page = await LINK_INDEX.open(table).page(
+        page = await LINK_INDEX.open(self._common.table).page(
             INDEXED_LINKS.from_end_of(INDEXED_LINKS.under(last)), limit
         )
         return list(dict.fromkeys(each.key[0] for each in page))
@@ -96,8 +89,6 @@ class FileLinks(LinkSource):
         entries = await Locator(self._trees.tree(owner)).entries({each.entry_id for each in links})
         paths = {entry.id: "/" + "/".join((*folder.names, entry.name)) for folder, entry in entries}
         account = await find_account(table, owner)
-        if account is None:
-            links = await gather(with_limits(table, each) for each in links)
         suspended = await gather(is_suspended(table, owner, account, each, now) for each in links)
         creators = await self._common.people.identify(each.creator for each in links)
         return [

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from datetime import date, tzinfo
-from typing import Final, Generic, TypeVar, cast
+from typing import Final, Generic, TypeVar
 
 import msgspec
 from attrs import evolve, field, frozen
@@ -31,10 +31,9 @@ from penncloud.services.files.shares.links import (
     Link,
     NoSuchLink,
     expiry_for,
-    find_pointer,
+    find_link_owner,
     is_orphaned,
     last_day_of,
-    with_limits,
 )
 from penncloud.services.files.shares.share_options import UNCHANGED, Options
 from penncloud.services.files.shares.shares import CannotShare, NoSuchShare, Share, Shares
@@ -209,10 +208,10 @@ class Sharing:
 
     async def find_link(self, user: str, token: str) -> ManagedShare[Link]:
         """Return a link that a user can change. Raises NoSuchLink."""
-        pointer = await find_pointer(self._common.table, token)
-        for origin in [self._own(user)] if pointer.owner == user else await self.origins(user):
-            if origin.owner == pointer.owner:
-                return ManagedShare(origin, pointer.complete(await origin.shares.find_link(token)))
+        owner = await find_link_owner(self._common.table, token)
+        for origin in [self._own(user)] if owner == user else await self.origins(user):
+            if origin.owner == owner:
+                return ManagedShare(origin, await origin.shares.find_link(token))
         raise NoSuchLink
 
     async def access_list(self, user: str, entry: Entry) -> AccessList:
@@ -268,11 +267,6 @@ class Sharing:
         self, given: Sequence[ManagedShare[_Access_co]]
     ) -> list[ManagedShare[_Access_co]]:
         """Fill in the remaining fields of shares and links, such as the path of their entries."""
-        return await self._locate(await gather(map(self._with_limits, given)))
-
-    async def _locate(
-        self, given: Sequence[ManagedShare[_Access_co]]
-    ) -> list[ManagedShare[_Access_co]]:
         found = {}
         for origin in dict.fromkeys(each.origin for each in given):
             ids = {each.access.entry_id for each in given if each.origin == origin}
@@ -316,7 +310,7 @@ class Sharing:
                 x for x in await self.origins(user) if x.owner == source.tree.user != new_owner
             ]
             moved = {(*above, each.name): each for each in items if each.folder == folder_id}
-            for given in await self._locate(await self.given(origins)):
+            for given in await self.locate(await self.given(origins)):
                 access, path = given.access, given.path or ()
                 limits = access if isinstance(access, Link) else access.terms
                 if (item := moved.get(path[: len(above) + 1])) and not limits.has_expired(now):
@@ -509,7 +503,7 @@ class Sharing:
         elif given.origin.team and maker != link.creator and link.lifts_limit_of(given.access):
             opened_by = dict(link.opened_by) | {maker: now}
             link = msgspec.structs.replace(link, opened_by=tuple(opened_by.items()))
-        await given.origin.shares.change_link(link, before=given.access, expected=expected)
+        await given.origin.shares.change_link(link, expected=expected)
         return ManagedShare(given.origin, link)
 
     async def delete_link(self, user: str, token: str) -> None:
@@ -521,12 +515,6 @@ class Sharing:
 
     def _of_team(self, team: Team) -> Origin:
         return Origin(team.group.name, Shares(team.place.require(Manage).tree), team)
-
-    async def _with_limits(self, given: ManagedShare[_Access_co]) -> ManagedShare[_Access_co]:
-        if not isinstance(given.access, Link):
-            return given
-        link = await with_limits(self._common.table, given.access)
-        return evolve(given, access=cast("_Access_co", link))
 
     async def _is_orphaned(self, given: ManagedShare[Share | Link]) -> bool:
         team, link = given.origin.team, given.access

@@ -8,5 +8,5 @@
 - For administrators: `administration` (the use cases), `invitations`, `public_links`, `cloud_settings`.
 - Authentication: `logins` and `oidc`.
 - Helpers: `meeting_address` for the settings, `regions` for profiles, `zxcvbn_internals` for passwords.
-- `feature` declares the feature, and `legacy` reads old formats of grants and memberships.
+- `feature` declares the feature.
 """

@@ -268,7 +268,7 @@ class Account(Stored, frozen=True, omit_defaults=True):
     def is_meant_by(self, identity: Identity, stored_s: float) -> bool:
         """Return whether `identity`, stored at the Unix time `stored_s`, refers to this account.
 
-        For an account that has a reused name but no tag, only the time can tell (see `leaving.legacy`).
+        For an account that has a reused name but no tag, only the time can tell.
         """
         return identity == self.identity and self.created <= stored_s
 

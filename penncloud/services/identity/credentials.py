@@ -72,7 +72,7 @@ class StoredClients(Stored, frozen=True, omit_defaults=True):
 
     browsers: dict[str, KnownClient] = {}
     networks: dict[str, KnownClient] = {}
-    # There was a new password or a revocation. That also ends the device tokens that are not listed.
+    # Only the previous release reads it. Without it, that one accepts device tokens that are not listed.
     was_reset: bool = False
 
 

@@ -20,7 +20,6 @@ from penncloud.services.base.declarations import (
 from penncloud.services.base.edits import values_of
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
-from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.restoration import Restoration
@@ -39,7 +38,6 @@ from penncloud.services.identity.given_access import PAUSED_SHARES
 from penncloud.services.identity.grants import GRANT_ROWS
 from penncloud.services.identity.groups import (
     FOLLOW_MEMBERS,
-    INDEX_MEMBERSHIPS,
     MEMBERSHIP_ROWS,
     find_group,
     group_members,
@@ -47,7 +45,6 @@ from penncloud.services.identity.groups import (
 )
 from penncloud.services.identity.guests.codes import GuestCodes
 from penncloud.services.identity.invitations import INVITATION_ROW
-from penncloud.services.identity.legacy.unindexed import UnindexedRights
 from penncloud.services.identity.logins.access_rules import LOGIN_RULES
 from penncloud.services.identity.logins.api_tokens import ACCOUNT_SCOPE, ApiTokens
 from penncloud.services.identity.logins.app_logins import APP_LOGIN_ROW, delete_app_logins
@@ -56,7 +53,7 @@ from penncloud.services.identity.logins.revocation import END_ADMINISTRATION, FI
 from penncloud.services.identity.logins.secrets import LoginSecrets
 from penncloud.services.identity.logins.ways_in import ANNOUNCE, AccessNotifications
 from penncloud.services.identity.oidc.links import LINK_ROWS, OidcLinks, forget_link, public_link
-from penncloud.services.identity.people import FOLLOW_PROFILE, INDEX_PEOPLE, People
+from penncloud.services.identity.people import FOLLOW_PROFILE, People
 from penncloud.services.identity.presence import PRESENCE_ROW
 from penncloud.services.identity.profiles import (
     DIRECTORY_ROW,
@@ -142,17 +139,6 @@ class IdentityFeature(Feature):
             ways_in=services.ways_in,
         )
 
-    @cached_property
-    def _unindexed(self) -> UnindexedRights:
-        services = self._services
-        return UnindexedRights(
-            services.accounts,
-            services.groups,
-            services.grants,
-            services.migrations,
-            services.features,
-        )
-
     def offers(self) -> Sequence[object]:
         return self.passkeys, self.api_tokens, self.oidc_links, self.guest_codes
 
@@ -190,12 +176,6 @@ class IdentityFeature(Feature):
             ANNOUNCE: self._services.ways_in.announce_postponed,
             FINISH_REVOCATION: self._services.revocations.finish,
             END_ADMINISTRATION: self._services.revocations.end_administration,
-        }
-
-    def migrations(self) -> Mapping[Migration, Conversion]:
-        return {
-            INDEX_MEMBERSHIPS: self._unindexed.index,
-            INDEX_PEOPLE: self._services.people.follow,
         }
 
     async def search(
@@ -287,15 +267,11 @@ class IdentityFeature(Feature):
         await delete_app_logins(self._table, owner)
         await forget_link(self._table, owner)
         await self._services.authenticator.forget_failures(owner)
-        is_group = await find_group(self._table, owner) is not None
-        if is_group:
+        if await find_group(self._table, owner) is not None:
             await self._services.groups.delete(owner)
         # Members' mounts are found through the grants to their group.
         await self._services.groups.follow(owner)
-        if is_group:
-            await self._services.grants.delete(owner)
-        else:
-            await self._unindexed.delete_grants(owner)
+        await self._services.grants.delete(owner)
         await self._services.accounts.delete(owner)
         await self._services.people.follow(owner)
 

@@ -6,7 +6,7 @@ membership does, even in a `RowCache`.
 
 A grant is one cell in a row of its owner, so one mutation revokes it. A group is written as `@NAME` there,
 which lets one scan find all groups of an item. The grantee has an index cell, which is written first. It
-gives no access and only helps to find the grant. For grants without an index cell, see `legacy`.
+gives no access and only helps to find the grant.
 
 The *makers* of a grant are the members who created or saved it on behalf of a group. The grant gives them
 nothing, not even through another group; otherwise they would keep access after leaving. It stays valid for
@@ -25,7 +25,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import compress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from attrs import frozen
@@ -44,11 +44,8 @@ from penncloud.services.base.records import (
     Columns,
     Identity,
     Layout,
-    Loaded,
-    Record,
     Row,
     RowKind,
-    Slot,
     Span,
     json_of,
     name_of,
@@ -64,10 +61,8 @@ from penncloud.services.identity.accounts import (
 from penncloud.services.identity.audiences import AUDIENCE, Audiences
 from penncloud.services.identity.group_changes import AccessStamp, read_group_states
 from penncloud.services.identity.groups import Groups, find_group, group_members
-from penncloud.services.identity.legacy import grant_limits
-from penncloud.services.identity.legacy.untagged import is_untagged_maker
 from penncloud.services.identity.rows import Group, find_guest
-from penncloud.store.table import PAGE_CELLS, Conflict, SubOperation, Table, Unavailable
+from penncloud.store.table import Conflict, SubOperation, Table, Unavailable
 
 MAX_GRANTS: Final = 1000
 GRANT_ROWS: Final = RowKind(
@@ -138,8 +133,6 @@ class Terms(Stored, frozen=True, omit_defaults=True):
 
 
 NO_TERMS: Final = Terms()
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 
 class Grant(Stored, frozen=True, omit_defaults=True):
@@ -189,13 +182,13 @@ def _as_stored(grant: Grant) -> Grant:
 
 _GRANT: Final = json_of(Grant, stored=_as_stored)
 _MEANING: Final = "the right, terms and makers of a grant to a user, or to a group as `@NAME`"
-_GIVEN: Final = GRANT_ROWS.columns(
+GIVEN_GRANTS: Final = GRANT_ROWS.columns(
     "to/FEATURE/ITEM/GRANTEE", _GRANT, _MEANING, key=(TEXT, TEXT, TEXT), longest="ITEM"
 )
 _RECEIVED: Final = GRANT_ROWS.columns(
     "from/FEATURE/OWNER/ITEM", MARK, "OWNER may have given a right to ITEM", key=(TEXT, TEXT, TEXT)
 )
-# Instead of `_GIVEN`, in the `grant_rows` of a feature.
+# Instead of `GIVEN_GRANTS`, in the `grant_rows` of a feature.
 GRANT_CELLS: Final = Layout()
 INLINE_GRANTS: Final = GRANT_CELLS.columns(
     "grant/ITEM/GRANTEE",
@@ -205,7 +198,6 @@ INLINE_GRANTS: Final = GRANT_CELLS.columns(
     longest="ITEM",
     complete=lambda grant, _, version: msgspec.structs.replace(grant, since=grant.since or version),
 )
-_LIMITS: Final = grant_limits.declare_in(GRANT_CELLS)
 
 
 @frozen
@@ -260,22 +252,17 @@ class Grants:
         `right` reads them in the owner's row of grants.
         """
         of_item = self._open(feature, "")[1].under(item)
-        return [of_item[user], *self._limit_columns(feature, [item])], of_item.starting_with(_GROUP)
+        return [of_item[user]], of_item.starting_with(_GROUP)
 
-    async def right(
-        self, feature: str, owner: str, item: str, user: str, *, needs_maker: bool = False
-    ) -> Right:
+    async def right(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return a user's access level for an item. The user's own items need no read.
 
         Members have `member_right` to what a group owns. Grants do not apply while their owner is suspended,
-        or is a group that has the feature switched off. `needs_maker`: a grant to the user that names no
-        maker counts as made by the user.
+        or is a group that has the feature switched off.
         """
-        return (await self.access(feature, owner, item, user, needs_maker=needs_maker)).right
+        return (await self.access(feature, owner, item, user)).right
 
-    async def access(
-        self, feature: str, owner: str, item: str, user: str, *, needs_maker: bool = False
-    ) -> Access:
+    async def access(self, feature: str, owner: str, item: str, user: str) -> Access:
         """Return a user's `Access` to an item: the access level and the grants behind it.
 
         A feature whose grants can deny actions must use this instead of `right`.
@@ -283,7 +270,7 @@ class Grants:
         if user == owner:
             return Access(Right.MANAGE)
         grants, account = await both(
-            self._applying(feature, owner, item, user, needs_maker),
+            self._applying(feature, owner, item, user),
             find_account(self._table, owner),
         )
         if account is not None:
@@ -323,7 +310,7 @@ class Grants:
             keys = [(item, name) for item in items[owner] for name in names]
             columns = [given[key] for key in keys]
             loaded, account = await both(
-                row.load([*columns, *self._limit_columns(feature, items[owner])]),
+                row.load(columns),
                 find_account(self._table, owner),
             )
             if account is None:
@@ -331,7 +318,7 @@ class Grants:
             elif account.is_suspended(self._environment.now()):
                 return []
             return [
-                _limited(_grant(owner, key, stored), loaded[_LIMITS[key[0]]].value)
+                _grant(owner, key, stored)
                 for key, column in zip(keys, columns, strict=True)
                 if (stored := loaded[column].value)
             ]
@@ -360,24 +347,18 @@ class Grants:
 
         Use `right`, not this method, to check access.
         """
-        return Access(grants=await self._applying(feature, owner, item, user, False)).right
+        return Access(grants=await self._applying(feature, owner, item, user)).right
 
-    async def _applying(
-        self, feature: str, owner: str, item: str, user: str, needs_maker: bool
-    ) -> tuple[Grant, ...]:
+    async def _applying(self, feature: str, owner: str, item: str, user: str) -> tuple[Grant, ...]:
         """Return an item's grant to a user, plus the grants to the user's groups that give more access."""
-        own, limits = await self._read(feature, owner, item, user)
+        own = await self._find(feature, owner, item, user)
         found, complete = [], Right.NONE
-        if own and await self._counts(own, user) and not (needs_maker and "" in own.makers):
+        if own and await self._counts(own, user):
             is_limited = own.terms.denied or own.terms.expires
             found, complete = [own], Right.NONE if is_limited else own.right
         if complete < Right.EDIT:
             grants = await self._scan(feature, owner, f"{item}/{_GROUP}")
-            better = [
-                _limited(each, limits.value)
-                for each in grants
-                if each.item == item and each.right > complete
-            ]
+            better = [each for each in grants if each.item == item and each.right > complete]
             answers = await gather(self._is_member(each, user) for each in better)
             found += [each for each in compress(better, answers) if await self._counts(each, user)]
         return tuple(found)
@@ -394,10 +375,7 @@ class Grants:
         makers = grant.makers
         if name not in map(name_of, makers):
             return False
-        account = await find_account(self._table, name)
-        if account is None:
-            return await find_identity(self._table, name) in makers
-        return account.identity in makers or is_untagged_maker(account, makers, grant.created)
+        return await find_identity(self._table, name) in makers
 
     async def _counts(self, grant: Grant, user: str) -> bool:
         """Return whether a grant to a user, or to one of the user's groups, is currently in effect."""
@@ -407,12 +385,8 @@ class Grants:
 
     async def given(self, feature: str, owner: str, item: str = "") -> list[Grant]:
         """Return the grants that an owner has given, optionally for one item, including expired grants."""
-        grants = await self._scan_with_limits(feature, owner, item)
+        grants = await self._scan(feature, owner, item and f"{item}/")
         return [each for each in grants if each.item == item] if item else grants
-
-    async def given_as_stored(self, feature: str, owner: str) -> list[Grant]:
-        """Return an owner's grants without applying `legacy.grant_limits`. These can be prefetched."""
-        return await self._scan(feature, owner, "")
 
     async def received(self, feature: str, name: str, *, is_group: bool = False) -> list[Grant]:
         """List the grants that a user has received, directly or through groups.
@@ -475,10 +449,8 @@ class Grants:
             maker=made_by,
         )
         items = [item, replaces] if replaces else [item]
-        read = await gather(self._read(feature, owner, each, _stored_name(grant)) for each in items)
-        old, limits = [each for each, _ in read], read[0][1].value or {}
-        # The bare name still excludes a maker whose account has lost its tag, see `legacy.untagged`.
-        earlier = {Identity(maker), *(x for each in old if each for x in each.makers)} - {made_by}
+        old = await gather(self._find(feature, owner, each, _stored_name(grant)) for each in items)
+        earlier = {x for each in old if each for x in each.makers} - {made_by}
         grant = msgspec.structs.replace(grant, earlier_makers=tuple(sorted(earlier)))
         grant = msgspec.structs.replace(grant, terms=terms)
         live = old[0] if old[0] and old[0].is_in_effect(grant.created) else None
@@ -492,9 +464,7 @@ class Grants:
         grant = keep_unknown(live, grant)
         if old[0] is None:
             _check_number(await self.given(feature, owner))
-        await self._put(
-            feature, grant, has_copy=_stored_name(grant) in limits, conditions=conditions
-        )
+        await self._put(feature, grant, conditions=conditions)
         if replaces:
             await self.revoke(feature, owner, replaces, grantee)
         return live is None
@@ -593,12 +563,10 @@ class Grants:
     async def delete_if_expired(self, feature: str, grant: Grant) -> None:
         """Delete an expired grant, unless it has been renewed."""
         row, given = self._open(feature, grant.owner)
-        name = _stored_name(grant)
-        stored, limits = await row.read_many((given[grant.item, name], _LIMITS[grant.item]))
-        current = stored.value and _grant(grant.owner, (grant.item, name), stored.value)
-        if current and _limited(current, limits.value).terms.has_expired(self._environment.now()):
+        stored = await row.read(given[grant.item, _stored_name(grant)])
+        if stored.value and stored.value.terms.has_expired(self._environment.now()):
             with suppress(Conflict):
-                await row.mutate([*stored.replace(None), *grant_limits.removal(limits, name)])
+                await row.mutate(stored.replace(None))
                 await self._index(grant.grantee).delete(_RECEIVED[feature, grant.owner, grant.item])
                 if await row.read(stored.column):  # It has just been given again.
                     await self.add_to_index(feature, grant)
@@ -607,14 +575,8 @@ class Grants:
         """End a grant to a user or group. Revoking it again is no error."""
         if is_person_name(grantee) or grantee == AUDIENCE:
             row, given = self._open(feature, owner)
-            loaded = await row.load(self._limit_columns(feature, [item]))
             for name in (grantee, _GROUP + grantee):
-                if name in (loaded[_LIMITS[item]].value or ()):
-                    await grant_limits.change_grant(
-                        row, _LIMITS[item], name, given[item, name].delete()
-                    )
-                else:
-                    await row.delete(given[item, name])
+                await row.delete(given[item, name])
             await self._index(grantee).delete(_RECEIVED[feature, owner, item])
 
     async def hand_over(
@@ -667,7 +629,7 @@ class Grants:
     async def stamp(self, feature: str, owner: str, item: str) -> AccessStamp:
         """Return a stamp that changes whenever anybody's access level for an item may have changed."""
         grants, account = await both(
-            self._scan_with_limits(feature, owner, item), self._accounts.get(owner)
+            self._scan(feature, owner, item and f"{item}/"), self._accounts.get(owner)
         )
         grants = [each for each in grants if each.is_in_effect(self._environment.now())]
         names = [each.grantee for each in grants if each.is_group and not each.audience]
@@ -688,43 +650,9 @@ class Grants:
         return group is not None and bool(switch) and not getattr(group, switch)
 
     async def _find(self, feature: str, owner: str, item: str, name: str) -> Grant | None:
-        return (await self._read(feature, owner, item, name))[0]
-
-    async def _read(
-        self, feature: str, owner: str, item: str, name: str
-    ) -> tuple[Grant | None, Slot[grant_limits.Copies]]:
         row, given = self._open(feature, owner)
-        column = given[item, name]
-        if given is INLINE_GRANTS:
-            slot, limits = await row.read_many((column, _LIMITS[item]))
-        else:
-            slot, limits = await row.read(column), Slot(_LIMITS[item], None)
-        return slot.value and _limited(
-            _grant(owner, (item, name), slot.value), limits.value
-        ), limits
-
-    def _limit_columns(
-        self, feature: str, items: Sequence[str]
-    ) -> list[Column[grant_limits.Copies]]:
-        return (
-            [_LIMITS[each] for each in items] if self._open(feature, "")[1] is INLINE_GRANTS else []
-        )
-
-    async def _scan_with_limits(self, feature: str, owner: str, item: str) -> list[Grant]:
-        """Return an item's grants, or all the owner's if `item` is "", with legacy limits applied.
-
-        A small number of grants takes one request.
-        """
-        (row, given), start = self._open(feature, owner), item and f"{item}/"
-        if given is not INLINE_GRANTS:
-            return await self._scan(feature, owner, start)
-        span, copies = given.starting_with(start), _LIMITS.starting_with(item)
-        loaded = await row.load([], [span.first(PAGE_CELLS), copies.first(PAGE_CELLS)])
-        limits = {each.key: each.value for each in await _completed(row, loaded, copies)}
-        grants = [
-            _grant(owner, each.key, each.value) for each in await _completed(row, loaded, span)
-        ]
-        return [_limited(each, limits.get(each.item)) for each in grants]
+        stored = await row.get(given[item, name])
+        return stored and _grant(owner, (item, name), stored)
 
     async def _scan(self, feature: str, owner: str, start: str) -> list[Grant]:
         row, given = self._open(feature, owner)
@@ -739,22 +667,12 @@ class Grants:
         return await self._index(grantee).keys(_RECEIVED.under(feature))
 
     async def _put(
-        self,
-        feature: str,
-        grant: Grant,
-        *,
-        has_copy: bool = False,
-        conditions: Sequence[SubOperation] = (),
+        self, feature: str, grant: Grant, *, conditions: Sequence[SubOperation] = ()
     ) -> None:
         await self.add_to_index(feature, grant)
         row, given = self._open(feature, grant.owner)
-        name = _stored_name(grant)
-        column = given[grant.item, name]
-        if has_copy:
-            await grant_limits.change_grant(
-                row, _LIMITS[grant.item], name, column.put(grant), conditions
-            )
-        elif conditions:
+        column = given[grant.item, _stored_name(grant)]
+        if conditions:
             await row.mutate([*conditions, column.put(grant)])
         else:
             await row.put(column, grant)
@@ -775,7 +693,7 @@ class Grants:
         """
         [kind] = [each.grant_rows for each in self._features if each.name == feature]
         if kind is None:
-            return GRANT_ROWS.open(self._table, owner), _GIVEN.under(feature)
+            return GRANT_ROWS.open(self._table, owner), GIVEN_GRANTS.under(feature)
         return kind.open(self._table, owner), INLINE_GRANTS
 
 
@@ -800,25 +718,6 @@ def _grant(owner: str, key: tuple[str, str], stored: Grant) -> Grant:
     return msgspec.structs.replace(
         stored, owner=owner, item=item, grantee=grantee, is_group=grantee != name
     )
-
-
-def _limited(grant: Grant, limits: grant_limits.Copies | None) -> Grant:
-    """Return a grant with the expiry and denied actions that older releases stored separately.
-
-    They come from `legacy.grant_limits`, and apply only if the grant has no terms.
-    """
-    copy = limits.get(_stored_name(grant)) if limits else None
-    if copy is None or grant.terms != NO_TERMS:
-        return grant
-    terms = msgspec.structs.replace(grant.terms, expires=copy.expires, denied=copy.denied)
-    return msgspec.structs.replace(grant, terms=terms)
-
-
-async def _completed(row: Row, loaded: Loaded, span: Span[_K, _V]) -> list[Record[_K, _V]]:
-    """Return all cells of a span whose first page has been loaded."""
-    page = loaded.page(span)
-    rest = span.after(page[-1] if page else None)
-    return [*page, *[each async for each in row.scan(rest)]] if page.more else list(page)
 
 
 async def _store_start(row: Row, column: Column[Grant]) -> None:

@@ -20,8 +20,7 @@ from penncloud.services.base.concurrency import TaskPool, gather, retry_on_confl
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.jobs.queue import JobKind, Jobs
-from penncloud.services.base.migrations import Migration, Migrations
-from penncloud.services.base.records import MARK, TEXT, RowKind, lacks_digest
+from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.formats.addresses import comparable, parse_address
 from penncloud.services.identity.accounts import (
     Account,
@@ -62,7 +61,6 @@ _MEMBERS: Final = MEMBERSHIP_ROWS.columns(
 FOLLOW_MEMBERS: Final = JobKind(
     "group-members", "Shows the members of a group what is shared with it.", is_per_owner=True
 )
-INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups and shares of each user.")
 MAX_DESCRIPTION: Final = 1000
 MAX_OUTSIDE_MEMBERS: Final = 500
 # The settings that are sets of names or addresses.
@@ -146,7 +144,6 @@ class Groups:
         table: Table,
         accounts: Accounts,
         jobs: Jobs,
-        migrations: Migrations,
         features: Sequence[Feature],
     ) -> None:
         self._table = table
@@ -154,7 +151,6 @@ class Groups:
         self._index = MEMBERSHIP_ROWS.open(table)
         self._accounts = accounts
         self._jobs = jobs
-        self._migrations = migrations
         self._features = features
 
     async def create(
@@ -216,7 +212,7 @@ class Groups:
 
     async def of_each(self, users: Sequence[str]) -> dict[str, list[str]]:
         """Return the group names of each given user. Each group is read once."""
-        if len(users) <= _MAX_LOOKED_UP and await self._migrations.is_done(INDEX_MEMBERSHIPS):
+        if len(users) <= _MAX_LOOKED_UP:
             indexed = await gather(map(self._indexed_groups, chunks(users, MAX_GET_RANGES)))
             groups = await self.find_all(sorted({name for names in indexed for name in names}))
         else:
@@ -241,9 +237,7 @@ class Groups:
 
     async def candidates(self, user: str) -> list[str]:
         """Return a user's group names from the index alone, which can include groups just left."""
-        if await self._migrations.is_done(INDEX_MEMBERSHIPS):
-            return await self._index.keys(_GROUPS_OF_USERS.under(user))
-        return await self.of(user)
+        return await self._index.keys(_GROUPS_OF_USERS.under(user))
 
     async def find_all(self, names: Sequence[str]) -> list[Group]:
         """Return the groups with these names, skipping any that don't exist."""
@@ -378,9 +372,6 @@ class Groups:
         await self._follow_members(name, indexed, members)
         for feature in self._features:
             await feature.group_changed(name)
-        if lacks_digest(slot):  # An earlier release has written it.
-            with suppress(Conflict):
-                await self._row.mutate(slot.replace(slot.value))
 
     async def _follow_users(self, name: str, users: Collection[str]) -> None:
         """Like `follow`, after a change that concerns only these users."""

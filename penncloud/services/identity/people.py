@@ -5,8 +5,6 @@ with a copy of each profile under its username and under each word of its names.
 read, and so does a search. After each change, `follow` updates the directory. A job repeats that, in
 case the process dies in between. Groups are in the directory, too.
 
-Until the migration `INDEX_PEOPLE`, an account without a copy is found only by the beginning of its username.
-
 No right depends on the directory; while it is unavailable, pages show usernames. Full names are not unique,
 so whatever gives access shows the username too.
 """
@@ -29,14 +27,12 @@ from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.jobs.queue import JobKind, Jobs
-from penncloud.services.base.migrations import Migration, Migrations
 from penncloud.services.base.records import BYTES, Column, Identity, Row, identity_of, name_of
 from penncloud.services.formats.collation import name_order
 from penncloud.services.formats.folding import fold
 from penncloud.services.identity.accounts import (
     ACCOUNT,
     AccountLeaving,
-    Accounts,
     NoSuchAccount,
     is_person_name,
     is_valid_name,
@@ -67,7 +63,6 @@ from penncloud.store.table import SubOperation, Table, Unavailable
 FOLLOW_PROFILE: Final = JobKind(
     "directory", "Copies the profile of a user to the directory.", is_per_owner=True
 )
-INDEX_PEOPLE: Final = Migration(7, "Indexes the words in the names of users and groups.")
 MAX_SUGGESTIONS: Final = 8
 # Cells that a suggestion reads for each typed word. Some users are disabled, or lack one of the other words.
 _CANDIDATES: Final = 40
@@ -102,9 +97,7 @@ class People:
     """Reads, changes and searches user profiles. Every method raises Unavailable."""
 
     _table: Table
-    _accounts: Accounts
     _jobs: Jobs
-    _migrations: Migrations
 
     async def get(self, name: str) -> Person:
         """Return the profile of a user or guest. For any other name, it is empty."""
@@ -133,8 +126,7 @@ class People:
             people = dict(zip(users, found, strict=True))
             if gone := [name for name in users if not people[name] and is_guest(name)]:
                 people.update(await self._successors(directory, gone))
-            # Before the migration, the directory can lack accounts that exist.
-            if marks_deleted and not all(found) and await self._migrations.is_done(INDEX_PEOPLE):
+            if marks_deleted:
                 return Persons({name: x or DeletedPerson(name) for name, x in people.items()})
         except Unavailable:
             if must_be_exact:
@@ -319,9 +311,6 @@ class People:
         pages = [loaded.page(span) for span in spans]
         copies = {each.key[1]: each for page in pages for each in page}
         people = Persons({name: person_of(name, each.value) for name, each in copies.items()})
-        if not await self._migrations.is_done(INDEX_PEOPLE):
-            names = await self._accounts.find_names(fold(text).strip(), limit)
-            people |= await self.get_many(name for name in names if name not in people)
         found = [
             each for each in people.values() if is_match(typed, each.name, each.searched_names)
         ]

@@ -143,7 +143,7 @@ class IdentityServices:
 
     @cached_property
     def people(self) -> People:
-        return People(self.table, self.accounts, self.jobs, self.migrations)
+        return People(self.table, self.jobs)
 
     @cached_property
     def authenticator(self) -> Authenticator:
@@ -189,7 +189,7 @@ class IdentityServices:
 
     @cached_property
     def groups(self) -> Groups:
-        return Groups(self.table, self.accounts, self.jobs, self.migrations, self.features)
+        return Groups(self.table, self.accounts, self.jobs, self.features)
 
     @cached_property
     def group_watches(self) -> GroupWatches:

@@ -2,6 +2,5 @@
 
 `exports` writes an owner's data to a zip file, and `deletions` transfers and deletes it. Both loop over all
 features and depend on none by name. `previews` tells what an action will do, `purge` erases deleted data
-immediately, `feature` declares the feature, and `legacy` handles the names that earlier releases
-have freed.
+immediately, and `feature` declares the feature.
 """

@@ -60,7 +60,6 @@ from penncloud.services.identity.rows import (
     is_reserved,
 )
 from penncloud.services.identity.skipped_items import stops_deletion
-from penncloud.services.leaving.legacy import is_name_in_use
 from penncloud.services.leaving.notifications import announce_transfer
 from penncloud.store.table import (
     Conflict,
@@ -72,7 +71,6 @@ DELETION: Final = JobKind(
     "deletion",
     "Hands over and deletes the data of a user or group, and an hour later what has arrived since.",
 )
-# A kind of its own, because servers of the previous release would run `DELETION` without waiting.
 DELAYED_DELETION: Final = JobKind(
     "delayed-deletion",
     "Hands over the data of a deleted user or group, and erases the rest after 14 days.",
@@ -394,11 +392,7 @@ class Deletions:
     async def _exists(self, name: str, heir: str, *, is_group: bool) -> bool:
         """Return whether this deletion has started. Raises DeletionRefused if it has another heir."""
         earlier = await find_deletion(self._table, name)
-        if (
-            earlier
-            and earlier.is_group == is_group
-            and not await is_name_in_use(self._common, earlier)
-        ):
+        if earlier and earlier.is_group == is_group:
             is_done = earlier.finished is not None or earlier.is_kept
             if heir != earlier.heir and (heir or not is_done):
                 text = (
@@ -552,11 +546,9 @@ class Deletions:
         while (deletion := await find_deletion(self._table, name)) is not None:
             # Conflict: an administrator has cancelled the deletion or released the name.
             with contextlib.suppress(Conflict):
-                if await is_name_in_use(self._common, deletion):
-                    await self._remove(deletion)
-                elif deletion.is_paused:
+                if deletion.is_paused:
                     return self._common.environment.now() + _PAUSED_CHECK_S
-                elif deletion.is_kept:
+                if deletion.is_kept:
                     if erase_at := await self._check_period(deletion):
                         await self._keep(deletion)
                         return erase_at

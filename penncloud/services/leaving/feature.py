@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import partial
 
 from penncloud.platform.i18n import trc
 from penncloud.services.base.declarations import Feature, Inheritance
@@ -14,7 +13,6 @@ from penncloud.services.identity.rows import DELETION_ROW
 from penncloud.services.leaving.access_rules import ACCESS_RULES
 from penncloud.services.leaving.deletions import DELAYED_DELETION, DELETION, Deletions
 from penncloud.services.leaving.exports import Exports
-from penncloud.services.leaving.legacy import TAG_NAMES, tag_released_names
 from penncloud.services.leaving.notifications import TransferNotifications
 from penncloud.services.leaving.previews import Previews
 
@@ -28,7 +26,6 @@ class LeavingFeature(Feature):
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
-        self._common = common
         self.deletions = Deletions(common)
         self.previews = Previews(common, self.deletions)
         self.exports = Exports(common)
@@ -43,8 +40,4 @@ class LeavingFeature(Feature):
         )
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        return {
-            DELETION: self.deletions.run,
-            DELAYED_DELETION: self.deletions.run,
-            TAG_NAMES: partial(tag_released_names, self._common),
-        }
+        return {DELETION: self.deletions.run, DELAYED_DELETION: self.deletions.run}

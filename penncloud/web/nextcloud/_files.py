@@ -129,9 +129,7 @@ def _settable(name: str, value: Callable[[File, SyncedFiles], str | None]) -> Pr
 
 
 async def _all_recipients(tree: Tree[Read]) -> Mapping[str, Sequence[tuple[int, str]]]:
-    grants, links = await both(
-        tree.storage.grants.given_as_stored(FILES, tree.user), Shares(tree).links()
-    )
+    grants, links = await both(tree.storage.grants.given(FILES, tree.user), Shares(tree).links())
     recipients: defaultdict[str, list[tuple[int, str]]] = defaultdict(list)
     for grant in grants:
         if grant.terms.has_expired(tree.now()):

@@ -10,12 +10,7 @@ from urllib.parse import quote
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place
 from penncloud.services.files.public_forms import names_in, path_text
-from penncloud.services.files.shares.links import (
-    PASSWORD_PLACEHOLDER,
-    Link,
-    last_day_of,
-    with_limits,
-)
+from penncloud.services.files.shares.links import PASSWORD_PLACEHOLDER, Link, last_day_of
 from penncloud.services.files.shares.shares import CannotShare, Share
 from penncloud.services.files.sharing import ManagedShare, NotYours, id_of_share
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Folder, NoSuchEntry
@@ -130,7 +125,6 @@ class ShareRoutes(Pages):
         _, entry = given.origin.seen(*found)
         sent = ShareFields(form, entry)
         if isinstance(access, Link):
-            access = await with_limits(self._cloud.table, access)
             given = await sharing.change_link(user, access.token, **sent.of_link(access))
         else:
             try:

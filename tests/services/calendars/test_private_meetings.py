@@ -2,12 +2,10 @@
 
 from unittest import mock
 
-from penncloud.services.calendars.calendars import CLEANUP
 from penncloud.services.calendars.ical.components import Property
 from penncloud.services.calendars.ical.fields import EventFields
-from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.identity.quotas import QuotaExceeded
-from tests.services.calendars.invitations import ALARM, WEEKLY, TrashCase, vcalendar, vevent
+from tests.services.calendars.invitations import ALARM, WEEKLY, TrashCase, vevent
 
 EVE, SECOND = "eve@far.example", "20270315T090000Z"
 
@@ -100,16 +98,6 @@ class PrivacyTests(CopyCase):
             type(self.calendars.collections), "change", staticmethod(change_within_quota)
         ):
             await self.set_private("ada", True)
-        self.assertTrue(await self.is_hidden())
-
-    async def test_a_job_hides_the_copies_that_an_earlier_release_has_left(self):
-        await self.invite()
-        view, item = await self.calendars.open("ada"), await self.copy("ada")
-        private = vcalendar(vevent(*self.people("ada", "bob"), "CLASS:PRIVATE")).encode()
-        await view.put(item.name, CalendarObject(private), schedules=False)
-        self.assertFalse(await self.is_hidden())
-        await self.cloud.jobs.schedule(CLEANUP, "ada")
-        await self.wait(1)
         self.assertTrue(await self.is_hidden())
 
 

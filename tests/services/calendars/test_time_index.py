@@ -3,12 +3,7 @@
 from datetime import UTC, date, timedelta
 from zoneinfo import ZoneInfo
 
-from attrs import evolve
-
-from penncloud.services.base.records import BYTES
-from penncloud.services.calendars.calendars import CLEANUP
 from penncloud.services.calendars.ical.times import DAY_S, instant
-from tests.harness.jobs import run_due_jobs
 from tests.services.calendars.case import CalendarCase, at, event, listed
 
 _YEARLY = "RRULE:FREQ=YEARLY"
@@ -25,17 +20,13 @@ _SERIES = [
     ("DTSTART;TZID=Pacific/Pago_Pago:20001231T230000", "DURATION:PT1H", _YEARLY),
     ("DTSTART:20000601", "RRULE:FREQ=MONTHLY"),
 ]
-_ENDLESS_OF_0_4 = "t3/10000000000"
 
 
 class AnniversaryTests(CalendarCase):
-    def add_birthdays(self, days, *, like_0_4=False):
+    def add_birthdays(self, days):
         for number in days:
             day = date(1990, 1, 1) + timedelta(number)
             put = self.view.as_put(f"{number}", event(f"DTSTART:{day}", _YEARLY, uid=str(day)))
-            if like_0_4:
-                index = {key[: len(_ENDLESS_OF_0_4)]: x for key, x in put.index.items()}
-                put = evolve(put, index=index)
             self.do(self.view.write([put]))
 
     def cells_of_new_year(self):
@@ -43,9 +34,6 @@ class AnniversaryTests(CalendarCase):
         found = self.do(self.view.occurrences(at("20260101"), at("20260102")))
         self.assertEqual([each.item.name for each in found], ["0"])
         return self.table.cost["cells"]
-
-    def entries_for_0_4(self):
-        return self.do(listed(self.view.stored().index(BYTES, _ENDLESS_OF_0_4, "t3~")))
 
     def test_index_finds_what_the_rules_give(self):
         events = {str(i): event(*lines, uid=str(i)) for i, lines in enumerate(_SERIES)}
@@ -65,15 +53,3 @@ class AnniversaryTests(CalendarCase):
         few = self.cells_of_new_year()
         self.add_birthdays(range(5, 50))
         self.assertEqual(self.cells_of_new_year(), few)
-        self.assertEqual(len(self.entries_for_0_4()), 50)
-
-    def test_entries_of_0_4_are_found_and_then_get_their_days(self):
-        self.add_birthdays(range(200), like_0_4=True)
-        token = self.view.token
-        self.assertGreater(self.cells_of_new_year(), 200)
-        self.world.clock.advance(CLEANUP.delay_s)
-        self.do(run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment))
-        self.assertLess(self.cells_of_new_year(), 10)
-        self.assertEqual(self.do(self.calendars.open("ann")).token, token)
-        self.do(self.view.delete("0"))
-        self.assertEqual(len(self.entries_for_0_4()), 199)

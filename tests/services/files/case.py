@@ -10,14 +10,13 @@ from twisted.internet.task import Clock
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.home.home import Home, list_all
-from penncloud.services.files.lifecycle.legacy import sum_used
 from penncloud.services.files.tree.entries import ROOT, Entry, Item
 from penncloud.services.files.tree.index import index_columns
 from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.rows import USER_ROWS
+from penncloud.services.migrations.files_counters import sum_used
 from tests.harness.clouds import cloud_on
 from tests.harness.jobs import count_jumps_as_time
 from tests.services.unreliable_table import UnreliableTable
@@ -25,7 +24,7 @@ from tests.web.frontend import environment_for
 
 _T = TypeVar("_T")
 ROW = b"files/ann"
-INDEX_PREFIXES = (b"order/", b"latest/", b"starred/")
+INDEX_PREFIXES = (b"order/", b"latest/")
 
 
 class FilesWorld:
@@ -56,10 +55,6 @@ class FilesWorld:
         except Exception:
             await upload.abort()
             raise
-
-    async def migrate(self) -> None:
-        for convert in self.cloud.feature(FilesFeature).migrations().values():
-            await convert("ann")
 
     async def check_index(self, owner: str = "ann") -> None:
         """Check that the index has the cells of all entries, and no others."""

@@ -724,20 +724,6 @@ class FolderSizeTests(FilesCase):
         self.run_now(self.home.root())
         self.assertEqual(calls, [ROW])
 
-    def test_sizes_of_trees_of_version_0_2(self) -> None:
-        """A migration computes the folder sizes that version 0.2 did not store."""
-        a = self.run_now(self.home.create_folder(ROOT, "a"))
-        b = self.run_now(self.home.create_folder(a.id, "b"))
-        self.run_now(self.world.upload(b.id, "f", b"12345"))
-        for column in self.columns():
-            if column.startswith((b"size", b"n/")) and column != b"n/" + b.id.encode():
-                self.run_now(self.world.table.delete(ROW, column))
-        node = b'{"parent":"root","name":"a"}'
-        self.run_now(self.world.table.put(ROW, b"n/" + a.id.encode(), node))
-        self.run_now(self.world.migrate())
-        self.assertEqual(self.run_now(self.home.root()).size, 5)
-        self.assertEqual(self.run_now(self.home.lookup(["a", "b"])).size, 5)
-
 
 class OverwriteAndCopyTests(FilesCase):
     def setUp(self) -> None:

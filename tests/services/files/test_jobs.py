@@ -92,14 +92,6 @@ class CleanupJobTests(FilesCase):
         self.run_jobs()
         self.assertEqual(self.kinds(), {"e", "n"})
 
-    def test_old_data_of_an_active_owner_is_counted_before_its_migration(self):
-        self.run_now(self.home.create_file(ROOT, "a", b"12345"))
-        for column in (b"used", b"size"):
-            self.run_now(self.world.table.delete(ROW, column))
-        self.run_jobs(CLEANUP.delay_s)
-        self.assertEqual(self.run_now(self.home.space.usage()).total, 5)
-        self.assertEqual(self.run_now(self.home.root()).size, 5)
-
     def test_further_uploads_make_no_request_for_the_job(self):
         self.run_now(self.home.create_file(ROOT, "first", b"small"))
         rows = []
@@ -111,6 +103,6 @@ class CleanupJobTests(FilesCase):
 
     def test_nothing_is_written_for_an_owner_without_files(self):
         feature = self.world.cloud.feature(FilesFeature)
-        for work in (*feature.jobs().values(), *feature.migrations().values()):
+        for work in feature.jobs().values():
             self.assertIsNone(self.run_now(work("ann")))
         self.assertEqual(self.world.table.rows(), {})

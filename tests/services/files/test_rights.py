@@ -1,12 +1,10 @@
 """Each way to read or change somebody else's files checks the right by itself."""
 
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.rights import Right
 from penncloud.services.files.home.upload_rights import editable_trees, find_destination
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.shares.shares import CannotShare
 from penncloud.services.files.tree.entries import ROOT, Item, NoSuchEntry, ReadOnly, SharedEntry
-from penncloud.services.identity.groups import INDEX_MEMBERSHIPS
 from tests.services.rights_case import RightsCase
 
 
@@ -127,8 +125,6 @@ class EndedRightTests(SharedFilesCase):
         await self.refuses(NoSuchLink, self.files.open_link(link.token))
 
     async def test_former_member_loses_a_share_before_the_cleanup(self):
-        number = INDEX_MEMBERSHIPS.number
-        await self.cloud.migrations.advance(DataVersion(begun=number, complete=number))
         await self.shares.share(self.docs, "lab", can_edit=True, is_group=True)
         await self.change_lab_without_cleanup(members=["alice"])
         self.assertEqual(await self.names(self.bob), ["own.txt"])

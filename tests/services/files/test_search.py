@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import zlib
 from random import Random
 from unicodedata import normalize
 
-import msgspec
 import zstandard
 from attrs import evolve
 
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.files.history.recent import trim_logs
 from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.home.sorting import list_sorted
@@ -85,19 +82,6 @@ class SearchTests(FilesCase):
             NameSearch(self.world.environment.run_in_thread, saved_bytes=0),
         )
         self.home = Files(Trees(trees.storage, evolve(trees.memory, names=names))).home("ann")
-
-    def test_copies_of_earlier_versions_are_ignored_and_replaced(self) -> None:
-        self.save_all_names()
-        self.upload(ROOT, "Łódź")
-        row, table = b"file-names/ann", self.world.table
-        version = self.run_now(self.home.own.root()).tree_version
-        names = zlib.compress(msgspec.msgpack.encode({ROOT: (version, b"\nF/????", {})}))
-        for prefix in (b"", b"v2/"):
-            copy = b"%b%020d" % (prefix, version)
-            self.run_now(table.put(row, prefix + b"saved", copy))
-            self.run_now(table.put(row, b"%b/%012d" % (copy, 0), names))
-        self.assertEqual(self.search("lodz"), ["Łódź"])
-        self.assertEqual({each[:3] for each in table.columns(row)}, {b"v3/"})
 
     def test_cleanup_saves_the_names_for_the_first_search(self) -> None:
         self.patch(name_search, "_SAMPLE", NODES)
@@ -189,8 +173,6 @@ class SearchTests(FilesCase):
 
     def fill(self, folder: str, numbers: range) -> None:
         """Make a folder large, and let the server read its names."""
-        migrations = self.world.cloud.migrations
-        self.run_now(migrations.advance(DataVersion(*[migrations.latest] * 3)))
         self.upload(folder, *(f"a{number}" for number in numbers))
         self.search("a", 1)
 

@@ -1,12 +1,7 @@
-"""Files and links keep the fields of a later release, and the limits of an earlier one."""
-
-from msgspec.structs import replace
+"""Files keep the fields of a later release."""
 
 from penncloud.platform.stored import unknown_fields
-from penncloud.services.files.shares.legacy import HIDES_DOWNLOAD
-from penncloud.services.files.shares.links import with_limits
 from penncloud.services.files.tree.entries import ROOT, Item
-from penncloud.services.files.tree.rows import POINTER_ROWS
 from tests.harness.unknown_fields import UNKNOWN, add_unknown_fields
 from tests.services.files.case import SharingCase
 
@@ -48,26 +43,3 @@ class UnknownFieldsTests(SharingCase):
         self.run_now(self.home.rename(Item(folder, "sea.jpg"), "~WRL0002.tmp"))
         self.run_now(self.home.rename(Item(folder, "~WRD0001.tmp"), "sea.jpg"))
         self.check_kept("photos", "summer", "sea.jpg")
-
-
-class CopiedLimitTests(SharingCase):
-    def link(self):
-        [stored] = self.run_now(self.shares.links())
-        return self.run_now(with_limits(self.world.table, stored))
-
-    def change(self, **changes):
-        before = self.link()
-        self.run_now(self.shares.change_link(replace(before, **changes), before=before))
-
-    def test_limit_that_only_the_pointer_has_holds_until_it_is_lifted(self):
-        token = self.run_now(self.shares.create_link(self.photos)).token
-        self.run_now(POINTER_ROWS.open(self.world.table, token).mark(HIDES_DOWNLOAD))
-        self.change(note="Hello")
-        self.assertTrue(self.link().hides_download)
-        self.change(hides_download=False)
-        self.assertFalse(self.link().hides_download)
-
-    def test_new_limit_is_stored_once(self):
-        token = self.run_now(self.shares.create_link(self.photos, hides_download=True)).token
-        self.assertTrue(self.link().hides_download)
-        self.assertEqual(list(self.world.table.rows()[f"link/{token}".encode()]), [b"owner"])

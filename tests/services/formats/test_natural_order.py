@@ -64,8 +64,3 @@ class LargeFolderTests(FilesCase):
         _, cursor = self.page()
         self.run_now(self.world.upload(ROOT, "run0050b.txt", b""))
         self.assertEqual(self.pages(cursor), [*self.all[7:50], "run0050b.txt", *self.all[50:]])
-
-    def test_a_huge_folder_is_listed_completely_in_the_order_of_the_store(self):
-        self.patch(sorting, "MAX_NATURAL", 50)
-        for _ in range(2):
-            self.assertEqual(self.pages(), sorted(self.all))

@@ -2,53 +2,19 @@
 
 from datetime import date
 
-from msgspec.structs import replace
-from twisted.trial.unittest import SynchronousTestCase
-
 from penncloud.services.base.rights import Right
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.view import LINK
 from penncloud.services.collections.collections import NoSuchCollection
-from penncloud.services.files.shares.legacy import OPENED_BY
-from penncloud.services.files.shares.links import LINKS, NoSuchLink
+from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.sharing import id_of_share
 from penncloud.services.files.tree.entries import NoSuchEntry
-from penncloud.services.files.tree.rows import FILE_ROWS, POINTER_ROWS
 from penncloud.services.identity.accounts import ProviderLink
 from penncloud.services.identity.administration import OwnGroups
-from tests.services.leaving_world import PASSWORD, LeavingWorld
+from tests.services.identity.lab_case import LabCase
+from tests.services.leaving_world import PASSWORD
 
 KEY = "lab~default"
-
-
-class LabCase(SynchronousTestCase):
-    """ada and bob manage `lab`, in which rita reads. ada is also in `club`, with gus."""
-
-    def setUp(self):
-        self.world = LeavingWorld()
-        self.do, self.cloud, self.groups = self.world.run, self.world.cloud, self.world.cloud.groups
-        for name in ("admin", "ada", "bob", "rita", "gus"):
-            self.do(self.cloud.accounts.create(name, PASSWORD, reserved_names=True))
-        self.do(self.groups.create("club", members=["ada", "gus"]))
-        self.do(self.groups.create("lab"))
-        self.reset()
-
-    def reset(self):
-        self.do(self.cloud.accounts.set_enabled("ada", True))
-        self.change(members=["ada", "bob", "rita"], managers=["ada", "bob"], readers=["rita"])
-        self.change(has_calendar=True, has_folder=True)
-
-    def change(self, **changes):
-        self.do(self.groups.update("lab", **changes))
-
-    def remove(self, user="ada"):
-        self.do(self.groups.remove("lab", user))
-
-    def delete(self, owner, heir=""):
-        for feature in self.cloud.features if heir else ():
-            self.do(feature.hand_over(owner, heir))
-        for feature in reversed(self.cloud.features):
-            self.do(feature.delete(owner))
 
 
 class ReaderTests(LabCase):
@@ -168,15 +134,6 @@ class CalendarTests(LabCase):
             self.do(self.sharing.share(self.view(maker), ["ada"], "read"))
             self.remove()
             self.assertEqual(self.access(), Right.READ)
-
-    def test_a_share_of_version_0_4_with_a_manager_counts_as_their_own(self):
-        item = self.view().collection.id
-        for user in ("ada", "rita"):
-            self.do(self.cloud.grants.give("calendars", "lab", item, user, can_edit=True))
-        self.change(managers=[], readers=["ada"])
-        self.assertEqual(self.access(), Right.READ)
-        self.change(members=[])
-        self.assertEqual([self.access(), self.access("rita")], [None, Right.EDIT])
 
     def test_a_link_works_while_its_maker_manages_the_calendar(self):
         self.check_each_loss_suspends(self.link())
@@ -304,26 +261,3 @@ class FolderTests(LabCase):
             self.do(self.sharing.change_link("ada", token, last_day=date(2029, 1, 1)))
             self.remove()
             visit()
-
-    def open_link_and_save_with_0_4(self):
-        limits = {"last_day": None, "password": "", "can_upload": True}
-        token = self.do(self.sharing.create_link("bob", self.find("bob", "lab"), **limits)).id
-        link = self.do(self.sharing.change_link("ada", token, can_upload=False)).access
-        row = FILE_ROWS.open(self.cloud.table, "lab")
-        pointer = POINTER_ROWS.open(self.cloud.table, token)
-        self.do(pointer.put(OPENED_BY, link.opened_by))  # as 0.5 to 0.7 do
-        self.do(row.put(LINKS[token], replace(link, opened_by=())))
-        return token
-
-    def test_a_link_depends_on_who_opened_it_after_version_0_4_has_saved_it(self):
-        token = self.open_link_and_save_with_0_4()
-        self.remove()
-        self.assertRaises(NoSuchLink, self.do, self.cloud.files.open_link(token))
-        self.do(self.sharing.change_link("bob", token))
-        self.do(self.cloud.files.open_link(token))
-
-    def test_an_heir_gets_no_orphaned_link_that_version_0_4_has_saved(self):
-        token = self.open_link_and_save_with_0_4()
-        self.remove()
-        self.delete("lab", heir="bob")
-        self.assertRaises(NoSuchLink, self.do, self.cloud.files.open_link(token))

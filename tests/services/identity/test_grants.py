@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.rights import Right
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.shares.shares import CannotShare
@@ -11,7 +10,7 @@ from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import MAX_GRANTS, CannotGrant, Terms
-from penncloud.services.identity.groups import FOLLOW_MEMBERS, INDEX_MEMBERSHIPS
+from penncloud.services.identity.groups import FOLLOW_MEMBERS
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.message.summary import summarize
 from tests.harness.jobs import run_due_jobs
@@ -62,12 +61,8 @@ class GrantTests(OwnersCase):
         self.run_now(self.table.put(b"groups", b"lab", b'{"members": ["carl"]}'))
         self.assertEqual((self.right("bob"), self.received("bob")), (Right.NONE, []))
 
-    def test_groups_of_a_user_before_and_after_the_migration(self):
-        self.run_now(self.table.put(b"groups", b"choir", b'{"members": ["bob"]}'))  # as in 0.3
-        self.assertEqual(self.run_now(self.groups.of("bob")), ["choir", "lab"])
-        self.run_now(self.cloud.migrations.conversions[INDEX_MEMBERSHIPS]("choir"))
-        number = INDEX_MEMBERSHIPS.number
-        self.run_now(self.cloud.migrations.advance(DataVersion(begun=number, complete=number)))
+    def test_groups_of_a_user_are_found_without_reading_others(self):
+        self.run_now(self.groups.create("choir", members=["bob"]))
         self.run_now(self.table.put(b"groups", b"other", b"fails if it is read"))
         self.assertEqual(self.run_now(self.groups.of("bob")), ["choir", "lab"])
         self.run_now(self.groups.remove("lab", "bob"))
@@ -127,7 +122,6 @@ class GrantTests(OwnersCase):
         self.give("lab")
         self.give("dora")
         self.give("carl", owner="bob")
-        self.run_now(self.table.put(b"files/dora", b"grant/0a/bob", b'{"created": 1}'))  # as in 0.3
         for name in ("bob", "lab"):
             self.run_now(self.cloud.feature(IdentityFeature).delete(name))
             self.assertEqual(self.cells_about(name), [])

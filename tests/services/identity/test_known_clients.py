@@ -133,15 +133,6 @@ class KnownClientTests(TestCase):
             self.assertFalse(await self.gets_in(OFFICE))
             self.assertFalse(await self.gets_in(HOTEL, device))
 
-    async def test_token_of_0_6_is_known_until_a_new_password(self):
-        device_id = "A" * 22
-        device = f"{device_id}.{await self.server.tokens.sign(f'{device_id} anna')}"
-        await self.guess(STRANGER)
-        self.assertTrue(await self.gets_in(HOTEL, device))
-        await self.accounts.set_password("anna", RIGHT)
-        await self.guess(STRANGER)
-        self.assertFalse(await self.gets_in(HOTEL, device))
-
     async def test_clients_expire_unless_they_log_in(self):
         device = await self.server.device_token("anna")
         self.wall_s += NETWORK_LIFETIME_S - 1

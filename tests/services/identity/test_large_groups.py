@@ -54,16 +54,13 @@ class LargeGroupTests(TestCase):
         for table, member in [(present, "zara"), (saved, "zeno")] * 2:
             self.assertEqual((await cloud_on(table).groups.all())[0].members[-1], member)
 
-    async def test_change_by_the_previous_release_applies_at_once(self):
+    async def test_change_without_a_digest_applies_at_once(self):
         table = await table_with("zara")
         groups = cloud_on(table).groups
         self.assertIn("zara", (await groups.get("staff")).members)
         for member in ("zeno", "zita"):
             await table.put(b"groups", b"staff", json.dumps({"members": [*MANY, member]}).encode())
             self.assertEqual((await groups.find_all(["staff"]))[0].members, (*MANY, member))
-        self.assertGreater(await bytes_of_a_check(table), 1024)
-        await groups.follow("staff")
-        self.assertLessEqual(await bytes_of_a_check(table), 1024)
 
     async def test_group_that_shrinks_or_is_deleted(self):
         table = await table_with()

@@ -16,7 +16,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.times import day_ending_at, end_of_day, local_text
 from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
-from penncloud.services.identity.people import FOLLOW_PROFILE, INDEX_PEOPLE
+from penncloud.services.identity.people import FOLLOW_PROFILE
 from penncloud.services.identity.profiles import (
     DIRECTORY_ROW,
     BadProfile,
@@ -28,7 +28,7 @@ from penncloud.services.identity.profiles import (
 from penncloud.services.identity.user_names import user_names
 from penncloud.services.mail.message.typed_addresses import as_typed, read_typed
 from penncloud.services.mail.settings.mail_settings import SENDER_NAMES, change_settings
-from penncloud.store.table import Unavailable, delete_all
+from penncloud.store.table import Unavailable
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import QUICK, environment_for
 
@@ -107,7 +107,6 @@ class DirectoryTests(TestCase):
         return [each.name for each in await self.people.suggest(text, **options)]
 
     async def test_any_word_finds_a_person_without_case_and_accents(self):
-        await self.migrate(INDEX_PEOPLE)
         for name, texts in {
             "jm": ("jür", "jur", "JUERGEN", "mull", "lüden", "müller, jü", "ju\u0308r", "jm"),
             "sob": ("o'b", "obrien", "brien", "siobhan o"),
@@ -148,12 +147,6 @@ class DirectoryTests(TestCase):
         self.assertEqual(await self.found("lab", with_groups=True), ["physics-lab"])
         await self.cloud.groups.delete("physics-lab")
         self.assertEqual(await self.found("lab", with_groups=True), [])
-
-    async def test_accounts_of_version_0_3_are_found(self):
-        await delete_all(self.table, DIRECTORY_ROW.row(), b"", b"")
-        self.assertEqual((await self.found("ada"), await self.found("king")), (["ada.king2"], []))
-        await self.migrate(INDEX_PEOPLE)
-        self.assertEqual(await self.found("king"), ["ada.king2"])
 
     async def test_name_in_the_mail_settings_becomes_the_full_name(self):
         mail = self.cloud.mail

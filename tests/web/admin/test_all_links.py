@@ -1,12 +1,8 @@
 """Administrators see and revoke the links of all owners."""
 
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.files.feature import FilesFeature
-from penncloud.services.files.shares.links import INDEX_LINKS, LINK_INDEX
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.files.writing.uploads import Uploads
-from penncloud.store.table import delete_all
 from tests.harness.costs import CostCase
 from tests.web.team_case import TeamCase
 
@@ -32,14 +28,9 @@ class AllLinksTests(TeamCase):
         self.assertCountEqual([each["id"] for each in links], self.tokens)
         return [(each["owner"], each["creator"], each["path"], each["state"]) for each in links]
 
-    async def test_pages_have_all_links_before_and_after_the_migration(self):
+    async def test_pages_have_all_links(self):
         expected = [("ann", None, None, "deleted"), ("lab", "bob", "/lab/data", "suspended")]
         expected += [("sam", None, "/cv", "active")] * 3
-        await delete_all(self.table, LINK_INDEX.row(), b"", b"")
-        self.assertEqual(await self.listed(), expected)
-        for owner in ("ann", "lab", "sam"):
-            await self.cloud.feature(FilesFeature).migrations()[INDEX_LINKS](owner)
-        await self.cloud.migrations.advance(DataVersion(*[self.cloud.migrations.latest] * 3))
         self.assertEqual(await self.listed(), expected)
 
     async def test_links_of_calendars_are_listed_and_revoked_like_those_of_files(self):

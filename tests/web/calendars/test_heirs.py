@@ -2,10 +2,6 @@
 
 import re
 
-from penncloud.services.calendars.birthdays import KEY, Birthdays
-from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.view import LINK
-from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.contacts.feature import ContactsFeature
 from tests.web.team_case import TeamCase
 
@@ -26,16 +22,6 @@ class HeirTests(TeamCase):
         await self.leave("lab")
         await self.cloud.feature(ContactsFeature).copy_birthdays("lab")
         self.assertEqual([x.key for x in await self.cloud.calendars.owned_by("lab")], ["default"])
-
-    async def test_nobody_sees_the_birthdays_that_a_group_has_from_version_0_4(self):
-        calendars = self.cloud.calendars
-        await Birthdays(calendars).show("lab", [("Kim", 1990, 12, 4)])
-        await calendars.update(await calendars.as_owner("lab", KEY), properties={LINK: "secret"})
-        self.assertEqual([x.key for x in await calendars.of("bob")], ["default", "lab~default"])
-        with self.assertRaises(NoSuchCollection):
-            await calendars.open("bob", f"lab~{KEY}")
-        with self.assertRaises(NoSuchCollection):
-            await self.cloud.feature(CalendarsFeature).sharing.open_link("lab", "secret")
 
     async def leave_meeting(self, heir):
         attendees = [{"address": f"bob@{self.cloud.cluster.domain}"}]

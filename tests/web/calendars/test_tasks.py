@@ -3,14 +3,10 @@
 import re
 from functools import partial
 
-from msgspec.structs import replace
-
 from penncloud.services.calendars import subtasks
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.subtasks import subtasks_of
 from penncloud.services.calendars.tasks import Task
-from penncloud.services.calendars.time_index import index_entries, task_key
-from penncloud.services.collections.collections import Put
 from tests.harness.costs import CostCase, count_reads
 from tests.services.calendars.case import component, event, ics
 from tests.web.calendars.pages_case import JSON, LIST, TASK, WEEKLY, TaskCase
@@ -151,29 +147,6 @@ class ListTests(TaskCase):
             self.assertEqual(answer.status, 400)
             self.assertIn("more than 2 subtasks", answer.text)
         self.assertEqual((await self.listed(), len(await self.subtasks())), (before, 2))
-
-    async def test_subtasks_of_version_0_5_are_found(self):
-        await self.task()
-        collections = self.cloud.calendars.collections
-        old = event("RELATED-TO:one", kind="VTODO", uid="old")
-        collection = replace(await collections.get("ada", "default"), has_parent_index=False)
-        await collections.change(collection, [Put("old", "old", old.data, {task_key(old): b""})])
-        await self.task(name="later")
-        self.assertEqual(await self.subtasks(), ["old"])
-
-    async def test_tasks_that_the_previous_release_writes_are_listed_before_and_after_the_job(self):
-        await self.task(name="new")
-        collections = self.cloud.calendars.collections
-        old = event("SUMMARY:old", "DUE;VALUE=DATE:20231120", kind="VTODO", uid="old")
-        collection = replace(await collections.get("ada", "default"), index_level=0)
-        await collections.change(collection, [Put("old", "old", old.data, index_entries(old))])
-        expected = ["Later", "old", "2023-11-20", "No due date", "new"]
-        self.assertEqual(await self.listed(), expected)
-        token = (await collections.get("ada", "default")).token
-        await self.cloud.calendars.clean_up("ada")
-        indexed = await collections.get("ada", "default")
-        self.assertEqual((indexed.index_level, indexed.token), (2, token))
-        self.assertEqual(await self.listed(), expected)
 
 
 class ChangeTests(TaskCase):

@@ -16,6 +16,7 @@ from penncloud.services.files.tree.entries import ROOT, FilesError, NameTaken, i
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.document_moves import DocumentMoves
 from penncloud.services.identity import grants
+from penncloud.services.migrations.files_transfers import ABANDONED_FOLDERS
 from tests.harness.jobs import run_due_jobs
 from tests.web.api.case import PASSWORD
 from tests.web.team_case import TeamCase
@@ -164,7 +165,7 @@ class ChannelTests(DocumentsCase):
         document = await self.create("bob")
         await channel_row(self.cloud.table, self.plans.channel.id).delete(MEMBERS["bob"])
         self.assertEqual(await self.editors(document, ["ann"]), "")
-        await self.cloud.jobs.schedule(PASSING_ON)
+        await self.cloud.jobs.schedule(ABANDONED_FOLDERS)
         await self.run_jobs()
         self.assertEqual(await self.editors(document), "ann")
 

@@ -10,7 +10,6 @@ from penncloud.services.files import word_search
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.tree.changes import RECENT
 from penncloud.services.files.tree.entries import ROOT, VISITOR, Item
-from penncloud.services.files.tree.index import INDEX
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.previews.renderer import Renderer
@@ -18,6 +17,7 @@ from penncloud.store.table import scan_all
 from tests.harness.costs import CostCase
 from tests.harness.documents import ReaderWithoutProcess
 from tests.harness.jobs import run_due_jobs
+from tests.services.migrations.converting import convert_again
 from tests.services.previews.office_files import sample
 from tests.web.team_case import TeamCase
 
@@ -253,7 +253,7 @@ class UpkeepTests(SearchCase):
         await self.put("sam", "b.txt", b"helium")
         await FILE_ROWS.open(self.table, "sam").delete_all(RECENT)
         self.assertEqual(await self.paths("sam", "helium"), [])
-        await self.cloud.migrations.conversions[INDEX]("sam")
+        await convert_again(self.cloud)
         self.assertEqual(await self.paths("sam", "helium"), ["b.txt"])
 
     async def test_restored_index_is_built_again(self):
@@ -262,7 +262,7 @@ class UpkeepTests(SearchCase):
         blob = (await self.cloud.files.home("sam").resolve(["a.txt"])).blob
         await self.table.delete(BLOB_PREVIEWS.row(blob.id), b"text")
         await self.cloud.feature(FilesFeature).repair_restored(b"file-words/sam")
-        await self.cloud.migrations.conversions[INDEX]("sam")
+        await self.cloud.jobs.schedule_owner("sam")
         self.assertEqual(await self.paths("sam", "helium"), ["a.txt"])
 
     async def test_cleanup_keeps_the_records_that_the_job_needs_and_requests_it(self):

@@ -4,7 +4,7 @@ import re
 
 from penncloud.services.files.tree.cells import NODES
 from penncloud.services.files.tree.changes import KEPT_RECORDS, RECENT
-from penncloud.services.files.tree.entries import FAVOURITE, ROOT
+from penncloud.services.files.tree.entries import ROOT
 from tests.web.team_case import TeamCase
 
 
@@ -93,13 +93,6 @@ class OwnChangesTests(TeamCase):
             self.assertIn("Check its versions", refusal.text)
             self.assertEqual((await self.dav("ann", 200, "GET", "lab/data/run.csv")).body, b"4")
             self.assertEqual((await submit(action, refusal)).status, 303)
-
-    async def test_an_action_follows_the_removal_of_a_star_of_version_0_3(self):
-        await self.home.create_file(ROOT, "old.txt", b"x", properties={FAVOURITE: "<f>1</f>"})
-        seen = await self.shown(ROOT, "old.txt")
-        await self.script("ann", "/file/unstar", folder=ROOT, items=[{"name": "old.txt"}])
-        self.assertNotEqual(await self.shown(ROOT, "old.txt"), seen)
-        self.assertEqual(await self.act("delete", seen, ROOT), [])
 
     async def test_a_change_whose_record_may_have_been_deleted_is_a_conflict(self):
         await self.home.create_file(ROOT, "a.txt", b"1")

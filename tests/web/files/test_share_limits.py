@@ -1,13 +1,8 @@
-"""The limits of shares and links also hold for renames, locks and older servers."""
+"""The limits of shares and links also hold for renames and locks."""
 
-import json
-
-from penncloud.services.files.shares.legacy import HIDES_DOWNLOAD
 from penncloud.services.files.sharing import Sharing
 from penncloud.services.files.tree.entries import ROOT, Item
-from penncloud.services.files.tree.rows import POINTER_ROWS
-from tests.web.files.case import MIDNIGHT, TODAY, TermsCase
-from tests.web.team_case import SHARES
+from tests.web.files.case import TODAY, TermsCase
 
 LOCK = b'<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>'
 
@@ -52,23 +47,6 @@ class HiddenDownloadTests(TermsCase):
         for name, state in (("bob", ""), ("ann", "hidden")):
             page = await (await self.pages(name)).get("/files/docs/sub/")
             self.assertIn(f"data-no-downloads {state}>", page.text)
-
-    async def test_link_stays_hidden_after_version_0_4_has_saved_it(self):
-        link = await self.share(shareType=3, hideDownload="true")
-        cell = b"files/ann", f"link/{link['token']}".encode()
-        stored = json.loads((await self.table.get(*cell)).value)
-        del stored["hides_download"]
-        pointer = POINTER_ROWS.open(self.table, link["token"])
-        await pointer.mark(HIDES_DOWNLOAD)  # as 0.5 to 0.7 do
-        await self.table.put(*cell, json.dumps(stored).encode())
-        url = f"/s/{link['token']}/a.txt?download=1"
-        self.assertEqual((await self.frontend.browser().get(url)).status, 403)
-        dialog = await (await self.pages("ann")).get(f"/file/share?folder={ROOT}&name=docs")
-        self.assertIn('name="hide_download" value="yes" checked', dialog.text)
-        self.assertEqual([each["hide_download"] for each in await self.ocs("GET", SHARES)], [1])
-        for fields, status in (({"note": "Hello"}, 403), ({"hideDownload": "false"}, 200)):
-            await self.change(link, **fields)
-            self.assertEqual((await self.frontend.browser().get(url)).status, status)
 
 
 class PartialRightTests(TermsCase):
@@ -137,45 +115,3 @@ class OwnerTests(TermsCase):
         await sharing.tell_ended("ann", endings, ("lab", "docs"))
         for part in ("“lab/docs”", *(each["token"][:6] for each in links)):
             self.assertIn(part, texts[0])
-
-
-class OlderServerTests(TermsCase):
-    async def share_and_save_with_0_4(self, stored_name, **fields):
-        share = await self.share(expireDate=TODAY, hideDownload="true", **fields)
-        folder = await self.folder_id("ann", "docs")
-        column, of_copies = (
-            f"grant/{folder}/{stored_name}".encode(),
-            f"grant-limits/{folder}".encode(),
-        )
-        cells = {name: value for name, (_, value) in self.table.rows()[b"files/ann"].items()}
-        copies = json.loads(cells.get(of_copies, "{}"))
-        self.assertNotIn(stored_name, copies)  # Only 0.5 to 0.7 write them.
-        copies[stored_name] = json.loads(cells[column])["terms"]
-        await self.table.put(b"files/ann", of_copies, json.dumps(copies).encode())
-        await self.table.put(b"files/ann", column, b'{"created":1.0}')
-        return share
-
-    async def test_shares_with_users_and_groups_keep_their_limits(self):
-        await self.share_and_save_with_0_4("sam", shareWith="sam")
-        await self.share_and_save_with_0_4("@lab", shareType=1, shareWith="lab")
-        for name in ("sam", "bob"):
-            await self.dav(name, 403, "GET", "docs/a.txt")
-        self.now = MIDNIGHT
-        for name in ("sam", "bob"):
-            await self.dav(name, 404, "GET", "docs/a.txt")
-            self.assertNotIn("docs", await self.names(name))
-
-    async def test_owner_sees_the_limits_and_can_lift_them(self):
-        share = await self.share_and_save_with_0_4("bob")
-        self.assertEqual((await self.change(share, expireDate=""))["hide_download"], 1)
-        await self.change(share, hideDownload="false")
-        self.now = MIDNIGHT
-        await self.dav("bob", 200, "GET", "docs/a.txt")
-
-    async def test_copy_of_the_limits_ends_with_the_share(self):
-        await self.share_and_save_with_0_4("bob")
-        await self.share_and_save_with_0_4("sam", shareWith="sam")
-        shares, self.now = self.cloud.files.shares("ann"), MIDNIGHT
-        await shares.unshare(await self.folder_id("ann", "docs"), "sam")
-        await shares.remove_expired()
-        self.assertFalse([x for x in self.table.columns(b"files/ann") if x.startswith(b"grant")])

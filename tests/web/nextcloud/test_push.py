@@ -11,9 +11,7 @@ from wsproto.events import BytesMessage, Ping, TextMessage
 
 from penncloud.platform.config import Http
 from penncloud.rpc.registration import PROXY_TOKEN_HEADER
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.rights import SYSTEM
-from penncloud.services.files.lifecycle.legacy import count_folder_sizes
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.files.watches import NOTIFICATION_PAUSE_S, HomeWatches
 from penncloud.services.identity.accounts import ProviderLink, Revocation
@@ -238,9 +236,6 @@ class ChangeTests(PushCase):
 
     def test_jobs_cause_no_sync(self):
         self.request("ann", "MKCOL /dav/a")
-        self.do(
-            count_folder_sizes(self.cloud.files.as_owner("ann"))
-        )  # This migration changes ETags.
         self.share()
         for request in ("PUT /dav/a.txt one", "PUT /dav/Plans/b.txt two", "DELETE /dav/a.txt"):
             self.request("ann", request)
@@ -381,8 +376,6 @@ class TeamTests(PushCase):
         self.assertEqual(self.told(), [0, 1])
 
     def test_share_with_a_new_group_is_told_when_the_index_has_caught_up(self):
-        latest = self.cloud.migrations.latest
-        self.do(self.cloud.migrations.advance(DataVersion(latest, latest, latest)))
         self.grow(1)
         folder = self.do(self.cloud.files.home("bob").create_folder(ROOT, "Songs"))
         shares = self.cloud.files.shares("bob")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.files.home import favourites
-from penncloud.services.files.tree.entries import FAVOURITE, ROOT, Item
+from penncloud.services.files.tree.entries import FAVOURITE, ROOT
 from tests.web.dav.client import DAV, LOCK, properties, proppatch, statuses
 from tests.web.nextcloud.client import FILES, ClientCase
 
@@ -157,17 +157,6 @@ class FavouriteTests(SharedCase):
         change = proppatch(_MARK.format(1) + "<x:colour>red</x:colour>")
         await self.check(403, "PROPPATCH", "/dav/note", change)
         self.assertEqual(await self.favourites(FILES), [])
-
-    async def test_favourite_of_version_0_3_belongs_to_the_owner(self):
-        stored = {FAVOURITE: "<oc:favorite>1</oc:favorite>"}
-        await self.home.change(Item(self.photos.id, "2026"), properties=stored)
-        self.assertEqual(await self.favourites(FILES), [])
-        self.assertNotIn("favorite", (await self.check(207, "PROPFIND", "/dav/Photos")).text)
-        await self.mark(f"{FILES}/Photos/2026", "0")
-        self.log_in("bob", self.bob_password)
-        self.assertEqual(await self.favourites(_BOB), ["Photos/2026/"])
-        await self.mark(f"{_BOB}/Photos/2026", "0")
-        self.assertEqual(await self.favourites(_BOB), [])
 
     async def test_more_favourites_than_one_scan_reads(self):
         self.patch(favourites, "_SCANNED", 2)

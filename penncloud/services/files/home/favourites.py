@@ -1,8 +1,6 @@
 """The files and folders that a user has marked as favourites, also in folders that others share.
 
 A mark refers to an id, so it survives renames, moves and the trash, and no other user sees it.
-
-For the owner, a WebDAV property of the entry counts too, see `tree.legacy`.
 """
 
 from __future__ import annotations
@@ -13,11 +11,9 @@ from typing import Final
 
 from penncloud.services.base.records import MARK
 from penncloud.services.base.rights import Edit
-from penncloud.services.files.tree.entries import FAVOURITE, Entry, Item, is_shared, stored_id
-from penncloud.services.files.tree.legacy import STARRED, is_starred
+from penncloud.services.files.tree.entries import Entry, stored_id
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.files.writing.editing import Editor
 
 FAVOURITES: Final = FILE_ROWS.columns(
     "favourite/ID", MARK, "this file or folder is a favourite of the user"
@@ -42,7 +38,7 @@ class Favourites:
 
     def includes(self, entry: Entry) -> bool:
         """Return whether an entry is a favourite. Call `load` or `load_all` first."""
-        return stored_id(entry.id) in self._marked or _has_property(entry)
+        return stored_id(entry.id) in self._marked
 
     async def load(self, entries: Sequence[Entry]) -> None:
         """Load from the store which of these files and folders are favourites."""
@@ -64,24 +60,14 @@ class Favourites:
         self._read_until = None
 
     async def candidates(self) -> list[str]:
-        """Return the ids of all files and folders that may be favourites of the user.
-
-        This reads all favourites. The result includes every one only if the tree `is_indexed`.
-        """
+        """Return the ids of all favourites of the user. Some of these entries may be gone."""
         await self.load_all()
-        return sorted(self._marked.union(await self._tree.row.keys(STARRED)))
+        return self.ids
 
     async def mark(self, entry: Entry, *, is_favourite: bool) -> None:
-        """Add an entry to the favourites, or remove it. Raises NoSuchEntry."""
+        """Add an entry to the favourites, or remove it."""
+        row, column = self._tree.writable_row(), FAVOURITES[stored_id(entry.id)]
         if is_favourite:
-            await self._tree.writable_row().mark(FAVOURITES[stored_id(entry.id)])
-            return
-        if _has_property(entry):
-            await Editor(self._tree).change(
-                Item(entry.folder, entry.name), properties={FAVOURITE: None}
-            )
-        await self._tree.writable_row().delete(FAVOURITES[stored_id(entry.id)])
-
-
-def _has_property(entry: Entry) -> bool:
-    return is_starred(entry) and not is_shared(entry)
+            await row.mark(column)
+        else:
+            await row.delete(column)

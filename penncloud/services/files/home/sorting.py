@@ -2,7 +2,6 @@
 
 A page of a large folder reads its range of the `index`, and then its own entries. The sizes and times of
 subfolders and of files that others share are not in the index, so a page by size or time reads all of these.
-Until the index is complete, each page reads the whole folder.
 
 The index has one order for all languages. Only folders up to `MAX_COLLATED` follow the reader's alphabet.
 """
@@ -48,10 +47,8 @@ from penncloud.services.files.tree.tree import Listing
 from penncloud.services.formats import base64url
 from penncloud.services.formats.collation import is_collated, name_order
 
-# Entries that a page reads without the index. This takes about a second.
+# Entries that a page can read to sort them. This takes about a second.
 MAX_SORTED: Final = 100_000
-# Without the index, larger folders are listed from A to Z in the order of the store, to open quickly.
-MAX_NATURAL: Final = 20_000
 MAX_COLLATED: Final = 500
 # In the key of a cursor for the reader's alphabet, this stands before the name.
 _COLLATED: Final = b" //"
@@ -141,7 +138,6 @@ class _Page:
 
     async def read(self) -> Listing:
         place, cursor = self._place, self._cursor
-        is_a_to_z = self._order == "name" and not self._descending
         if cursor is None:
             # Most folders fit on one page, which then takes one request.
             collate = name_order() if is_collated() else None
@@ -152,32 +148,12 @@ class _Page:
                 self._collate = collate
                 await self._add(first.entries)
                 return self._listing()
-        elif is_a_to_z and _is_cursor_of_store(cursor):
-            return await self._list_as_stored()
         elif (start := _decode(cursor)) and _COLLATED in start.key:
             self._collate = name_order()
-            await self._read_all(None, MAX_SORTED)
+            await self._read_all(None)
             return self._listing()
-        if await place.tree.is_indexed():
-            await self._read_with_index()
-        elif is_a_to_z and cursor is None:
-            try:
-                await self._read_all(None, MAX_NATURAL)
-            except TooManyToSort:
-                return await self._list_as_stored()
-        else:
-            await self._read_all(None, MAX_SORTED)
+        await self._read_with_index()
         return self._listing()
-
-    async def _list_as_stored(self) -> Listing:
-        """Return the next page of `Tree.list` that has visible entries."""
-        cursor = self._cursor
-        while True:
-            listing = await self._place.tree.list(self._place.folder_id, cursor, self._limit)
-            seen = filter(None, await self._seen(listing.entries))
-            shown, cursor = tuple(filter(self._shows, seen)), listing.cursor
-            if shown or cursor is None:
-                return Listing(shown, cursor)
 
     async def _seen(self, entries: Sequence[Entry | None]) -> Sequence[Entry | None]:
         return entries if self._places is None else await self._places.seen(self._place, entries)
@@ -191,13 +167,13 @@ class _Page:
         seen = await self._seen(list(stored))
         self._choose((self._position(entry), entry) for entry in seen if entry is not None)
 
-    async def _read_all(self, kind: Kind | None, max_entries: int) -> None:
+    async def _read_all(self, kind: Kind | None) -> None:
         """Read all entries of a kind, or of both. Raises TooManyToSort."""
         cursor, count = None, 0
         while True:
             block = await self._place.tree.list(self._place.folder_id, cursor, _BLOCK_ENTRIES, kind)
             count += len(block.entries)
-            if count > max_entries:
+            if count > MAX_SORTED:
                 raise TooManyToSort
             await self._add(block.entries)
             cursor = block.cursor
@@ -210,7 +186,7 @@ class _Page:
             if self._order == "name":
                 await self._read_index("folder", ordered(folder_id, "d"), start)
             else:
-                await self._read_all("folder", MAX_SORTED)
+                await self._read_all("folder")
             start = None
         await self._read_index("file", ordered(folder_id, self._order), start)
         if self._places and folder_id == ROOT and self._order != "name":
@@ -308,13 +284,6 @@ class _Page:
             # The zero byte puts a key behind the longer ones that begin with it.
             return is_file, b"", (key + b"\0").translate(_INVERTED)
         return is_file, number.translate(_INVERTED), key
-
-
-def _is_cursor_of_store(cursor: str) -> bool:
-    """Return whether a cursor is one of `Tree.list`, which begins with the kind of an entry."""
-    with suppress(ValueError):
-        return base64url.decode(cursor).startswith((b"d/", b"f/"))
-    return False
 
 
 def _encode(position: _Position) -> str:

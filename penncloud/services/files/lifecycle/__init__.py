@@ -1,5 +1,4 @@
 """Operations on all files of an owner: `export`, `inheritance` and deletion, and `restoring` from backups.
 
 `documents` does the same for documents, and `traces` removes what is left of deleted files.
-`legacy` converts the data of earlier releases.
 """

@@ -41,7 +41,6 @@ from penncloud.services.files.home.partial_uploads import PartialUploads, end_up
 from penncloud.services.files.home.team_folders import ensure_team_folder, top_folder_id
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
-from penncloud.services.files.lifecycle.legacy import count_folder_sizes
 from penncloud.services.files.shares.shares import Shares, unmount
 from penncloud.services.files.tree.cells import (
     MAX_DEPTH,
@@ -185,7 +184,6 @@ async def hand_over(trees: Trees, owner: str, heir_name: str) -> None:
         await source.close()
         if not await has_own_entries(source):
             return
-        await count_folder_sizes(source)
         heir = Heir(heir_name, new_id(trees.environment))
         await source.writable_row().put_if_version(HEIR, 0, heir)
     top_id = await top_folder_id(source)

@@ -27,7 +27,7 @@ from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.environment import RunInThread
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
-from penncloud.services.base.records import BYTES, INTEGER, WHOLE_ROW, Row, digits
+from penncloud.services.base.records import BYTES, INTEGER, Row, digits
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.texts import is_open
 from penncloud.services.files.search.packed_names import (
@@ -197,7 +197,6 @@ class NameSearch:
             head = _SAVED.if_version(replaced), _SAVED.put(names.versions[0])
             replaced = (await row.mutate([*head, *parts])).version
         await row.delete_all(_PARTS.since(len(data)))
-        await row.delete_all(WHOLE_ROW.to_start_of(_PARTS))  # the copies of earlier releases
         if not await is_open(tree):  # The owner has been deleted meanwhile.
             await row.delete_all()
 
@@ -273,10 +272,10 @@ class _Logs:
 
     async def _changed(self, folder_id: str) -> Collection[str] | None:
         tree, since = self._tree, self._since
-        # New shares have no records, and neither have the moves before the migration `INDEX`.
+        # New shares have no records.
         if folder_id == ROOT and any([x.version > since async for x in tree.row.scan(MOUNTS)]):
             return None
-        if not self._is_read and await tree.is_indexed():
+        if not self._is_read:
             self._names, self._is_read = await changed_names(tree, since), True
         return None if self._names is None else self._names.get(folder_id, ())
 

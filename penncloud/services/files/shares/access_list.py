@@ -18,7 +18,7 @@ from attrs import field, frozen
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.base.rights import SYSTEM, Actor, Read, Right
-from penncloud.services.files.shares.links import Link, link_state, with_limits
+from penncloud.services.files.shares.links import Link, link_state
 from penncloud.services.files.shares.shares import Share, Shares
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, stored_id
 from penncloud.services.files.tree.rows import FILES
@@ -178,7 +178,7 @@ async def read_access_list(
     (shares, links), account = await both(
         both(stored.grants(), stored.links()), find_account(table, tree.user)
     )
-    links = await gather(with_limits(table, x) for x in links if x.entry_id in depths)
+    links = [each for each in links if each.entry_id in depths]
     states = await gather(link_state(table, tree.user, account, x, tree.now()) for x in links)
     return AccessList(
         viewer=viewer,

@@ -19,7 +19,6 @@ from attrs import frozen
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
-from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import (
     MARK,
     TEXT,
@@ -30,7 +29,6 @@ from penncloud.services.base.records import (
     valid_until,
 )
 from penncloud.services.base.rights import Checked, Level, Read, Right
-from penncloud.services.files.shares.legacy import HIDES_DOWNLOAD, OPENED_BY
 from penncloud.services.files.tree.entries import VISITOR, Denied, Entry, FilesError, NoSuchEntry
 from penncloud.services.files.tree.rows import FILE_ROWS, POINTER_ROWS
 from penncloud.services.files.tree.tree import Storage, Tree
@@ -43,8 +41,6 @@ from penncloud.services.identity.rows import Group
 from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.services.word.word_files import is_word_file
 from penncloud.store.table import Table
-
-INDEX_LINKS: Final = Migration(9, "Indexes the public links of all owners.")
 
 # Stands for a link's password in Nextcloud's apps. It opens no link, because older releases have stored it
 # as the password when an app sent it back.
@@ -176,34 +172,12 @@ class OpenLink(Generic[Checked]):
         return cast("OpenLink[Level]", self)
 
 
-@frozen
-class LinkPointer:
-    """The record, stored under a public link's token, that names the link's owner.
-
-    It also has copies of the link's restrictions, see `legacy`.
-    """
-
-    owner: str
-    hides_download: bool
-    opened_by: tuple[tuple[Identity, float], ...]
-
-    def complete(self, link: Link) -> Link:
-        # A member who takes over an orphaned link renews `created`, and alone answers for it.
-        opened_by = tuple(each for each in self.opened_by if each[1] >= link.created)
-        return msgspec.structs.replace(
-            link,
-            hides_download=link.hides_download or self.hides_download,
-            opened_by=link.opened_by or opened_by,
-        )
-
-
 async def open_link(storage: Storage, token: str) -> OpenLink[Read]:
     """Return the file or folder that the link with this token leads to. Raises NoSuchLink."""
     table = storage.table
-    pointer = await find_pointer(table, token)
-    tree: Tree[Read] = Tree(storage, pointer.owner, VISITOR)
+    owner = await find_link_owner(table, token)
+    tree: Tree[Read] = Tree(storage, owner, VISITOR)
     link, account = await both(tree.row.get(LINKS[token]), find_account(table, tree.user))
-    link = link and pointer.complete(link)
     if link is None or await link_state(table, tree.user, account, link, tree.now()) != "active":
         raise NoSuchLink
     try:
@@ -213,13 +187,12 @@ async def open_link(storage: Storage, token: str) -> OpenLink[Read]:
     return OpenLink(link, tree, await tree.with_size(entry))
 
 
-async def find_pointer(table: Table, token: str) -> LinkPointer:
+async def find_link_owner(table: Table, token: str) -> str:
     """Look up which user or group owns the public link with this token. Raises NoSuchLink."""
     if token.isascii() and len(token) == 22:
-        row = POINTER_ROWS.open(table, token)
-        owner, is_hidden, opened_by = await row.read_many((OWNER, HIDES_DOWNLOAD, OPENED_BY))
-        if owner.value is not None:
-            return LinkPointer(owner.value, bool(is_hidden), opened_by.value or ())
+        owner = await POINTER_ROWS.open(table, token).get(OWNER)
+        if owner is not None:
+            return owner
     raise NoSuchLink
 
 
@@ -229,14 +202,6 @@ async def pause_link(table: Table, owner: str, token: str) -> None:
     slot = await row.read(LINKS[token])
     if slot.value:
         await row.mutate(slot.replace(msgspec.structs.replace(slot.value, is_paused=True)))
-
-
-async def with_limits(table: Table, link: Link) -> Link:
-    """Return a stored link with the legacy restrictions from its `LinkPointer` added. This takes a read."""
-    try:
-        return (await find_pointer(table, link.token)).complete(link)
-    except NoSuchLink:
-        return link
 
 
 async def link_state(

@@ -27,7 +27,6 @@ from penncloud.services.base.locks import Locks, NoSuchLock
 from penncloud.services.base.records import UNKNOWN, Row
 from penncloud.services.base.rights import Checked, Edit, Manage, Right
 from penncloud.services.files.history.trash import take_from_trash
-from penncloud.services.files.shares.legacy import HIDES_DOWNLOAD, OPENED_BY
 from penncloud.services.files.shares.links import (
     INDEXED_LINKS,
     LINK_INDEX,
@@ -37,7 +36,6 @@ from penncloud.services.files.shares.links import (
     NoSuchLink,
     is_orphaned,
     last_day_of,
-    with_limits,
 )
 from penncloud.services.files.tree.audience_index import replace_folder
 from penncloud.services.files.tree.cells import (
@@ -47,7 +45,6 @@ from penncloud.services.files.tree.cells import (
     if_name_unchanged,
     if_unchanged,
     put_entry,
-    put_node,
 )
 from penncloud.services.files.tree.entries import (
     ROOT,
@@ -77,7 +74,6 @@ from penncloud.store.table import (
 
 MAX_LINKS: Final = 1000
 _USERS_AT_ONCE: Final = 8
-_DELETE_POINTER: Final = (OWNER.delete(), HIDES_DOWNLOAD.delete(), OPENED_BY.delete())
 
 
 class CannotShare(FilesError):
@@ -178,7 +174,7 @@ class Shares(Generic[Checked]):
         if entry.owner or entry.id == ROOT:
             raise CannotShare(tr("only your own files and folders can be shared"))
         await self.check_recipient(name, is_group=is_group)
-        entry = await self._with_node(entry)
+        entry = await self._current(entry)
         if terms.expires is not None:
             await self._tree.expect_change()
         try:
@@ -344,8 +340,7 @@ class Shares(Generic[Checked]):
                 # Addresses with the name of the former owner are found only through a mount.
                 await _for_each(users, of_heir.mount_for_member, new[1])
         group = await find_group(self._table, self._owner)
-        for stored in links:
-            link = await with_limits(self._table, stored)
+        for link in links:
             if link.entry_id in copied and not await is_orphaned(
                 self._table, group, link, self._environment.now()
             ):
@@ -358,7 +353,7 @@ class Shares(Generic[Checked]):
                 )
                 await self._index().mark(INDEXED_LINKS[heir, link.token])
                 await copies.writable_row().put(LINKS[link.token], moved)
-                await self._pointer(link.token).mutate([OWNER.put(heir), OPENED_BY.delete()])
+                await self._pointer(link.token).put(OWNER, heir)
 
     async def delete_all(self: Shares[Manage]) -> None:
         """End all of an owner's shares and links, and delete their records unless a new owner has them."""
@@ -370,7 +365,7 @@ class Shares(Generic[Checked]):
                 await replace_folder(self._table, grant.audience, folder, None)
         await self._grants.delete_given(FILES, self._owner)
         for link in await self.links():
-            operations: list[SubOperation] = [OWNER.if_value(self._owner), *_DELETE_POINTER]
+            operations: list[SubOperation] = [OWNER.if_value(self._owner), OWNER.delete()]
             with suppress(Conflict):
                 await self._pointer(link.token).mutate(operations)
             await self._tree.writable_row().delete(LINKS[link.token])
@@ -394,7 +389,7 @@ class Shares(Generic[Checked]):
         return etag, await self._grants.stamp(FILES, self._owner, entry_id)
 
     async def links(self) -> list[Link]:
-        """Return the user's links as they are stored, also expired ones. See `with_limits`."""
+        """Return the user's links, also expired ones."""
         return await self._tree.row.values(LINKS)
 
     async def find_link(self, token: str) -> Link:
@@ -434,7 +429,7 @@ class Shares(Generic[Checked]):
             raise CannotShare(tr("only folders can receive files from others"))
         if len(await self.links()) >= MAX_LINKS:
             raise CannotShare(tr("you can have up to {limit} links", limit=Number(MAX_LINKS)))
-        entry = await self._with_node(entry)
+        entry = await self._current(entry)
         token = base64url.encode(self._environment.entropy(16))
         maker, now = await link_maker(self._table, creator, self._environment.now())
         link = Link(
@@ -460,22 +455,17 @@ class Shares(Generic[Checked]):
         return msgspec.structs.replace(link, token=token)
 
     async def change_link(
-        self: Shares[Manage],
-        link: Link,
-        *,
-        before: Link | None = None,
-        expected: Link | None = None,
+        self: Shares[Manage], link: Link, *, expected: Link | None = None
     ) -> None:
         """Store new settings for a public link. Raises NoSuchLink, CannotShare.
 
-        `before` is the link with the restrictions that this change may lift.
         With `expected`, raises Conflict unless that is the stored link.
         """
         column = LINKS[link.token]
         old = await self._tree.row.read(column)
         if old.value is None:
             raise NoSuchLink
-        if expected and not expected == before == await with_limits(self._table, old.value):
+        if expected and expected != old.value:
             raise Conflict(0, None)
         _, entry = await self._tree.find_id(link.entry_id)
         if link.accepts_files and not entry.is_folder:
@@ -487,32 +477,21 @@ class Shares(Generic[Checked]):
             if expected:
                 raise
             raise CannotShare(tr("this link was changed at the same time")) from conflict
-        if before and before.hides_download and not link.hides_download:
-            await self._pointer(link.token).delete(HIDES_DOWNLOAD)
-        if before and before.opened_by and not link.opened_by:
-            await self._pointer(link.token).delete(OPENED_BY)
 
     async def delete_link(self: Shares[Manage], token: str) -> None:
         """Delete a link. Deleting it again is no error."""
         if await self._tree.writable_row().delete(LINKS[token]):
             await both(
-                self._pointer(token).mutate(_DELETE_POINTER),
+                self._pointer(token).delete(OWNER),
                 self._index().delete(INDEXED_LINKS[self._owner, token]),
             )
 
-    @retry_on_conflict
-    async def _with_node(self: Shares[Manage], entry: Entry) -> Entry:
-        """Return the current entry, and make sure that it can be found by its id.
-
-        A file can lack its node. The entry is not written, so the version that clients know stays.
-        """
+    async def _current(self, entry: Entry) -> Entry:
+        """Read an entry again. Raises NoSuchEntry."""
         current = await self._tree.find(entry.folder, entry.name)
         if current is None or current.id != entry.id:
             raise NoSuchEntry(tr("“{name}” does not exist", name=entry.name))
-        current = await self._tree.with_size(current)
-        node = put_node(current, current.folder)
-        await self._tree.writable_row().mutate([if_unchanged(current), node])
-        return current
+        return await self._tree.with_size(current)
 
     @retry_on_conflict
     async def _mount(self, entry: Entry, recipient: Tree[Edit], restores: bool) -> bool:

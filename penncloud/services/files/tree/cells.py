@@ -5,8 +5,6 @@ FOLDER is the id of a folder and never changes. So moving a folder changes few c
 KEY is the case-folded name, shortened to 255 bytes; one scan lists a folder with subfolders first and names
 in alphabetical order.
 
-A file can lack `n/ID` until it is written or shared.
-
 Every change is one mutation with conditions. An entry may be added if no entry of either kind has its name.
 The condition that `tree` is unchanged guarantees that the folder, and all folders above it, still exist where
 they were when they were read. So nothing is added to a deleted folder, and concurrent moves cannot create a
@@ -94,9 +92,7 @@ ENTRY_IDS: Final = Layout().columns(
     key=(TEXT, BYTES),
 )
 ID_BYTES: Final = 80
-NODES: Final = FILE_ROWS.columns(
-    "n/ID", json_of(Node), "where a file or folder is. A file can lack it"
-)
+NODES: Final = FILE_ROWS.columns("n/ID", json_of(Node), "where a file or folder is")
 TREE: Final = FILE_ROWS.column(
     "tree",
     Codec[int | Literal["closed"]](

@@ -5,7 +5,6 @@
     order/FOLDER/size/NUMBER/KEY        files by size
     order/FOLDER/modified/NUMBER/KEY    files by time
     latest/GROUP/NUMBER/FOLDER/NAME     the files of all folders by time; GROUP is `media` or `other`
-    starred/ID                          entries with the property of a favourite, see `legacy`
 
 The cells are empty. They follow from the stored entry alone, and change in the same mutation, see
 `cells.put_entry`. Like the entries, those of a deleted folder stay until it is deleted permanently.
@@ -13,8 +12,7 @@ The cells are empty. They follow from the stored entry alone, and change in the 
 The size and time of a folder, and of a file that somebody else shares, change without a write to the entry.
 So these have a cell only by name.
 
-The index is complete only after the migration `INDEX`. Another migration
-has to repeat that if `natural_key` or the types in `is_media` change.
+A migration has to build the index again if `natural_key` or the types in `is_media` change.
 """
 
 from __future__ import annotations
@@ -23,10 +21,8 @@ import struct
 from typing import Final, Literal
 
 from penncloud.platform.cache import memoized
-from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import BYTES, MARK, TEXT, Column, Columns
 from penncloud.services.files.tree.entries import MAX_NAME_BYTES, Entry, Location
-from penncloud.services.files.tree.legacy import STARRED, is_starred
 from penncloud.services.files.tree.rows import FILE_ROWS, REMEMBERED_COLUMNS
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.formats.natural_order import natural_key
@@ -34,7 +30,6 @@ from penncloud.services.formats.natural_order import natural_key
 Order = Literal["name", "size", "modified"]
 Index = Columns[bytes, Literal[True]]
 
-INDEX: Final = Migration(6, "Indexes files by name, size and time.")
 ORDER: Final = FILE_ROWS.columns(
     "order/FOLDER/ORDER/KEY",
     MARK,
@@ -50,7 +45,7 @@ LATEST: Final = FILE_ROWS.columns(
 MEDIA: Final = LATEST.under("media")
 OTHER: Final = LATEST.under("other")
 # Cells that one entry can have.
-MAX_INDEX_CELLS: Final = 5
+MAX_INDEX_CELLS: Final = 4
 # A column has at most 1024 bytes, and also contains the name.
 _KEY_BYTES: Final = 600
 MAX_KEY_BYTES: Final = _KEY_BYTES + 1 + MAX_NAME_BYTES
@@ -74,8 +69,6 @@ def index_columns(entry: Entry) -> list[Column[Literal[True]]]:
             ordered(folder, "modified")[time + key],
             group[time + f"{folder}/{entry.name}".encode()],
         )
-    if is_starred(entry):
-        columns.append(STARRED[entry.id])
     return columns
 
 

@@ -67,7 +67,6 @@ from penncloud.services.files.tree.folder_sizes import (
     with_size,
     with_sizes,
 )
-from penncloud.services.files.tree.index import INDEX
 from penncloud.services.files.tree.paths import PathReader, PrefetchOptions
 from penncloud.services.files.tree.reading import Contents
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING
@@ -439,10 +438,6 @@ class Tree(Generic[Checked]):
         Read one with `read(version.of(file))`.
         """
         return await self.row.values(VERSIONS.under(file.id)) if file.has_versions else []
-
-    async def is_indexed(self) -> bool:
-        """Return whether the `index` is complete, and all entries can be found by their ids."""
-        return await self.storage.common.migrations.is_done(INDEX)
 
     async def mutate(self: Tree[Edit], operations: Sequence[SubOperation]) -> MutationResult:
         """Change the row, and schedule the cleanup job for any garbage that the change leaves."""

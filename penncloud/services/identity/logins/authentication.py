@@ -626,9 +626,7 @@ class Authenticator:
         return ".".join([device_id, *proofs])
 
     async def _is_known_browser(self, device: str, name: str, known: Recognition) -> bool:
-        if known.is_known_browser and await self._has_proof(device, _listed(name)):
-            return True
-        return known.accepts_unlisted_browsers and await self._has_proof(device, name)
+        return known.is_known_browser and await self._has_proof(device, _listed(name))
 
     async def _has_proof(self, device: str, name: str) -> bool:
         if not _TOKEN.fullmatch(device):

@@ -50,7 +50,6 @@ class Recognition:
     """
 
     is_known_browser: bool = False
-    accepts_unlisted_browsers: bool = False  # see `StoredClients.was_reset`
     network: str = ""  # its mark; "" if it is unknown
     account: str = ""
 
@@ -81,7 +80,6 @@ class KnownClients:
         network = _mark(stamp, client_key(address))
         return Recognition(
             is_known_browser=_mark(stamp, device_id) in clients.browsers,
-            accepts_unlisted_browsers=not clients.was_reset,
             network=network if network in clients.networks else "",
             account=stamp,
         )

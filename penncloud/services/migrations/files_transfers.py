@@ -1,10 +1,12 @@
-"""Ends the public links under which earlier releases have put the files of a deleted user or group.
+"""Repairs what release 0.8 and earlier ones did when an owner left.
 
 They transferred files into a team folder even if it had a link. Such a link is made to expire, so that the
-members can move the files away and then extend it. The job runs whenever a frontend starts, which includes
-the last frontend of an upgrade.
+members can move the files away and then extend it.
 
-They also left the former owner's own links working. These are paused, as a transfer does now.
+They also left the former owner's own links working. These are paused, as a transfer does now. And they did
+not pass on the folders of a channel or event that their owner had left.
+
+The jobs run whenever a frontend starts, which includes the last frontend of an upgrade.
 """
 
 from __future__ import annotations
@@ -16,11 +18,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import MARK
+from penncloud.services.files.audience_folders import AudienceFolders
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.inheritance import received_folders
 from penncloud.services.files.shares.links import Link, pause_link
+from penncloud.services.files.tree.audience_index import AUDIENCE_INDEX, FOLDERS
 from penncloud.services.files.tree.entries import Entry, team_folder_id
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.rows import FILE_ROWS
@@ -33,9 +38,22 @@ EARLIER_TRANSFERS: Final = JobKind(
     delay_s=0.0,
     is_standing=True,
 )
+ABANDONED_FOLDERS: Final = JobKind(
+    "abandoned-folders",
+    "Finds the folders of channels and events whose owners have left under an earlier version.",
+    delay_s=10.0,
+    is_standing=True,
+)
 _CHECKED: Final = FILE_ROWS.columns(
     "checked-transfer/ID", MARK, "no link is older than this folder of transferred files"
 )
+
+
+async def pass_on_abandoned_folders(trees: Trees, _key: str) -> None:
+    index = await AUDIENCE_INDEX.open(trees.table).values(FOLDERS)
+    owners = sorted({name for folders in index for name, _ in folders})
+    async for owner in paced(trees.environment, owners):
+        await AudienceFolders(trees).request_run(owner)
 
 
 async def end_exposing_links(trees: Trees, _key: str) -> None:

@@ -1,25 +1,27 @@
 """Handles deleted users' and groups' names that servers of earlier releases have released or reused.
 
-A *tag* tells a name's new owner from its earlier owners (see `Identity`). A job gives tags to the names that
-servers of 0.5 and earlier have released. These servers record a release only in the audit log. They also
-create owners without their tag, and drop the tag when they change an owner. So the job runs whenever a
-frontend starts, which includes the last frontend of an upgrade.
+A *tag* tells a name's new owner from its earlier owners (see `Identity`). Servers of 0.5 and earlier record
+the release of a name only in the audit log. They also create owners without their tag, and drop the tag when
+they change an owner. Servers of 0.3 give a name to a new owner although a deletion reserves it.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
 from penncloud.services.base.audit.entries import ACTIONS_ROW, ENTRIES
-from penncloud.services.base.jobs.queue import JobKind
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.jobs.migrator import all_owners
 from penncloud.services.base.records import TEXT
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import ACCOUNT, Account, is_valid_name
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import (
     DELETION_ROW,
+    DELETIONS,
     GROUP_ROW,
     GROUPS,
     TAGS,
@@ -29,22 +31,16 @@ from penncloud.services.identity.rows import (
     group_version,
     next_owners,
 )
+from penncloud.services.migrations.failures import convert_each
 
-TAG_NAMES: Final = JobKind(
-    "released-names",
-    "Tells new users and groups from those with the same name that an earlier version has deleted.",
-    delay_s=0.0,
-    is_standing=True,
-)
 _READ: Final = DELETION_ROW.column(
     "audit-read", TEXT, "how far the audit log has been searched for released names"
 )
 _RELEASING: Final = ("release name", "delete group")
-_OWNERS_PER_READ: Final = 100
 _Owner = TypeVar("_Owner", Account, Group)
 
 
-async def tag_released_names(common: Common, _key: str) -> None:
+async def tag_released_names(common: Common) -> None:
     row = DELETION_ROW.open(common.table)
     async for page in ACTIONS_ROW.open(common.table).pages(ENTRIES.after(await row.get(_READ))):
         for entry in page.values():
@@ -52,13 +48,9 @@ async def tag_released_names(common: Common, _key: str) -> None:
                 await _tag_if_free(common, entry.target)
         if page:
             await row.put(_READ, page[-1].key)
-    if not await row.has_any(TAGS):
-        return
-    last = ""
-    while names := await next_owners(common.table, last, _OWNERS_PER_READ):
-        for last, tag in zip(names, await row.get_many([TAGS[x] for x in names]), strict=True):
-            if tag:
-                await _tag_owner(common, last, tag)
+    if await row.has_any(TAGS):  # Its keys are only digests of the names.
+        names = [each async for each in all_owners(partial(next_owners, common.table))]
+        await convert_each(names, partial(_tag_owner, common))
 
 
 async def _tag_if_free(common: Common, name: str) -> None:
@@ -71,7 +63,11 @@ async def _tag_if_free(common: Common, name: str) -> None:
         await DELETION_ROW.open(common.table).put(TAGS[name], tag)
 
 
-async def _tag_owner(common: Common, name: str, tag: str) -> None:
+async def _tag_owner(common: Common, name: str) -> None:
+    tag = await DELETION_ROW.open(common.table).get(TAGS[name], "")
+    if not tag:
+        return
+
     def tagged(owner: _Owner | None) -> _Owner | None:
         return owner if owner is None or owner.tag else replace(owner, tag=tag)
 
@@ -80,8 +76,21 @@ async def _tag_owner(common: Common, name: str, tag: str) -> None:
     await common.people.follow(name)
 
 
-async def is_name_in_use(common: Common, deletion: Deletion) -> bool:
-    """Return whether a deleted owner's name was reused by a 0.3 server, which reserves no names."""
+async def end_overtaken_deletions(common: Common) -> None:
+    """Remove the deletions whose names have new owners, whose data they would erase."""
+    names = await DELETION_ROW.open(common.table).keys(DELETIONS)
+    await convert_each(names, partial(_end_if_overtaken, common))
+
+
+@retry_on_conflict
+async def _end_if_overtaken(common: Common, name: str) -> None:
+    row = DELETION_ROW.open(common.table)
+    slot = await row.read(DELETIONS[name])
+    if slot.value is not None and await _has_new_owner(common, slot.value):
+        await row.mutate(slot.replace(None))
+
+
+async def _has_new_owner(common: Common, deletion: Deletion) -> bool:
     account = await common.accounts.get(deletion.name)
     if account is not None:
         is_new = account.created != deletion.account_created or deletion.finished is not None
