@@ -10,6 +10,8 @@
 - `office_dates`: how it prepares the dates of a workbook for that
 - `office_html`, `office_sheets`, `office_packages`: how it shows their text instead
 - `office_numbering`, `office_data_styles`: the numbers of their paragraphs, and the formats of ods files
+- `office_numbers`, `office_format_codes`: the number formats of cells, in the reader's region
+- `javascript`: how it runs the scripts of the spreadsheet editor
 - `documents`, `office`: how it reads the words of documents for the search
 - `document_reader`: which files have words, and reading several with one process
 - `portraits`: photos for profiles

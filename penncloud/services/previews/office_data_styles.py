@@ -1,7 +1,7 @@
 """Formats the values of an OpenDocument spreadsheet for the reader. This runs only in `render_child`.
 
 A cell has a value, and the text that its author saw. That text is right for everybody only if the cell's data
-style names a language. Other styles are translated to the codes of `number_formats`.
+style names a language. Other styles are translated to Excel's format codes.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from datetime import datetime, timedelta
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from penncloud.services.formats.number_formats import LONG_DATE, format_number, short_date_code
+from penncloud.services.previews.office_format_codes import LONG_DATE, short_date_code
+from penncloud.services.previews.office_numbers import format_number
 from penncloud.services.previews.office_packages import Package, integer
 
 _KINDS: Final = {f"{x}-style" for x in ("number", "percentage", "currency", "date", "time", "text")}
@@ -29,6 +30,8 @@ _FIELDS: Final = {
     "am-pm": ("am/pm", "am/pm"),
 }
 _DURATION: Final = re.compile(r"(-?)PT(\d+)H(\d+)M([\d.]+)S")
+# A format code leaves these out. With them, it would be invalid, or get a second minus sign.
+_IMPLIED_CONDITIONS: Final = re.compile(r">=0( <0)?|>0 <0( =0)?|<=1\.797\d*E\+308")
 _MAX_DIGITS: Final = 30
 _MAX_PARENTS: Final = 20
 
@@ -52,9 +55,11 @@ class DataStyles:
             is_day = kind == "date" and "T" not in cell.get("date-value", "")
             code = short_date_code(self._region) if is_day else ""
         try:
-            return code and format_number(_number(cell), code, self._region)
+            text = code and format_number(_number(cell), code, self._region)
         except (KeyError, ValueError):
             return ""
+        # Unlike Excel, LibreOffice shows no decimal separator without decimals.
+        return re.sub(r"(?<!\D)[.,](?!\d)", "", text, count=1) if ".#" in code else text
 
     def _code_of_cells(self, name: str) -> str:
         for _ in range(_MAX_PARENTS):
@@ -75,12 +80,16 @@ class DataStyles:
         """
         if style.get("language") or style.find("*[@calendar]") is not None:
             return ""
-        sections = []
+        conditions, sections = [], []
         for each in style.findall("map"):
-            condition = each.get("condition", "").removeprefix("value()").replace("!=", "<>")
-            other = self._styles[False, each.get("apply-style-name", "")]
-            sections.append(f"[{condition}]{self._section(other)}")
-        return ";".join([*sections, self._section(style)])
+            conditions.append(each.get("condition", "").removeprefix("value()").replace("!=", "<>"))
+            sections.append(self._section(self._styles[False, each.get("apply-style-name", "")]))
+        rest = self._section(style)
+        if conditions == [">0"]:
+            return ";".join([*sections, rest, rest])
+        if not _IMPLIED_CONDITIONS.fullmatch(" ".join(conditions)):
+            sections = [f"[{x}]{section}" for x, section in zip(conditions, sections, strict=True)]
+        return ";".join([*sections, rest])
 
     def _section(self, style: Element) -> str:
         parts = [_part(each, style) for each in style if each.tag not in ("map", "text-properties")]

@@ -13,7 +13,7 @@ from shutil import copyfileobj
 from typing import Final
 from zipfile import ZIP_DEFLATED, ZipFile
 
-from penncloud.services.formats.number_formats import escape_kept_slashes
+from penncloud.services.previews.office_format_codes import escape_kept_slashes
 
 _PART_WITH_FORMATS: Final = re.compile(r"\b(styles|chart)[0-9]*\.xml$", re.IGNORECASE)
 _CODE: Final = re.compile(rb"""formatCode=("[^"<]*"|'[^'<]*')""")

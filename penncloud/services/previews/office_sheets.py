@@ -11,8 +11,9 @@ from xml.etree.ElementTree import Element
 
 from penncloud.platform.i18n import reader_locale, translate, trc
 from penncloud.services.formats import stored_results
-from penncloud.services.formats.number_formats import built_in_code, format_number, format_text
 from penncloud.services.previews.office_data_styles import DataStyles, day_number
+from penncloud.services.previews.office_format_codes import built_in_code
+from penncloud.services.previews.office_numbers import format_number, format_text
 from penncloud.services.previews.office_packages import TRUE, Package, integer
 from penncloud.services.previews.tables import MAX_ROWS
 

@@ -8,8 +8,8 @@ from zipfile import ZipFile
 
 from penncloud.services.files.documents.relative_paths import parse_path
 from penncloud.services.formats import links
-from penncloud.services.formats.number_formats import format_number
 from penncloud.services.previews import office_html, texts
+from penncloud.services.previews.office_numbers import format_number
 from penncloud.services.sheets import model, references
 from penncloud.services.sheets.xlsx import formulas
 from tests.harness.fuzzing.time_limits import LIMIT
@@ -81,8 +81,8 @@ def office_file(given):
 def formatted_number(given):
     # XML cannot contain NUL.
     value, _, code = given.decode(errors="replace").replace("\0", "").partition("|")
-    # As in Excel, an empty section, optional digits and an era can show nothing.
-    assert format_number(value, code) or not value or re.search("[;#?gG]", code)
+    # As in Excel, an empty section and optional digits can show nothing.
+    assert format_number(value, code) or not value or re.search("[;#?]", code)
 
 
 def typed_formula(given):

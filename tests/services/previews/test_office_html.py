@@ -96,6 +96,32 @@ class TextTests(SynchronousTestCase):
         with speaking(Locale("en", "de")):
             self.assertIn("|(1.250,0)|0,5|03.06.2030|saved", texts(content))
 
+    def test_open_document_numbers_have_a_point_only_before_decimals(self):
+        head = (
+            '<automatic-styles><number-style name="a"><number decimal-places="2" min-decimal-places="0"/>'
+            '</number-style><style name="a" data-style-name="a"/></automatic-styles>'
+        )
+        cells = "".join(
+            f'<table-cell value-type="float" value="{each}" style-name="a"/>' for each in (7, 7.5)
+        )
+        body = f"<table><table-row>{cells}</table-row></table>"
+        self.assertIn("|7|7.5", texts(open_document("spreadsheet", body, head=head)))
+
+    def test_open_document_styles_with_four_sections(self):
+        number = '<number decimal-places="1"/>'
+        conditions = (("&gt;0", "a"), ("&lt;0", "b"), ("=0", "a"))
+        maps = "".join(
+            f'<map condition="value(){x}" apply-style-name="{y}"/>' for x, y in conditions
+        )
+        head = (
+            f'<automatic-styles><number-style name="a">{number}</number-style><number-style name="b">'
+            f'<text>-</text>{number}</number-style><text-style name="c"><text-content/>{maps}'
+            '</text-style><style name="c" data-style-name="c"/></automatic-styles>'
+        )
+        cell = '<table-cell value-type="float" value="-7" style-name="c"/>'
+        body = f"<table><table-row>{cell}</table-row></table>"
+        self.assertIn("|-7.0", texts(open_document("spreadsheet", body, head=head)))
+
     def test_a_long_sheet_is_cut_and_the_next_one_is_shown(self):
         shown = texts(open_document("spreadsheet", sheet("Long", "x", 10**9) + sheet("Next", "y")))
         self.assertIn("The rows after row 2,000 are not shown.", shown)

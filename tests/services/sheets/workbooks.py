@@ -7,7 +7,8 @@ from zipfile import ZIP_DEFLATED, ZipFile
 
 import msgspec
 
-from penncloud.services.sheets import child, engine
+from penncloud.services.previews import javascript
+from penncloud.services.sheets import child
 from penncloud.services.sheets.model import Cell, SetCells, Workbook
 from penncloud.services.sheets.protocol import Request
 from penncloud.services.sheets.references import parse_range
@@ -19,7 +20,7 @@ LEDGER = Path(__file__).with_name("ledger.xlsx").read_bytes()  # see test_object
 
 if IS_TEST_RUN:
     # Compiling the formula engine takes far longer than most calculations. A page keeps its engine, too.
-    engine._load = cache(engine._load)
+    javascript.load = cache(javascript.load)
 
 
 class LocalRenderer:

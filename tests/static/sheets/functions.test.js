@@ -286,6 +286,8 @@ test("rare formats", () => check({
   'TEXT(1234.567,"[$€-407]0.00")': "uncertain €1234.57",
   'TEXT(1234.5,"#,##0 ?/?")': "uncertain 1,234 1/2",
   'LEN(TEXT(3,"00/00"))': "uncertain 5",
+  'TEXT(1+31/32,"# ??/32")': "1 31/32",
+  'TEXT(46056.999999,"yyyy-mm-dd hh:mm")': "2026-02-04 00:00",
   'TEXT(4.5,"#-?/?")': "uncertain 4-1/2",
 }));
 

@@ -8,7 +8,7 @@ from copy import deepcopy
 from typing import Any, Final
 from xml.etree.ElementTree import Element, SubElement
 
-from penncloud.services.formats.number_formats import built_in_code
+from penncloud.services.previews.office_format_codes import built_in_code
 from penncloud.services.sheets.model import SHORT_DATE, SHORT_DATE_TIME, Style
 from penncloud.services.sheets.xlsx import markup
 from penncloud.services.sheets.xlsx.markup import attribute, child, integer, is_true, number

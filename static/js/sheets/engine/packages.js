@@ -1,4 +1,4 @@
-// Loads the packages of Univer on the server, where there is no browser. services/sheets/engine.py defines `sourceOf`.
+// Loads the packages of Univer on the server, where there is no browser. services/previews/javascript.py defines `sourceOf`.
 
 const host = /** @type {any} */ (globalThis);
 /** @type {Map<string, {exports: any}>} */

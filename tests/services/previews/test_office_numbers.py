@@ -3,7 +3,8 @@
 from hypothesis import given, settings, strategies
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.formats.number_formats import built_in_code, format_number, format_text
+from penncloud.services.previews.office_format_codes import built_in_code
+from penncloud.services.previews.office_numbers import format_number, format_text
 
 JUNE_3 = 47637.6
 ACCOUNTING = r'_-* #,##0.00\ "€"_-;\-* #,##0.00\ "€"_-;_-* "-"??\ "€"_-;_-@_-'
@@ -28,7 +29,15 @@ GERMAN = (
     (0.0123, 48, "12,3E-3"),
     (2.75, 12, "2 3/4"),
     (0.5, "?/8", "4/8"),
+    (1.96875, "# ??/32", "1 31/32"),
+    (-1.96, 13, "-1 24/25"),
+    (1.99, 12, "2"),
+    (3.01, "?/?", "3/1"),
     (7, "@", "7"),
+    (4006381333931, "General", "4006381333931"),
+    (7, "[$-409]", "7"),
+    (7, ";;;", ""),
+    (1.5, "0 km", "1,5"),
     (JUNE_3, 14, "03.06.2030"),
     (JUNE_3, 15, "03. Jun 30"),
     (JUNE_3, 22, "03.06.2030 14:24"),
@@ -47,7 +56,13 @@ GERMAN = (
     (-365, "yyyy-mm-dd", "1898-12-30"),
     (1.5, "[h]:mm", "36:00"),
     (-0.25, "[h]:mm", "-6:00"),
+    (-0.26, "[h]:mm", "-6:14"),
     (0.001, 47, "01:26,4"),
+    (-0.001, 45, "-01:26"),
+    (47637.999999, 22, "04.06.2030 00:00"),
+    (JUNE_3, "d/m/bbbb", "3.6.2573"),
+    (JUNE_3, '上午/下午h"时"', "下午2时"),
+    (1e9, 14, "1000000000"),
 )
 
 
@@ -66,6 +81,7 @@ class NumberFormatTests(SynchronousTestCase):
             ("", "2030-06-03", "1,250.00"),
             ("en-US", "6/3/2030", "1,250.00"),
             ("en-GB", "03/06/2030", "1,250.00"),
+            ("en-ZA", "2030/06/03", "1\xa0250,00"),
             ("fr", "03/06/2030", "1\u202f250,00"),
             ("zh-Hans-CN", "2030/6/3", "1,250.00"),
         ):
@@ -76,6 +92,7 @@ class NumberFormatTests(SynchronousTestCase):
 
     def test_dates_of_old_macs_count_from_1904(self):
         self.assertEqual(format_number("1", "yyyy-mm-dd", is_from_1904=True), "1904-01-02")
+        self.assertEqual(format_number("1.5", "[h]:mm", is_from_1904=True), "36:00")
 
     def test_texts_have_their_own_section(self):
         codes = ("0.0", '"Dr. "@', ACCOUNTING, ";;;")

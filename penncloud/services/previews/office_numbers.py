@@ -1,0 +1,106 @@
+"""Formats the values of cells with numfmt, the editor's library. This runs only in `render_child`.
+
+The library is loaded at the import, so that the children of one fork server share that work. It gets the
+separators and names from CLDR, because its own tables lack many regions.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from decimal import Decimal
+from typing import Final
+
+import quickjs
+from babel.numbers import get_decimal_symbol, get_group_symbol
+
+from penncloud.platform.cache import memoized
+from penncloud.services.previews import javascript
+from penncloud.services.previews.office_format_codes import (
+    region_data,
+    region_of_names,
+    regional_code,
+)
+
+_CONTEXT: Final = javascript.load(javascript.read_program("js/sheets/engine/viewer.js"))
+_add_locale: Final = _CONTEXT.get("addLocale")
+_format_cell: Final = _CONTEXT.get("formatCell")
+_PLAIN_CODES: Final = ("", "general", "@")
+# Only an empty section and optional digits are meant to show nothing.
+_MAY_HIDE: Final = re.compile("[;#?]")
+_SPACES: Final = re.compile("  +")
+
+
+def format_number(value: str, code: str, region: str = "", *, is_from_1904: bool = False) -> str:
+    """Return the text of a cell with a number. A value that does not fit its format is shown without it."""
+    try:
+        number = float(value)
+    except ValueError:
+        return value
+    if not math.isfinite(number):
+        return value
+    text = _formatted(number, code, region, is_from_1904)
+    if text is None or not (text or _MAY_HIDE.search(code)):
+        return _plain(number, region)
+    return _SPACES.sub(" ", text)  # The library aligns digits with spaces.
+
+
+def format_text(text: str, code: str) -> str:
+    """Return the text of a cell that has no number."""
+    has_section = "@" in code or code.count(";") >= 3
+    formatted = _formatted(text, code, "", False) if has_section else None
+    return text if formatted is None else formatted
+
+
+def _formatted(value: float | str, code: str, region: str, is_from_1904: bool) -> str | None:
+    """Return a value in its format, or None if it has none that fits."""
+    if code.strip().lower() in _PLAIN_CODES:
+        return None
+    try:
+        text: str | None = _format_cell(value, *_prepare(code, region), is_from_1904)
+    except quickjs.JSException:
+        return None
+    return text and text.strip()
+
+
+def _plain(number: float, region: str) -> str:
+    """Return a number with Excel's 15 digits. The library's `General` has 11, too few for a bar code."""
+    rounded = Decimal(f"{number + 0.0:.15g}")
+    text = f"{rounded:f}" if -10 < rounded.adjusted() < 15 else f"{rounded:E}"
+    return text.replace(".", _separators(region)["decimal"])
+
+
+@memoized(100)
+def _separators(region: str) -> dict[str, str]:
+    data = region_data(region)
+    return {"decimal": get_decimal_symbol(data), "group": get_group_symbol(data)}
+
+
+@memoized(1000)
+def _prepare(code: str, region: str) -> tuple[str, str]:
+    """Return the code and the name of the locale with which the library shows a format."""
+    regional = regional_code(code, region)
+    has_day = re.search(r"\bdd?\b", regional, re.IGNORECASE) is not None
+    locale = _locale(region, region_of_names(code, region), has_day, "上午/下午" in code)
+    return regional, locale
+
+
+@memoized(100)
+def _locale(region: str, names_region: str, has_day: bool, has_chinese_clock: bool) -> str:
+    """Define a locale in the library, and return its name."""
+    names = region_data(names_region)
+    # Slavic languages decline the month after a day.
+    months = names.months["format" if has_day else "stand-alone"]["wide"]
+    short_months = names.months["stand-alone"]["abbreviated"]
+    days = names.days["format"]
+    from_sunday = (6, 0, 1, 2, 3, 4, 5)
+    settings = {
+        **_separators(region),
+        "mmmm": [months[each] for each in range(1, 13)],
+        "mmm": [short_months[each] for each in range(1, 13)],
+        "dddd": [days["wide"][each] for each in from_sunday],
+        "ddd": [days["abbreviated"][each] for each in from_sunday],
+        "ampm": ["上午", "下午"] if has_chinese_clock else ["AM", "PM"],
+    }
+    return str(_add_locale(json.dumps(settings)))
