@@ -6,12 +6,10 @@ from datetime import UTC, date
 from zoneinfo import ZoneInfo
 
 from hypothesis import example, given, settings, strategies
-from msgspec.structs import replace
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.times import day_ending_at, end_of_day, local_text
@@ -27,7 +25,6 @@ from penncloud.services.identity.profiles import (
 )
 from penncloud.services.identity.user_names import user_names
 from penncloud.services.mail.message.typed_addresses import as_typed, read_typed
-from penncloud.services.mail.settings.mail_settings import SENDER_NAMES, change_settings
 from penncloud.store.table import Unavailable
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import QUICK, environment_for
@@ -98,11 +95,6 @@ class DirectoryTests(TestCase):
         for name, full_name in NAMES.items():
             await self.cloud.user_admin.create_user("admin", name, "correct horse", full_name)
 
-    async def migrate(self, migration):
-        for name in NAMES:
-            await self.cloud.migrations.conversions[migration](name)
-        await self.cloud.migrations.advance(DataVersion(*[migration.number] * 3))
-
     async def found(self, text, **options):
         return [each.name for each in await self.people.suggest(text, **options)]
 
@@ -147,17 +139,6 @@ class DirectoryTests(TestCase):
         self.assertEqual(await self.found("lab", with_groups=True), ["physics-lab"])
         await self.cloud.groups.delete("physics-lab")
         self.assertEqual(await self.found("lab", with_groups=True), [])
-
-    async def test_name_in_the_mail_settings_becomes_the_full_name(self):
-        mail = self.cloud.mail
-        for name in ("ada.king2", "jm"):
-            await change_settings(mail.mailbox(name), lambda old: replace(old, sender_name="Ada K"))
-        self.assertEqual(await mail.sender_names.get("ada.king2"), "Ada K")
-        await self.migrate(SENDER_NAMES)
-        people = await self.people.get_many(["ada.king2", "jm"])
-        self.assertEqual([each.full_name for each in people.values()], ["Ada K", NAMES["jm"]])
-        await self.people.update("ada.king2", full_name="")
-        self.assertEqual(await mail.sender_names.get("ada.king2"), "")
 
     async def test_job_completes_a_change_while_the_directory_was_unavailable(self):
         self.table.is_row_unavailable = lambda row: row == DIRECTORY_ROW.row()
