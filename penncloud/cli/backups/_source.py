@@ -23,7 +23,6 @@ from penncloud.services.backups.plan.plan import is_bucket
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import StoredPlan, last_regular
 from penncloud.services.backups.storage.create import create_backup, get_cluster_id
-from penncloud.services.backups.storage.legacy import may_compress
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.common import Common
@@ -118,7 +117,6 @@ class Source:
     ) -> Manifest:
         """Write a backup to a repository that is open to write, and print its summary."""
         cluster_id = await get_cluster_id(self._table, self._environment)
-        compresses = await may_compress(self._table)
         take = partial(take_snapshot, self._environment, self._cluster, self._table)
         for attempts_left in reversed(range(_ATTEMPTS)):
             snapshot = await take()
@@ -133,7 +131,6 @@ class Source:
                     take_snapshot=take,
                     allow_missing=allow_missing,
                     is_full=is_full,
-                    compresses=compresses,
                     configuration=setup.text if setup else "",
                     plan=plan,
                     domains=self._domains,

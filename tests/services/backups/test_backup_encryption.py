@@ -139,6 +139,8 @@ class EncryptedBackupTests(BackupTestCase):
     def test_backups_are_incremental_and_restored(self):
         self.patch(repository, "PACK_BYTES", 150_000)
         self.fill()
+        for number in range(3):
+            self.put(b"incompressible", b"%d" % number, os.urandom(150_000))
         first = self.save()
         self.assertGreater(len(first.packs), 2)
         self.put(b"row1", b"new", b"value")

@@ -228,7 +228,7 @@ class IncrementalTests(BackupTestCase):
                 )
                 if chance.random() < 0.2:
                     chance.choice(events)()
-            self.check(self.back_up(compresses=True))
+            self.check(self.back_up())
         self.assertEqual([each for each in self.messages if "everything" in each], [])
 
     def test_tablet_that_has_gone_back_is_noticed(self):
@@ -307,17 +307,16 @@ class IncrementalTests(BackupTestCase):
 
     def test_bodies_come_in_pages_and_are_compressed(self):
         self.add_mail(range(200), 5000)
-        made = self.back_up(compresses=True)
+        made = self.back_up()
         self.assertLess(self.store.reads, 10)
         self.assertLess(made.new_bytes, made.bytes / 10)
 
     def test_0_5_takes_a_compressed_backup_for_that_of_another_cluster(self):
         self.add_mail(range(3), 5000)
-        for compresses in (False, True):
-            made = self.back_up(compresses=compresses)
-            text = (self.directory / "backups" / made.name / "manifest.json").read_bytes()
-            self.assertEqual(msgspec.json.decode(text)["layered"]["cluster"] != "c", compresses)
-            self.assertEqual(self.repository.latest().cluster, "c")
+        made = self.back_up()
+        text = (self.directory / "backups" / made.name / "manifest.json").read_bytes()
+        self.assertNotEqual(msgspec.json.decode(text)["layered"]["cluster"], "c")
+        self.assertEqual(self.repository.latest().cluster, "c")
 
     def test_snapshot_stays_while_other_servers_are_read(self):
         self.store.write(put("r", "c", "value"))

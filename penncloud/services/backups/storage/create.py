@@ -105,7 +105,6 @@ async def create_backup(
     take_snapshot: Callable[[], Awaitable[Snapshot]] | None = None,
     allow_missing: bool = False,
     is_full: bool = False,
-    compresses: bool = False,
     configuration: str = "",
     plan: StoredPlan | None = None,
     domains: tuple[str, ...] = (),
@@ -116,14 +115,14 @@ async def create_backup(
 
     `take_snapshot` returns a later snapshot, which is needed if contents are missing in the first. With
     `is_full`, nothing is shared with earlier backups. `configuration` is saved only with a key, and `plan`
-    only with its own. For `compresses`, see `legacy.may_compress`. Raises ContentsMissing unless
-    `allow_missing`, SnapshotLost, and the errors of `Files`. Then there is no new backup.
+    only with its own. Raises ContentsMissing unless `allow_missing`, SnapshotLost, and the errors of `Files`.
+    Then there is no new backup.
     """
     now = environment.now()
     name = _unused_name(repository, now)
     trusts_versions = True
     while True:
-        writer = repository.create(name, compresses=compresses)
+        writer = repository.create(name)
         backup = _Backup(
             repository=repository,
             writer=writer,

@@ -13,26 +13,12 @@ from penncloud.services.backups.storage.layers import (
     layer_path,
     read_frames,
 )
-from penncloud.services.base.migrations import DataTooNew, Migrations
 from penncloud.store.placement.tablets import row_hash
 from penncloud.store.server.backup_messages import DELETED
-from penncloud.store.table import Table
 
-_DATA_VERSION_OF_0_5: Final = 9
 # Follows the cluster's id in the file of a manifest, so that 0.5 does not continue the backup. It would
 # copy the cells without their `compressed_size`, and no release could read their values.
 COMPRESSED_MARK: Final = "+zstd"
-
-
-async def may_compress(table: Table) -> bool:
-    """Return whether backups may be compressed: only once a rollback to 0.5 is no longer possible.
-
-    Release 0.5 cannot read compressed packs, so its data version must be past.
-    """
-    try:
-        return (await Migrations(table).version()).begun > _DATA_VERSION_OF_0_5
-    except DataTooNew:
-        return True
 
 
 def cells_without_layers(files: Files, backup: str, tablet: int) -> Iterator[SavedCell]:

@@ -562,11 +562,11 @@ class Repository:
                 f"{self.label}: the contents of backup {manifest.name} have changed"
             )
 
-    def create(self, name: str, *, compresses: bool = False) -> BackupWriter:
+    def create(self, name: str) -> BackupWriter:
         """Return a writer for a new backup whose name is unused. Call `open_to_write` before."""
         if not self.names():
             self._record_latest("")
-        return BackupWriter(self._files, name, self._record_latest, compresses)
+        return BackupWriter(self._files, name, self._record_latest)
 
 
 def _totals_checksum(manifest: Manifest) -> str:
@@ -597,13 +597,11 @@ def _complete(files: Iterable[str]) -> list[str]:
 class BackupWriter:
     """Writes one backup, tablet by tablet. Every method raises the errors of `Files`."""
 
-    def __init__(
-        self, files: Files, name: str, on_complete: Callable[[str], None], compresses: bool
-    ) -> None:
+    def __init__(self, files: Files, name: str, on_complete: Callable[[str], None]) -> None:
         self.name = name
         self._files = files
         self._on_complete = on_complete
-        self._compressor = zstandard.ZstdCompressor(level=1) if compresses else None
+        self._compressor = zstandard.ZstdCompressor(level=1)
         self._packed_bytes = 0
         # The last one is being written, if there is a `_pack`.
         self._new_packs: list[str] = []
@@ -640,8 +638,6 @@ class BackupWriter:
 
     def _compress(self, value: bytes) -> bytes:
         """Return the compressed value, or nothing if that saves less than a tenth."""
-        if self._compressor is None:
-            return b""
         start = value[:_TRIED_BYTES]
         compressed = self._compressor.compress(start)
         if len(compressed) > 0.9 * len(start):
@@ -661,8 +657,7 @@ class BackupWriter:
         manifest = msgspec.structs.replace(
             manifest, packs=sorted(manifest.pack_uses or ()), new_bytes=new_bytes
         )
-        mark = "" if self._compressor is None else COMPRESSED_MARK
-        marked = msgspec.structs.replace(manifest, cluster=manifest.cluster + mark)
+        marked = msgspec.structs.replace(manifest, cluster=manifest.cluster + COMPRESSED_MARK)
         file = _ManifestFile(marked, _totals_checksum(manifest))
         text = msgspec.json.format(msgspec.json.encode(file), indent=2)
         # If the write fails, the manifest may exist nevertheless. Then `abort` must not delete its files.
