@@ -274,8 +274,6 @@ class Assigned(msgspec.Struct, tag="assigned", frozen=True):
     It is the response to Assign. The assignment is durable.
     """
 
-    accepts_changes: bool = False  # The coordinator may send AssignChanges.
-
 
 class FetchAssignment(msgspec.Struct, tag="fetch-assignment", frozen=True):
     """RPC request with which a storage server asks a coordinator which tablets it should hold.
@@ -467,7 +465,7 @@ class Registration:
             done = self._on_assign(assign)
             if isawaitable(done):
                 await done
-        return Assigned(accepts_changes=True)
+        return Assigned()
 
     async def _assign_changes(self, connection: RpcProtocol, changes: AssignChanges) -> Assigned:
         previous = self._assigned.get(connection)

@@ -136,7 +136,7 @@ class RegistrationTests(TestCase):
             await connection.call(Assign(4, [TABLET]), Assigned, 5.0)
         self.assertNoResult(result)
         durable.callback(None)
-        self.assertEqual(await result, Assigned(accepts_changes=True))
+        self.assertEqual(await result, Assigned())
         self.assertEqual(given, [Assign(3, [TABLET]), Assign(4, [TABLET])])
 
     async def test_changes_of_an_assignment(self) -> None:

@@ -37,7 +37,6 @@ from penncloud.store.client.mutations import MutationMethods
 from penncloud.store.client.reads import ReadMethods
 from penncloud.store.client.replies import expect_page, unexpected
 from penncloud.store.client.request_ids import SessionPool
-from penncloud.store.client.single_gets import get_singly
 from penncloud.store.client.watches import Watches
 from penncloud.store.neighbour import StorageNeighbour
 from penncloud.store.placement.tablets import TabletMap
@@ -51,7 +50,6 @@ from penncloud.store.table import (
     check_cell_name,
     check_scan,
 )
-from penncloud.store.wire.legacy import lacks_get_many, lacks_stamps
 from penncloud.store.wire.limits import MAX_HEADER_BYTES, MAX_STAMP_ROWS
 from penncloud.store.wire.messages import (
     Busy,
@@ -184,10 +182,7 @@ class ClusterTable(ReadMethods, MutationMethods):
         return None
 
     async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
-        reply = await self._request(request.row, request, deadline_s)
-        if lacks_get_many(reply):
-            return await get_singly(self, self._reactor, request, _timeout_s(deadline_s))
-        return expect_page(reply)
+        return expect_page(await self._request(request.row, request, deadline_s))
 
     async def scan(
         self,
@@ -234,8 +229,6 @@ class ClusterTable(ReadMethods, MutationMethods):
             if not all(reply.sums):
                 self._locator.invalidate(older_than_s=SLOW_REQUEST_S)
             return list(reply.sums)
-        if lacks_stamps(reply):
-            return [0] * len(rows)
         raise unexpected(reply)
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:

@@ -107,9 +107,8 @@ class Assignments:
         whole = replace(assignment, dropped=dropped)
         previous, session.changes_from = session.changes_from, None
         message = whole if previous is None else AssignChanges.between(previous, whole)
-        answer = await session.connection.call(message, Assigned, ASSIGN_TIMEOUT_S)
-        if answer.accepts_changes:
-            session.changes_from = assignment
+        await session.connection.call(message, Assigned, ASSIGN_TIMEOUT_S)
+        session.changes_from = assignment
         if dropped:
             session.drop_after = self._clock.seconds() + DROP_INTERVAL_S
         created = [t.id for t in assignment.tablets if not t.confirmed and session.id in t.members]

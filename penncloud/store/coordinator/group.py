@@ -49,7 +49,7 @@ from penncloud.store.coordinator.messages import (
 from penncloud.store.coordinator.peers import Peers
 from penncloud.store.coordinator.raft_driver import PROPOSAL_TIMEOUT_S, RaftDriver, accepted
 from penncloud.store.coordinator.raft_store import PersistentState, RaftStore
-from penncloud.store.coordinator.state import FORMAT, RECORDS_FORMAT
+from penncloud.store.coordinator.state import FORMAT
 from penncloud.store.placement.seats import Change, GroupPlan
 from penncloud.store.raft.messages import Membership
 from penncloud.store.raft.node import InvalidMembershipChange
@@ -209,10 +209,6 @@ class CoordinatorGroup:
                     "NOT_STARTED",
                     f"{call.id} has not asked to join: start it first, with"
                     f" {address_text(call.host, call.port)} and the group's addresses in `coordinators`",
-                )
-            if self._raft.state.records_version and call.format < RECORDS_FORMAT:
-                raise CallFailed(
-                    "OLD_COORDINATOR", f"{call.id} runs an earlier version: upgrade it"
                 )
             if len(members.everyone) >= MAX_MEMBERS:
                 raise CallFailed("TOO_MANY", f"a group has at most {MAX_MEMBERS} coordinators")

@@ -176,7 +176,7 @@ class AddCoordinator(msgspec.Struct, tag="add-coordinator", frozen=True):
 
     A new coordinator makes this call when it starts. Before that, the call of an administrator fails with
     NOT_STARTED: a member with an empty disk would be considered to have lost its data. Errors: NOT_NOW
-    (repeat), TOO_MANY, WRONG_ROLE, OLD_COORDINATOR.
+    (repeat), TOO_MANY, WRONG_ROLE.
     """
 
     id: str
@@ -184,7 +184,8 @@ class AddCoordinator(msgspec.Struct, tag="add-coordinator", frozen=True):
     port: int
     by_administrator: bool = msgspec.field(default=False, name="by_hand")
     machine: str = ""
-    format: int = 3  # the latest format of the state that it knows
+    # The latest format of the state that it knows. A leader of the previous release requires it.
+    format: int = 3
 
 
 class RemoveCoordinator(msgspec.Struct, tag="remove-coordinator", frozen=True):
@@ -248,7 +249,8 @@ class CoordinatorStatus(msgspec.Struct, frozen=True):
     term: int = 0
     leader: str = ""
     pid: int = 0
-    format: int = 3  # the latest format of the state that it knows
+    # The latest format of the state that it knows. A leader of the previous release requires it.
+    format: int = 3
 
 
 class Execute(msgspec.Struct, tag="decide", frozen=True):

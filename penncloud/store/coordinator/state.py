@@ -7,7 +7,7 @@ that a format adds have defaults: earlier formats are read, later ones are refus
     1       (no `format` field) nodes, tablets, requests
     2       incarnation, learners and leaving members of tablets; draining servers; reserved ids; splits
     3       rejected requests with their reason; outranked incarnations
-    4       records. A state that never had one is written in format 3.
+    4       records
 """
 
 from __future__ import annotations
@@ -21,7 +21,6 @@ from penncloud.rpc.registration import Identity
 from penncloud.store.coordinator.commands import Rejected, TabletRecord
 
 FORMAT: Final = 4
-RECORDS_FORMAT: Final = 4
 
 
 class UnsupportedSnapshot(PennCloudError):
@@ -98,7 +97,6 @@ class _Snapshot(msgspec.Struct, frozen=True):
     map_version: int
     nodes: list[NodeRecord]
     tablets: list[TabletRecord]
-    audit: list[msgspec.Raw] = []  # no longer used; earlier versions require it
     requests: list[str] = []
     format: int = 1
     next_tablet: int = 0
@@ -119,7 +117,7 @@ def encode_state(state: State) -> bytes:
         [state.nodes[node_id] for node_id in sorted(state.nodes)],
         [state.tablets[number] for number in sorted(state.tablets)],
         requests=list(state.requests),
-        format=FORMAT if state.records_version else RECORDS_FORMAT - 1,
+        format=FORMAT,
         next_tablet=state.next_tablet,
         splits=[state.splits[number] for number in sorted(state.splits)],
         refused={request: result for request, result in state.requests.items() if result},

@@ -142,7 +142,7 @@ class Appender:
     def _log(self, entries: Sequence[Entry], last: dict[int, int]) -> Result:
         data = encode_entries(entries)
         size = sum(map(len, data))
-        may_pack = self._store.manifest.is_packing and self._store.options.compression == "zstd"
+        may_pack = self._store.options.compression == "zstd"
         stored = packed(data, size) if may_pack else data
         saved = 0 if stored is data else size - sum(map(len, stored))
         batch = Batch(entries, self._store.wal.append(stored, saved), size)

@@ -30,7 +30,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
-from msgspec.structs import replace
 from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.defer import Deferred, fail
 from twisted.logger import Logger
@@ -392,15 +391,6 @@ class Engine:
         is out of order. Rows and columns can have up to `keys.MAX_NAME_BYTES`.
         """
         return self._appender.append(entries)
-
-    @property
-    def is_packing(self) -> bool:
-        """Whether `start_packing` has ever succeeded in this directory."""
-        return bool(self._store.manifest.is_packing)
-
-    async def start_packing(self) -> None:
-        """Compress large appends from now on, see `store.server.legacy`. Raises DiskError."""
-        await self._store.edit(lambda manifest: replace(manifest, is_packing=True))
 
     def read_values(self, entries: Sequence[Entry]) -> tuple[Entry, ...]:
         """Return entries with values in place of references. Raises TableDamaged if one is missing."""

@@ -1,7 +1,4 @@
-"""Large tables of releases up to 0.5, which have only a flat index.
-
-New tables have a flat index, too, so that a failed upgrade can return to such a release.
-"""
+"""Large tables of releases up to 0.5, which have only a flat index."""
 
 from __future__ import annotations
 

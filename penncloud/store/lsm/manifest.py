@@ -2,8 +2,8 @@
 
 The file `lsm/MANIFEST` is one record (see `record`) at position 0, with synced position 0. Its payload:
 
-    2 bytes  format version, little-endian, 2. In version 1, tables have no references to large values.
-             3 if `is_packing` is set: the log can have compressed appends
+    2 bytes  format version, little-endian, 3. Before version 3, the log has no compressed appends (see
+             `packing`). In version 1, tables have no references to large values.
     ...      msgpack map of `Manifest`. The keys are the field names, also in the structs that it contains,
              except `entry_cfg` for `entry_epoch`
 
@@ -22,7 +22,6 @@ from penncloud.store.lsm.history import History
 from penncloud.store.lsm.record import decode, encode
 
 FORMAT_VERSION: Final = 3
-_VERSION_WITHOUT_PACKING: Final = 2
 
 
 class TableRef(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -87,8 +86,7 @@ class Manifest(msgspec.Struct, frozen=True):
 
     `next_file` is the number of the next new file. `log_from` is the first log segment to read at startup
     (0: all segments). What was deleted before the Unix time `purged_at` is in no file. `scrubbed` is the
-    tablet and the hash at which an unfinished round of `scrub` continues. `is_packing`: the log
-    may be compressed, see `packing`.
+    tablet and the hash at which an unfinished round of `scrub` continues.
     """
 
     next_file: int = 1
@@ -97,7 +95,6 @@ class Manifest(msgspec.Struct, frozen=True):
     incoming: dict[int, IncomingTablet] = {}
     purged_at: int | msgspec.UnsetType = msgspec.UNSET
     scrubbed: tuple[int, int] | msgspec.UnsetType = msgspec.UNSET
-    is_packing: bool | msgspec.UnsetType = msgspec.UNSET
 
     def with_incoming(self, tablet: int, state: IncomingTablet | None) -> Manifest:
         """Return a copy with the progress of a tablet's download set to `state`, or removed if None."""
@@ -151,8 +148,7 @@ class Manifest(msgspec.Struct, frozen=True):
 
 
 def encode_manifest(manifest: Manifest) -> bytes:
-    number = FORMAT_VERSION if manifest.is_packing else _VERSION_WITHOUT_PACKING
-    version = number.to_bytes(2, "little")
+    version = FORMAT_VERSION.to_bytes(2, "little")
     return b"".join(encode([version, msgspec.msgpack.encode(manifest)], 0, 0))
 
 

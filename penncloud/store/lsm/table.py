@@ -3,9 +3,9 @@
 Format (integers little-endian). `block` describes blocks, and the trailer at the end of each part.
 
     data blocks and, in all but small tables, the pages of a tree over them, see `table_index`
-    filter      Bloom filter, see `bloom`
+    filter      Bloom filter, see `bloom`. Unused and empty if there is a tree
     flat index  block with a cell for each data block: its first key, version 0, and as value its offset
-                (8 bytes) and length (4) in the file
+                (8 bytes) and length (4) in the file. Unused and empty if there is a tree
     properties  msgpack map of `Properties`
     footer      72 bytes, without trailer: b"PCTABLE1"; format version (4 bytes), 2; salt (8); offset (8) and
                 length (8) of filter, index and properties; CRC-32C of the previous 68 bytes

@@ -8,8 +8,7 @@ A page is a part of the file (see `block`) that follows its children. Its conten
     totals   stored size of the data blocks below each child. Empty in a leaf, whose children are these blocks
     filter   in a leaf, a Bloom filter of its cells' keys, and of the rows' hashes with which they start
 
-Each table also has a flat index and one filter for all keys (see `table`). A table that would need only one
-page has nothing else. In others that filter contains every possible key; see `legacy`.
+A table that would need only one page has a flat index and one filter instead (see `table`).
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from typing import Final, NamedTuple, Protocol, TypeAlias
 import msgspec
 
 from penncloud.store.lsm.block import Block, encode_block, encode_cell
-from penncloud.store.lsm.bloom import WORD_BYTES, build_filter
+from penncloud.store.lsm.bloom import build_filter
 from penncloud.store.lsm.cache import Cached
 from penncloud.store.lsm.memtable import StoredCell
 
@@ -113,10 +112,11 @@ class _Child(NamedTuple):
 
 
 class IndexWriter:
-    """Writes the indexes and filters of a table."""
+    """Writes the index and the filters of a table."""
 
     def __init__(self, bits_per_key: int) -> None:
         self._bits_per_key = bits_per_key
+        # The cells of the flat index, until the first page is full.
         self._flat: list[bytes] = []
         # Children of the unfinished page of each level, from the leaf up, and the keys in that leaf.
         self._levels: list[list[_Child]] = [[]]
@@ -125,7 +125,8 @@ class IndexWriter:
 
     def add(self, keys: Sequence[bytes], place: Place, append: Append) -> None:
         """Add the next data block."""
-        self._flat.append(encode_cell(keys[0], StoredCell(0, BLOCK_AT.pack(*place))))
+        if len(self._levels) == 1:
+            self._flat.append(encode_cell(keys[0], StoredCell(0, BLOCK_AT.pack(*place))))
         key = _separator(self._last_key, keys[0]) if self._last_key else keys[0]
         self._levels[0].append(_Child(key, *place, place[1]))
         self._keys += keys
@@ -153,11 +154,10 @@ class IndexWriter:
 
         The root is None if the index is too small to be a tree.
         """
-        if len(self._levels) == 1:
-            root, words = None, build_filter(self._keys, self._bits_per_key)
-        else:
-            root, words = self._finish_tree(append), b"\xff" * WORD_BYTES
-        return root, append(words), append(encode_block(self._flat))
+        if len(self._levels) > 1:
+            return self._finish_tree(append), append(b""), append(b"")
+        words = build_filter(self._keys, self._bits_per_key)
+        return None, append(words), append(encode_block(self._flat))
 
     def _finish_tree(self, append: Append) -> Place:
         levels, level = self._levels, 0

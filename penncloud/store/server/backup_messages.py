@@ -157,7 +157,7 @@ class LoadCells(msgspec.Struct, tag="load-cells", frozen=True):
 class SplitTablet(msgspec.Struct, tag="split-tablet", frozen=True):
     """Call: begin to split a tablet at the hash `at`. It has happened when the map lacks the tablet.
 
-    The new tablets start at `min_version` or later. It must be 0 until the upgrade is finalized, see `split`.
+    The new tablets start at `min_version` or later.
     """
 
     tablet: int

@@ -14,7 +14,6 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.errors import DiskError, PennCloudError
 from penncloud.store.server.context import ServerContext
-from penncloud.store.server.legacy import PackingGate
 from penncloud.store.server.purger import Purger
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.replicas import Replicas
@@ -43,7 +42,6 @@ class Maintenance:
         self._context = context
         self._engine = context.engine
         self._replicas = replicas
-        self._packing = PackingGate(context.engine)
         self._checked_at = float("-inf")
         self._reclaimed_at = float("-inf")
         # Revision of the replicas whose sizes are known.
@@ -65,7 +63,6 @@ class Maintenance:
         self._replace_damaged_copies(changed)
         self._measure_tablets(changed)
         self._rest_tablets(changed, now)
-        self._packing.check(changed)
         self._engine.free_idle_memory()
         self._purger.check(now)
         self._replicas.log_leading()

@@ -95,15 +95,15 @@ class _Offer(msgspec.Struct, array_like=True, tag=5, frozen=True, gc=False):
     number: int
     version: int
     entry_epoch: int
-    epoch_ends: tuple[tuple[int, int], ...] = ()
+    epoch_ends: tuple[tuple[int, int], ...]
 
 
 class _Fetch(msgspec.Struct, array_like=True, tag=6, frozen=True, gc=False):
     tablet: int
     number: int
     offset: int
-    base: Base | None = None
-    key: bytes = b""
+    base: Base | None
+    key: bytes
 
 
 class _Piece(msgspec.Struct, array_like=True, tag=7, frozen=True, gc=False):
@@ -114,8 +114,8 @@ class _Piece(msgspec.Struct, array_like=True, tag=7, frozen=True, gc=False):
     data: bytes
     checksum: int
     done: bool
-    base: Base | None = None
-    next_key: bytes = b""
+    base: Base | None
+    next_key: bytes
 
 
 _Wire: TypeAlias = _Prep | _Ack | _Reject | _Sync | _Offer | _Fetch | _Piece

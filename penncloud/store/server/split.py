@@ -5,8 +5,7 @@ rows with hash < `at` move to the tablet `left`, the others to `right`. Both sta
 entry. It is the last entry of the tablet that can have been committed.
 
 A fourth number in the array is a higher version at which both start instead. A log has no gaps, but the new
-tablets have new logs, so this is how a restore sets a version. Servers refuse such an entry if they do not
-know it, so it must wait until the upgrade to this format is finalized.
+tablets have new logs, so this is how a restore sets a version.
 
 Before that, the primary writes an entry with the result b"P" (prepare). All members then make a checkpoint,
 so that little has to be flushed when the tablet is split.

@@ -89,8 +89,7 @@ def encode_parts(request: Request) -> tuple[bytes, ...]:
 
 
 def _encode_get_many(r: GetMany) -> bytes:
-    # As a value, the list can be longer than a line. It contains no CRLF, so a server that does not know
-    # the command sends a single error.
+    # As a value, the list can be longer than a line.
     ranges = [b"%b;%b;%d" % (quote(each.start), quote(each.stop), each.limit) for each in r.ranges]
     names = b";".join([*ranges, *map(quote, r.cols)])
     cut = b"" if r.max_value is None else b"%d" % r.max_value

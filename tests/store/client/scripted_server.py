@@ -19,7 +19,7 @@ from twisted.python.failure import Failure
 from penncloud.platform.environment import Environment
 from penncloud.store.placement.tablets import even_ranges
 from penncloud.store.request_receiver import RequestReceiver
-from penncloud.store.table import Conflict, InvalidRequest, LimitExceeded, Subscription
+from penncloud.store.table import Conflict, InvalidRequest, LimitExceeded, Page, Subscription
 from penncloud.store.wire.messages import (
     CellLine,
     Cells,
@@ -29,6 +29,7 @@ from penncloud.store.wire.messages import (
     Delete,
     Error,
     Get,
+    GetMany,
     Malformed,
     Map,
     Mismatch,
@@ -156,7 +157,7 @@ class ScriptedConnection(Protocol):
         except InvalidRequest as error:
             return Error("INTEGER", str(error))
 
-    async def _run(self, request: Request) -> Reply:
+    async def _run(self, request: Request) -> Reply:  # noqa: PLR0912
         table = self._server.table
         match request:
             case Get(row, col):
@@ -177,8 +178,9 @@ class ScriptedConnection(Protocol):
                 page = await table.scan(
                     row, start, stop, limit=limit, reverse=reverse, max_value=max_value
                 )
-                lines = [CellLine(row, c.col, c.version, c.size, c.value) for c in page.cells]
-                return Cells(tuple(lines), page.more)
+                return _cells(row, page)
+            case GetMany(row):
+                return _cells(row, await table._read_cells(request, None))
             case Stamps(rows):
                 return Ok(0, sums=tuple(await table.row_stamps(rows)))
             case Watch(row):
@@ -194,6 +196,11 @@ class ScriptedConnection(Protocol):
     def _push(self, row: bytes, version: int) -> None:
         if row in self._watches:
             self._send(Changed(row, version))
+
+
+def _cells(row: bytes, page: Page) -> Cells:
+    lines = [CellLine(row, c.col, c.version, c.size, c.value) for c in page.cells]
+    return Cells(tuple(lines), page.more)
 
 
 def environment() -> Environment:

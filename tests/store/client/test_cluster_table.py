@@ -83,14 +83,8 @@ class _ServerTestCase(TestCase):
 
 
 class ClusterTableContract(_ServerTestCase, TableContract):
-    """Like a storage server of version 0.3, the scripted one does not know GETM."""
-
     def make_table(self) -> Table:
         return self.serve()
-
-    async def test_server_of_version_04_has_no_stamps(self) -> None:
-        self.server.script = lambda _: Error("COMMAND", "unknown command")
-        self.assertEqual(await self.table.row_stamps([b"a", b"b"]), [0, 0])
 
     async def test_a_text_as_value_does_not_take_the_reply_to_the_next_write(self) -> None:
         await self.table.put(b"row", b"a", b"first")

@@ -34,10 +34,8 @@ class RecordTests(SynchronousTestCase):
         self.assertEqual([self.write("a", b"1", 0, "id") for _ in range(2)], ["done", "done"])
         self.assertEqual(self.machine.state.records["a"].version, 1)
 
-    def test_snapshots_are_readable_for_0_3_until_the_first_record(self):
-        self.assertEqual(msgspec.msgpack.decode(self.machine.snapshot())["format"], 3)
+    def test_snapshots_have_the_records(self):
         self.write("a", b"1", 0)
-        self.assertEqual(msgspec.msgpack.decode(self.machine.snapshot())["format"], 4)
         other = StateMachine()
         other.restore(self.machine.snapshot())
         self.assertEqual(other.state, self.machine.state)

@@ -155,12 +155,12 @@ class FormatTests(SynchronousTestCase):
 
     def test_encoded_names_do_not_change(self) -> None:
         document = msgspec.msgpack.decode(machine().snapshot())
-        fields = "term map_version nodes tablets audit requests format next_tablet splits refused"
+        fields = "term map_version nodes tablets requests format next_tablet splits refused"
         fields += " records records_version"
         self.assertEqual(" ".join(document), fields)
         record = "id lo hi epoch primary members taken incarnation learners leaving"
         self.assertEqual(" ".join(document["tablets"][0]), record)
-        self.assertEqual(document["format"], 3)
+        self.assertEqual(document["format"], 4)
 
 
 class CommandTests(SynchronousTestCase):

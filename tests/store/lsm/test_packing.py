@@ -24,39 +24,29 @@ class PackingTests(SynchronousTestCase):
         machine.open()
         machine.run(machine.engine.create_tablet(1, 0, 2**32))
 
-    def start_packing(self) -> None:
-        self.machine.run(self.machine.engine.start_packing())
-
     def logged(self, version: int, value: bytes) -> float:
         before = self.machine.metric("logged_bytes_total")
         self.machine.write(1, version, put("r", "c", value))
         return self.machine.metric("logged_bytes_total") - before
 
-    def test_format_changes_with_the_manifest(self) -> None:
+    def test_large_appends_are_compressed_from_the_start(self) -> None:
         machine = self.machine
-        self.assertGreater(self.logged(1, TEXT), len(TEXT))
-        self.assertEqual(machine.disk.read(MANIFEST)[20], 2)
-        self.start_packing()
-        machine.reopen(crash=True)
         self.assertEqual(machine.disk.read(MANIFEST)[20], 3)
-        self.assertLess(self.logged(2, TEXT), 200)
+        self.assertLess(self.logged(1, TEXT), 200)
         tail = machine.reopen(crash=True)[1].tail
-        self.assertEqual(tail, [machine.entry(1, n, put("r", "c", TEXT)) for n in (1, 2)])
+        self.assertEqual(tail, [machine.entry(1, 1, put("r", "c", TEXT))])
 
     def test_small_appends_stay_plain(self) -> None:
-        self.start_packing()
         self.assertGreater(self.logged(1, TEXT[:15_000]), 15_000)
 
     def test_recovery_gets_no_more_entries(self) -> None:
         """A cell that is overwritten never fills the memtable."""
-        self.start_packing()
         for version in range(1, 101):
             self.logged(version, TEXT)
         tail = self.machine.reopen(crash=True)[1].tail
         self.assertLess(len(tail) * len(TEXT), 2 * OPTIONS.log_bytes)
 
     def test_purge(self) -> None:
-        self.start_packing()
         self.logged(1, TEXT)
         self.logged(2, b"")
         self.assertNotEqual(self.machine.disk.files_with(b"some text"), [])

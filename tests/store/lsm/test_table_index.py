@@ -1,4 +1,4 @@
-"""Tests of large tables: what lookups read, and that both of their indexes are complete."""
+"""Tests of large tables: what lookups read, and that their indexes are complete."""
 
 from __future__ import annotations
 
@@ -9,14 +9,15 @@ import google_crc32c
 import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.store.lsm.block import decode_part, encode_cell, encode_part
-from penncloud.store.lsm.bloom import probe_of
+from penncloud.store.lsm.block import TRAILER_BYTES, Block, encode_block, encode_cell, encode_part
+from penncloud.store.lsm.bloom import build_filter, probe_of
 from penncloud.store.lsm.cache import BlockCache
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.keys import ABOVE_ALL, pack, row_interval
 from penncloud.store.lsm.memtable import StoredCell
 from penncloud.store.lsm.options import EngineOptions
-from penncloud.store.lsm.table import FOOTER, FOOTER_BYTES, FOOTER_CRC, Table
+from penncloud.store.lsm.table import FOOTER, FOOTER_BYTES, FOOTER_CRC, FORMAT_VERSION, MAGIC, Table
+from penncloud.store.lsm.table_index import BLOCK_AT
 from penncloud.store.lsm.table_writer import TableWriter
 
 # Two cells fill a block, so that all of these need a tree of three levels.
@@ -37,13 +38,20 @@ def _written(cells: int = len(_KEYS)) -> bytes:
 
 
 def _without_tree(content: bytes) -> bytes:
-    """Return a table as release 0.5 sees it."""
-    *fields, offset, length = FOOTER.unpack_from(content, -FOOTER_BYTES)
-    properties = msgspec.msgpack.decode(decode_part(content[offset:][:length], 9, offset, "t"))
-    properties.pop("root", None)
-    part = b"".join(encode_part(msgspec.msgpack.encode(properties), 9, offset, False))
-    footer = FOOTER.pack(*fields, offset, len(part))
-    return content[:offset] + part + footer + FOOTER_CRC.pack(google_crc32c.value(footer))
+    """Return a table with a flat index and one filter, as release 0.5 wrote it."""
+    table = _File(content).table
+    index = [
+        encode_cell(Block(table.read_part(*place)).key(0), StoredCell(0, BLOCK_AT.pack(*place)))
+        for place in table.places()
+    ]
+    properties = msgspec.structs.replace(table.properties, root=msgspec.UNSET)
+    places: list[int] = []
+    for each in (build_filter(_KEYS, 10), encode_block(index), msgspec.msgpack.encode(properties)):
+        part = b"".join(encode_part(each, 9, len(content), False))
+        places += len(content), len(part)
+        content += part
+    footer = FOOTER.pack(MAGIC, FORMAT_VERSION, 9, *places)
+    return content + footer + FOOTER_CRC.pack(google_crc32c.value(footer))
 
 
 class _File:
@@ -117,6 +125,10 @@ class ContentTests(SynchronousTestCase):
 
 
 class CostTests(SynchronousTestCase):
+    def test_a_table_with_a_tree_has_no_second_index(self) -> None:
+        *_, index_bytes, _, _ = FOOTER.unpack_from(_written(), -FOOTER_BYTES)
+        self.assertEqual(index_bytes, TRAILER_BYTES)
+
     def test_first_lookup_reads_little(self) -> None:
         for key in (_KEYS[5000], pack(b"missing", b"")):
             file = _File(_written())

@@ -46,7 +46,6 @@ class MemoryEngine:
     on_append: Callable[[Sequence[Entry]], Deferred[Sequence[Entry]]] | None = None
     closed: bool = False
     purged_at: float = 0.0
-    is_packing: bool = True
     tablets: dict[int, _Store] = field(factory=dict)
 
     async def open(self) -> list[TabletRecovery]:

@@ -7,7 +7,6 @@ import random
 from attrs import evolve
 
 from penncloud.store.lsm import transfer
-from penncloud.store.replication.messages import Fetch, Message, Offer
 from penncloud.store.wire.messages import Delete, Ok, Put, RequestId
 from tests.store.server.case import ServersTestCase
 from tests.store.server.servers import TABLET, Servers
@@ -112,23 +111,6 @@ class ReturnTests(ServersTestCase):
         self.flush()
         servers.hosts["s3"].start()
         self.assertGreater(self.files_sent_to("s3"), FILES)
-
-    def test_a_primary_of_0_5_sends_everything(self) -> None:
-        servers = self.start()
-        self.leave("s3")
-        peers = servers.node("s1")._context.peers
-        replica = servers.replica("s1")
-        step, send = replica.step, peers.send
-
-        def as_in_0_5(message: Message) -> Message:
-            if isinstance(message, Fetch):
-                return evolve(message, base=None, key=b"")
-            return evolve(message, epoch_ends=()) if isinstance(message, Offer) else message
-
-        self.patch(replica, "step", lambda message, now: step(as_in_0_5(message), now))
-        self.patch(peers, "send", lambda message: send(as_in_0_5(message)))
-        servers.hosts["s3"].start()
-        self.assertEqual(self.files_sent_to("s3"), FILES - 1)
 
     def test_a_slow_copy_ends_although_the_log_moves_on(self) -> None:
         """Each piece takes longer than the interval of offers. Nothing is sent twice."""

@@ -36,8 +36,7 @@ class SplitTests(SynchronousTestCase):
         self.assertTrue(_SPLIT.creates(7) and _SPLIT.creates(8))
         self.assertFalse(_SPLIT.creates(5))
 
-    def test_only_a_split_that_raises_the_version_has_a_new_format(self) -> None:
-        """Release 0.7 reads three numbers in the log, and ignores further fields in a checkpoint."""
+    def test_only_a_split_that_raises_the_version_has_a_fourth_number(self) -> None:
         self.assertEqual(msgspec.msgpack.decode(split_entry(5, _SPLIT).result[1:]), [2**31, 7, 8])
         _, in_checkpoint = msgspec.msgpack.decode(TabletMeta(split=_SPLIT).encode())
         self.assertEqual(in_checkpoint[:5], [2**31, 7, 8, 41, 3])
