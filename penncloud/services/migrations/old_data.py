@@ -91,11 +91,9 @@ class OldData:
 
     async def _convert_or_postpone(self, owner: str, version: int) -> None:
         try:
-            try:
-                await self._convert(owner, version)
-            except Unavailable:  # A failover is no reason to serve this data unconverted.
-                await self._convert(owner, version)
-        except CancelledError:
+            await self._convert(owner, version)
+        except (CancelledError, Unavailable):
+            # After an outage, unconverted shares would be served without their limits until the job runs.
             raise
         except Exception:  # noqa: BLE001 - one owner must not keep the cloud from starting
             await self._common.jobs.schedule(OLD_DATA, owner)

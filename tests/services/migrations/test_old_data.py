@@ -63,11 +63,13 @@ class OldDataTests(CloudCase):
         self.do(old_data.repeat("ann"))
         self.assertEqual([run[:2] for run in self.runs], [(0, "a ann"), (0, "b ann")])
 
-    def test_a_failover_postpones_nothing(self):
+    def test_an_outage_postpones_nothing(self):
         self.add_users("ann")
         self.outcomes["a ann"] = [Unavailable("no primary")]
+        self.assertRaises(Unavailable, self.do, self.old_data().convert())
+        self.assertFalse(self.do(is_converted(self.table)))
         self.do(self.old_data().convert())
-        self.assertEqual(self.keys(), ["a cloud", "a ann", "a ann"])
+        self.assertEqual(self.keys(), ["a cloud", "a ann"] * 2)
         self.assertIsNone(self.do(self.cloud().jobs.find(OLD_DATA, "ann")))
 
     def test_an_old_release_is_excluded_first_and_its_upgrade_is_final_at_once(self):
