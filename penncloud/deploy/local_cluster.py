@@ -51,7 +51,7 @@ from penncloud.deploy.data_directory.configuration import (
 )
 from penncloud.deploy.data_directory.exchange import complete_exchange
 from penncloud.deploy.data_directory.layout import Layout
-from penncloud.deploy.data_directory.legacy import convert_unused_workers, remove_obsolete_keys
+from penncloud.deploy.data_directory.legacy import convert_unused_workers
 from penncloud.deploy.data_directory.topology import (
     NEW_CLUSTER,
     Options,
@@ -179,7 +179,6 @@ class LocalCluster:
         await end_orphans(layout, environment.reactor, Agent().stop_wait_s)
         complete_exchange(layout)
         await check_other_machines(environment, layout)
-        remove_obsolete_keys(layout)
         undo_trial(layout)
         convert_unused_workers(layout, usable_memory_bytes())
         present = read_topology(layout)

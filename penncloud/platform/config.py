@@ -15,10 +15,10 @@ import msgspec
 
 from penncloud.platform.addresses import LOOPBACK, Networks, internal_host, parse_ip
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.legacy import check_secret_file, replace_old_keys
+from penncloud.platform.legacy import refuse_old_key
 from penncloud.platform.text.msgspec_texts import explained, in_words
 from penncloud.platform.text.sizes import GB, BadSize, parse_quota, parse_size
-from penncloud.platform.text.toml_files import check_text, read_toml, warn
+from penncloud.platform.text.toml_files import check_text, parse_toml, read_text, warn
 
 # Address of the servers for mail clients, such as imaps://cloud.example.org:993.
 _MAIL_URL: Final = explained(
@@ -26,6 +26,13 @@ _MAIL_URL: Final = explained(
     "an address such as {0}s://HOST or {0}://HOST:PORT",
 )
 _DOMAIN_KEYS: Final = ("domain", "other_domains", "mta_sts_mx", "mta_sts_ignored")
+# In a file, a typographic character in these is only a warning, because others may have chosen it.
+_NAME_KEYS: Final = frozenset(
+    (
+        *("machine", "admin_name", "blobs", "clamd", "smart_host_user"),
+        *("oidc_allow", "oidc_client_id", "oidc_client_secret", "oidc_groups", "oidc_groups_claim"),
+    )
+)
 # The values of `disabled_parts`. A test compares them with the declarations of the features.
 PART_NAMES: Final = (
     "chat",
@@ -288,12 +295,19 @@ SECRET_KEYS = frozenset({"admin_password", "oidc_client_secret", "smart_host_pas
 
 def read_file(path: str) -> dict[str, Any]:
     """Return the sections of a file, without defaults. Raises ConfigurationError."""
-    return current_sections(read_sections(path), f"{path}: ")
+    document = read_sections(path)
+    check_sections(document, f"{path}: ")
+    return document
 
 
 def read_sections(path: str | Path) -> dict[str, Any]:
     """Return the sections of a file with unchecked keys. Raises ConfigurationError."""
-    document = read_toml(path)
+    return parse_sections(path, read_text(path))
+
+
+def parse_sections(path: str | Path, text: str) -> dict[str, Any]:
+    """Like `read_sections`, for the text of the file `path`."""
+    document = parse_toml(path, text)
     for name, values in document.items():
         if name not in SECTIONS:
             accepted = ", ".join(f"[{known}]" for known in SECTIONS)
@@ -303,17 +317,16 @@ def read_sections(path: str | Path) -> dict[str, Any]:
     return document
 
 
-def current_sections(document: Mapping[str, Any], where: str) -> dict[str, Any]:
-    """Return validated sections, with obsolete keys replaced by their successors. Raises like `section`."""
-    cluster = document.get("cluster", {})
-    check_secret_file(cluster.get("secret_file"), bool(cluster.get("tls_dir")), f"{where}[cluster]")
-    current = replace_old_keys(document, where)
-    for name, values in current.items():
-        section(SECTIONS[name], values, f"{where}[{name}]")
+def check_sections(document: Mapping[str, Any], where: str) -> None:
+    """Validate the keys and values of known sections. Raises like `section`."""
+    for name, values in document.items():
+        place = f"{where}[{name}]"
+        section(SECTIONS[name], values, place)
         for key, value in values.items():
-            if problem := _check_meaning(key, value):
-                warn(f"{where}[{name}]: {problem}")
-    return current
+            if problem := wrong_value(key, value):
+                raise ConfigurationError(f"{place}: {problem}")
+            if key in _NAME_KEYS and (problem := _check_characters(key, value)):
+                warn(f"{place}: {problem}")
 
 
 def section(kind: type[_S], values: Any, where: str) -> _S:
@@ -322,6 +335,8 @@ def section(kind: type[_S], values: Any, where: str) -> _S:
         raise ConfigurationError(f"{where}: unknown key `store`: use the section [store]")
     if isinstance(values, dict):
         known = kind.__struct_fields__
+        for key in values.keys() - known:
+            refuse_old_key(f"{kind.__name__.lower()}.{key}", where)
         values = values | {
             key: plain_value(key, values[key], where) for key in values if key in known
         }
@@ -365,9 +380,18 @@ def _check_parts(names: list[Any], where: str) -> None:
 
 def check_value(key: str, value: Any) -> str:
     """Return why a value of the right type is probably a mistake, or ""."""
+    return _check_characters(key, value) or _check_meaning(key, value)
+
+
+def wrong_value(key: str, value: Any) -> str:
+    """Return why a value of the right type is certainly a mistake, or ""."""
+    return _check_meaning(key, value) if key in _NAME_KEYS else check_value(key, value)
+
+
+def _check_characters(key: str, value: Any) -> str:
     texts = [] if is_size(key) else value if isinstance(value, list) else [value]
     problems = (check_text(key, text) for text in texts if isinstance(text, str))
-    return next(filter(None, problems), "") or _check_meaning(key, value)
+    return next(filter(None, problems), "")
 
 
 def _check_meaning(key: str, value: Any) -> str:
@@ -391,8 +415,8 @@ def _check_meaning(key: str, value: Any) -> str:
             host, _ = parse_address(value)
         except ConfigurationError as error:
             return f"{key}: {error}"
-        if ":" in host and not parse_ip(host):  # Only a warning, because saved files can have it.
-            warn(f"{key}: “{value}” is not an IPv6 address with a port, such as [2001:db8::1]:53")
+        if ":" in host and not parse_ip(host):
+            return f"{key}: “{value}” is not an IPv6 address with a port, such as [2001:db8::1]:53"
     return ""
 
 

@@ -15,8 +15,7 @@ from penncloud.platform.config import (
     Cluster,
     Role,
     Store,
-    check_value,
-    current_sections,
+    check_sections,
     is_size,
     plain_value,
     read_sections,
@@ -24,9 +23,8 @@ from penncloud.platform.config import (
 )
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.exposure import is_private
-from penncloud.platform.legacy import OLD_KEYS, include_mail_config
+from penncloud.platform.legacy import refuse_old_key
 from penncloud.platform.process import choose_reactor
-from penncloud.platform.text.toml_files import warn
 
 
 class RoleOptions(usage.Options):
@@ -54,8 +52,10 @@ class RoleOptions(usage.Options):
     def parseOptions(self, options: Any = None) -> None:
         """Parse the options, printing errors as one line without twistd's help text."""
         try:
+            for word in options or ():
+                _refuse_known_mistake(self.name, word.partition("=")[0])
             super().parseOptions(options)
-        except usage.UsageError as error:
+        except (usage.UsageError, ConfigurationError) as error:
             print(f"penncloud-{self.name}: {error}", file=sys.stderr, flush=True)
             raise SystemExit(1) from error
 
@@ -102,19 +102,18 @@ class RoleOptions(usage.Options):
         document = read_sections(self["config"]) if self["config"] else {}
         for name, prefix in _prefixes(self.name).items():
             document[name] = document.get(name, {}) | self._given(name, prefix)
-        if self.name == "http":
-            include_mail_config(document, read_sections)
-        return current_sections(document, f"{self['config']}: " if self["config"] else "")
+        check_sections(document, f"{self['config']}: " if self["config"] else "")
+        return document
 
     def _given(self, name: str, prefix: str) -> dict[str, Any]:
         """Return the values that command-line options give for one section of the configuration."""
         values = {}
-        for key in [*_keys(SECTIONS[name]), *_old_keys(name)]:
+        for key in _keys(SECTIONS[name]):
             option = prefix + key.replace("_", "-")
             text = self[option]
             if text is None:
                 continue
-            hints = get_type_hints(SECTIONS[name]) | dict(OLD_KEYS.get(name, {}))
+            hints = get_type_hints(SECTIONS[name])
             given: Any = re.findall(r"[^\s,;]+", text) if get_origin(hints[key]) is list else text
             if is_size(key):
                 is_number = re.fullmatch(r"-?[0-9]+", text)
@@ -123,10 +122,6 @@ class RoleOptions(usage.Options):
                 values[key] = msgspec.convert(given, hints[key], strict=False)
             except msgspec.ValidationError as error:
                 raise usage.UsageError(f"--{option} {text}: {error}") from error
-            if key in SECRET_KEYS:
-                warn(f"--{option}: other users can read the command line; set {key} in the file")
-            elif problem := check_value(key, values[key]):
-                warn(f"--{option}: {problem}")
         return values
 
 
@@ -139,10 +134,6 @@ def role_options(name: str) -> type[RoleOptions]:
             default = getattr(defaults, key)
             hint = "" if default in ("", []) else f"[default: {default}]"
             rows.append([prefix + key.replace("_", "-"), None, None, hint])
-        for key in _old_keys(section_name):
-            rows.append(
-                [prefix + key.replace("_", "-"), None, None, "see docs/reference/compatibility.md"]
-            )
     return type("Options", (RoleOptions,), {"name": name, "optParameters": rows})
 
 
@@ -151,9 +142,16 @@ def _prefixes(role: str) -> dict[str, str]:
     return {role: "", "cluster": "cluster-", "store": "store-"}
 
 
-def _old_keys(name: str) -> list[str]:
-    """Return the keys of a section that were options only in earlier releases."""
-    return [*OLD_KEYS.get(name, {}), *["admin_password"] * (name == "http")]
+def _refuse_known_mistake(role: str, option: str) -> None:
+    """Raise ConfigurationError if an option stands for an old key or for a secret."""
+    for name, prefix in _prefixes(role).items():
+        if option.startswith(f"--{prefix}"):
+            key = option.removeprefix(f"--{prefix}").replace("-", "_")
+            refuse_old_key(f"{name}.{key}", option)
+            if key in SECRET_KEYS:
+                raise ConfigurationError(
+                    f"{option}: other users can read the command line; set {key} in the file"
+                )
 
 
 def _keys(kind: type[msgspec.Struct]) -> list[str]:

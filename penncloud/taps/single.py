@@ -23,6 +23,7 @@ from twisted.python import usage
 from penncloud.deploy.data_directory import cluster_file
 from penncloud.deploy.data_directory.configuration import workers_of
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.legacy import plan_conversion
 from penncloud.deploy.data_directory.topology import Options as ClusterOptions
 from penncloud.deploy.data_directory.topology import Server
 from penncloud.deploy.local_cluster import LocalCluster
@@ -198,6 +199,8 @@ class SingleService(Service):
         self._manager = ServiceManager(reactor, "penncloud")
         self._manager.starting()
         self._lock = lock_directory(self._layout)
+        for line in plan_conversion(self._layout).apply():
+            _log.warn("{line}", line=line)
         environment = real_environment(reactor)
         launcher = InProcessLauncher(environment, self._layout)
         self._cluster = LocalCluster(environment, self._layout, launcher, _log.info)

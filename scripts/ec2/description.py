@@ -32,7 +32,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from penncloud.deploy.data_directory.topology import COORDINATOR_COUNTS, ROLES
-from penncloud.platform.config import SECTIONS, Cluster, Role, section
+from penncloud.platform.config import SECTIONS, Cluster, Role, check_sections, wrong_value
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.text.toml_files import read_toml
 from penncloud.services.cluster.certificates import public_names
@@ -156,6 +156,8 @@ def _validate(path: Path, description: Description) -> None:
 
     if not description.name.replace("-", "").isalnum() or len(description.name) > 40:
         raise invalid("name: at most 40 letters, digits and -")
+    if problem := wrong_value("domain", description.domain):
+        raise invalid(problem)
     for network in description.ssh_from:
         try:
             ip_network(network)
@@ -198,7 +200,7 @@ def _validate_settings(path: Path, description: Description) -> None:
     for name, values in description.settings.items():
         if name not in SECTIONS:
             raise invalid(f"settings: unknown section [{name}]")
-        section(SECTIONS[name], values, f"{path}: [settings.{name}]")
+        check_sections({name: values}, f"{path}: settings: ")
         for key in values:
             if key in Description.__struct_fields__:
                 raise invalid(f"[settings.{name}]: set {key} at the top of the file")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.text.toml_files import warn
+from penncloud.deploy.data_directory.legacy import plan_conversion
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.taps._options import role_options
 from tests.compatibility.cloud import Cloud
@@ -43,8 +43,8 @@ class ReleaseMixin:
         shutil.unpack_archive(RELEASES / "{}.{}.tar.xz".format(*self.release), self.directory)
         self.expected = with_corrections((self.directory / "expected.json").read_text())
 
-    def test_the_example_configuration_is_accepted(self):
-        self.addCleanup(warn.cache_clear)
+    def test_the_example_configuration_is_accepted_after_its_conversion(self):
+        plan_conversion(self.directory / "example.toml").apply()
         for role in ("coordinator", "storage", "http", "smtp", "lb"):
             options = role_options(role)()
             options.update({"id": "a", "cluster-coordinators": "127.0.0.1:1"})

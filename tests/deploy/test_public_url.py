@@ -104,15 +104,10 @@ class SettingTests(SynchronousTestCase):
         self.edit(OWN, "https://Cloud.example.org:443")
         self.assertEqual((self.start(), self.shared_url()), (URL, URL))
 
-    def test_a_wrong_edit_does_not_prevent_the_start(self):
+    def test_a_wrong_edit_is_refused(self):
         self.start()
         self.edit(OWN, f"{URL}cloud")
-        self.assertEqual((self.start(), self.shared_url()), (OWN, None))
-
-    def test_a_wrong_edit_keeps_the_earlier_choice(self):
-        self.start(f"http.lb_url={URL}")
-        self.edit(URL, f"{URL}cloud")
-        self.assertEqual((self.start(), self.shared_url()), (URL, URL))
+        self.assertIn("below a path", str(self.assertRaises(ConfigurationError, self.start)))
 
     def test_values_of_release_0_5_are_no_choice(self):
         self.start(base_port=7000)

@@ -185,7 +185,7 @@ EXECUTED_BY = {
     ),
     r"restic -r \S+ init": "tests.interop.suite_rclone.RcloneTests.test_restic",
     r"rclone touch": "tests.web.dav.test_current_rclone.CurrentRcloneTests",
-    r"twistd penncloud-(ROLE|http --admin-password)": "tests.compatibility.test_old_keys.ServerOptionTests",
+    r"twistd penncloud-ROLE": "tests.platform.test_toml_files.OptionTests",
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks_of_files",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
     r"python -m bench\.day( .*)?": "tests.bench.test_day.DayTests",

@@ -31,16 +31,15 @@ class FileTests(SynchronousTestCase):
     def problem(self, content):
         return str(self.assertRaises(ConfigurationError, self.read, content))
 
-    def test_encodings_and_line_ends_do_not_matter(self):
+    def test_a_byte_order_mark_and_line_ends_do_not_matter(self):
         expected = {"cluster": {"domain": "münchen.test"}, "http": {"admin_password": "Grüße “€”"}}
-        for codec in CODECS:
+        for codec in ("utf-8", "utf-8-sig"):
             for end in ("\n", "\r\n", "\r"):
                 self.assertEqual(self.read(TEXT.replace("\n", end).encode(codec)), expected, codec)
 
-    def test_a_value_in_another_charset_is_refused_but_a_comment_is_not(self):
-        self.assertEqual(self.read("# пароль\n[http]".encode("cp1251")), {"http": {}})
-        problem = self.problem('[http]\nadmin_password = "пароль"'.encode("cp1251"))
-        self.assertIn("line 2: admin_password is in an unknown encoding", problem)
+    def test_other_encodings_are_refused(self):
+        for content in (TEXT.encode("cp1252"), TEXT.encode("utf-16"), "[http]".encode("utf-16-le")):
+            self.assertIn("save it as UTF-8", self.problem(content))
 
     def test_pasted_characters_are_named_with_their_line(self):
         for line, expected in {
@@ -57,19 +56,24 @@ class FileTests(SynchronousTestCase):
                 self.assertIn("line 3", problem)
                 self.assertIn(expected, problem)
 
-    def test_doubtful_values_that_earlier_releases_accepted_are_read_with_a_warning(self):
+    def test_wrong_values_are_refused(self):
         for line, expected in {
-            'domain = "“a.test”"': "line 2: domain contains a curly quote",
-            'domain = "a.test\xa0"': "line 2: domain contains a non-breaking space",
-            'domain = "a\u2013b.test"': "line 2: domain contains a long dash",
+            'domain = "“a.test”"': "domain contains a curly quote",
+            'domain = "a.test\xa0"': "domain contains a non-breaking space",
+            'domain = "a\u2013b.test"': "domain contains a long dash",
             'coordinators = ["a:1", "\u200bb:1"]': "zero width space",
             'other_domains = ["a.test, b.test"]': "not one domain",
+            'clamd = "2001:db8::1"': "not an IPv6 address with a port",
             "quota_gb = -1": "0 for no limit",
             "max_message_bytes = -1": "must not be negative",
         }.items():
-            with contextlib.redirect_stderr(io.StringIO()) as output:
-                self.assertEqual(self.read(f"[cluster]\n{line}"), {"cluster": tomllib.loads(line)})
-            self.assertIn(expected, output.getvalue())
+            self.assertIn(expected, self.problem(f"[cluster]\n{line}"))
+
+    def test_a_name_that_others_have_chosen_is_read_with_a_warning(self):
+        text = '[http]\noidc_groups = ["Staff \u2013 Berlin"]'
+        with contextlib.redirect_stderr(io.StringIO()) as output:
+            self.assertEqual(self.read(text), tomllib.loads(text))
+        self.assertIn("long dash", output.getvalue())
 
     def test_common_mistakes_get_advice(self):
         for line, expected in {

@@ -241,7 +241,13 @@ def _setup_of_new_cloud(
             )
         if others and _OTHER_DOMAINS not in given:
             arguments.set = [*(arguments.set or ()), f"{_OTHER_DOMAINS}={json.dumps(others)}"]
-    return SavedSetup.parse(manifest.configuration).for_new_cloud(given)
+    return _usable(SavedSetup.parse(manifest.configuration), progress).for_new_cloud(given)
+
+
+def _usable(setup: SavedSetup, progress: Progress) -> SavedSetup:
+    for name, problem in setup.wrong_values().items():
+        progress.print(f"{name} is not restored, so set it with `penncloud settings`: {problem}")
+    return setup.without_wrong_values()
 
 
 def _report_withheld(setup: SavedSetup, progress: Progress) -> None:
@@ -423,9 +429,9 @@ def _how_to_reopen(of_access: Sequence[Consequence]) -> list[Consequence]:
 async def _restore_settings(cloud: Cloud, manifest: Manifest, progress: Progress) -> None:
     """When restoring into a different cloud, apply the saved settings that it has not set itself."""
     setup = SavedSetup.parse(manifest.configuration)
-    saved = setup.cloud
     if manifest.cluster == await get_cluster_id(cloud.table, cloud.environment):
         return
+    saved = _usable(setup, progress).cloud
     _report_withheld(setup, progress)
     if not saved.values:
         return

@@ -20,6 +20,7 @@ from penncloud.deploy.data_directory.cloud_configuration import CloudConfigurati
 from penncloud.deploy.data_directory.configuration import parse_setting
 from penncloud.platform.config import SECTIONS
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.legacy import refuse_old_key
 from penncloud.platform.text.typed_text import read_stdin_line
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.configuration import ConfigurationReport, read_report
@@ -96,6 +97,7 @@ def read_changes(arguments: argparse.Namespace) -> CloudConfiguration:
 
 def _shared_name(typed: str, option: str) -> str:
     name = typed.strip().lower().replace("-", "_")
+    refuse_old_key(name, option)
     if not shared.is_known(name):
         key = name.rpartition(".")[2]
         found = [f"{role}.{key}" for role in SECTIONS if shared.is_known(f"{role}.{key}")]

@@ -4,17 +4,23 @@ from __future__ import annotations
 
 import argparse
 import os
+from functools import partial
 from pathlib import Path
 
 from penncloud.cli.running._upgrade_machine import (
-    Machine,
     connected,
     find_machine,
     not_running,
     report,
     time_text,
+    with_environment,
 )
-from penncloud.cli.running.legacy import STEPS_BEFORE, steps_after
+from penncloud.cli.running.legacy import (
+    STEPS_BEFORE,
+    as_if_converted,
+    checked_conversion,
+    steps_after,
+)
 from penncloud.deploy.upgrade import advice, conditions
 from penncloud.deploy.upgrade.observer import Observer
 from penncloud.deploy.upgrade.programs import UpgradeFailed
@@ -31,22 +37,30 @@ from penncloud.store.client.directory import ClusterView
 from penncloud.store.coordinator.machines import by_machine, machine_of
 
 
-async def print_steps(
-    arguments: argparse.Namespace, source: Source | None, environment: Environment
-) -> None:
+def print_steps(arguments: argparse.Namespace, source: Source | None) -> int:
     if source is not None:
-        await _ask_release(find_machine(arguments, environment), source)
-        return
+        return with_environment(arguments, partial(_ask_release, arguments, source))
+    conversion = checked_conversion(arguments)
+    if conversion.changes:
+        report("The upgrade converts this machine's configuration, and keeps the original files:")
+        report("\n".join(f"  {each}" for each in conversion.changes))
+    with as_if_converted(arguments, conversion) as given:
+        return with_environment(given, partial(_connect_and_print, given))
+
+
+async def _connect_and_print(arguments: argparse.Namespace, environment: Environment) -> None:
     async with connected(arguments, environment) as observer:
         await _print_own_steps(observer)
 
 
-async def _ask_release(machine: Machine, source: Source) -> None:
+async def _ask_release(
+    arguments: argparse.Namespace, source: Source, environment: Environment
+) -> None:
     """Install the target release temporarily, and print the output of its upgrade dry run.
 
     Only it knows its notes and the oldest release it supports.
     """
-    arguments = machine.arguments
+    machine = find_machine(arguments, environment)
     options = ["--config" if arguments.config else "--data", str(machine.place)]
     if arguments.tls_dir:
         options += ["--tls-dir", os.path.abspath(arguments.tls_dir)]

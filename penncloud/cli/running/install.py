@@ -18,6 +18,7 @@ from penncloud.cli._default_cloud import LOCAL_DATA, DefaultData
 from penncloud.deploy import systemd_units
 from penncloud.deploy.data_directory.configuration import read_topology
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.legacy import plan_conversion
 from penncloud.deploy.systemd_units import (
     MACHINE,
     SERVICES,
@@ -41,7 +42,8 @@ def add_to(commands: Any) -> None:
         "install",
         "install systemd units for this host's servers",
         run,
-        details="Also creates the user `penncloud`. Run it again after an upgrade.",
+        details="Also creates the user `penncloud`, and converts the configuration files of earlier"
+        " releases. Run it again after an upgrade.",
         example="penncloud install --config /etc/penncloud/penncloud.toml --now",
     )
     add = parser.add_argument
@@ -78,7 +80,13 @@ def add_bin_option(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    installation = _plan(arguments)
+    place = _place(arguments)
+    if not arguments.dry_run and arguments.root is None:
+        conversion = plan_conversion(place)
+        conversion.check()
+        for line in conversion.apply():
+            print(line)
+    installation = _plan(arguments, place)
     if arguments.dry_run:
         for path, text in installation.files.items():
             print(f"# {path}\n{text}")
@@ -152,17 +160,24 @@ def _write_files(installation: Installation, root: Path) -> None:
         _write(root / path.relative_to("/"), text)
 
 
-def _plan(arguments: argparse.Namespace) -> Installation:
+def _place(arguments: argparse.Namespace) -> Layout | Path:
+    """Return the data directory or the configuration file to install."""
     has_data = bool(arguments.data)
     if isinstance(arguments.data, DefaultData):
         has_data = not arguments.config and os.path.exists(arguments.data)
     if has_data:
-        return plan_directory(Layout.at(arguments.data), arguments.bin)
-    bin_ = PurePosixPath(os.path.abspath(arguments.bin))
-    roles = [role.strip() for given in arguments.role for role in given.split(",") if role.strip()]
+        return Layout.at(arguments.data)
     if not arguments.config:
         raise ConfigurationError("use --config or --data")
-    config = Path(arguments.config).absolute()
+    return Path(arguments.config).absolute()
+
+
+def _plan(arguments: argparse.Namespace, place: Layout | Path) -> Installation:
+    if isinstance(place, Layout):
+        return plan_directory(place, arguments.bin)
+    config = place
+    bin_ = PurePosixPath(os.path.abspath(arguments.bin))
+    roles = [role.strip() for given in arguments.role for role in given.split(",") if role.strip()]
     document = read_file(str(config))
     roles = roles or configured_roles(document)
     if not roles:

@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import argparse
 import os
-from contextlib import chdir, suppress
+import tempfile
+from collections.abc import Iterator
+from contextlib import chdir, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from penncloud.cli._default_cloud import choose_cloud, installed_clouds
 from penncloud.cli.running._upgrade_machine import connected, with_environment
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.legacy import Conversion, plan_conversion
 from penncloud.deploy.upgrade.conditions import release_problem
 from penncloud.deploy.upgrade.installations import first_installation
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.releases import build_of
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.common import Common
@@ -37,6 +42,29 @@ async def steps_after(common: Common) -> list[str]:
     ]
 
 
+def checked_conversion(arguments: argparse.Namespace) -> Conversion:
+    """Plan the conversion of this machine's files. Raises ConfigurationError if they need an editor."""
+    place = Path(arguments.config) if arguments.config else Layout.at(arguments.data)
+    conversion = plan_conversion(place)
+    conversion.check()
+    return conversion
+
+
+@contextmanager
+def as_if_converted(
+    arguments: argparse.Namespace, conversion: Conversion
+) -> Iterator[argparse.Namespace]:
+    """Yield arguments with which a command can connect to the cloud before its files are converted."""
+    path = Path(arguments.config or Layout.at(arguments.data).first_configuration("agent"))
+    content = conversion.converted(path)
+    if content is None:
+        yield arguments
+        return
+    with tempfile.NamedTemporaryFile(buffering=0) as file:
+        file.write(content)
+        yield argparse.Namespace(**(vars(arguments) | {"config": file.name}))
+
+
 def refusal_of_upgrade(parser: argparse.ArgumentParser, installation: Path, parent: Path) -> str:
     """Return why the old `penncloud upgrade` process that runs this release must not proceed, or "".
 
@@ -46,17 +74,27 @@ def refusal_of_upgrade(parser: argparse.ArgumentParser, installation: Path, pare
     """
     if first_installation(installation) == installation or build_of(installation):
         return ""
-    problem = ""
-
-    async def check(environment: Environment) -> None:
-        nonlocal problem
-        async with connected(arguments, environment) as observer:
-            problem = release_problem(await observer.cloud.view(), observer.ids)
-
     with suppress(OSError, PennCloudError, SystemExit), chdir(parent / "cwd"):
         words = os.fsdecode((parent / "cmdline").read_bytes()).split("\0")[:-1]
         if "upgrade" in words:
             arguments, _ = parser.parse_known_args(words[words.index("upgrade") :])
             choose_cloud(arguments, installed_clouds)
-            with_environment(arguments, check)
+            return _find_problem(arguments)
+    return ""
+
+
+def _find_problem(arguments: argparse.Namespace) -> str:
+    try:
+        conversion = checked_conversion(arguments)
+    except ConfigurationError as error:
+        return str(error)
+    problem = ""
+
+    async def check(given: argparse.Namespace, environment: Environment) -> None:
+        nonlocal problem
+        async with connected(given, environment) as observer:
+            problem = release_problem(await observer.cloud.view(), observer.ids)
+
+    with suppress(PennCloudError), as_if_converted(arguments, conversion) as given:
+        with_environment(given, partial(check, given))
     return problem

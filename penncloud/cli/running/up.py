@@ -29,6 +29,7 @@ from penncloud.deploy.data_directory.configuration import (
     parse_setting,
 )
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.legacy import plan_conversion
 from penncloud.deploy.data_directory.topology import (
     DEFAULT_BASE_PORT,
     DEFAULT_COUNTS,
@@ -166,6 +167,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.data == LOCAL_DATA and _is_new(layout):
         for _, path in connector_of(arguments).installed_clouds():
             print(f"Starting a new cloud in {layout.root}, not that of {path}", file=sys.stderr)
+    _convert_old_files(layout)
     if arguments.single is None:
         arguments.single = is_single(layout)
     if _is_new(layout) and not arguments.single:
@@ -186,6 +188,16 @@ def run(arguments: argparse.Namespace) -> int:
     return connector_of(arguments).run(
         lambda environment: _run_cluster(environment, layout, arguments, settings)
     )
+
+
+def _convert_old_files(layout: Layout) -> None:
+    conversion = plan_conversion(layout)
+    if conversion.changes:
+        lock = lock_directory(layout)
+        try:
+            print(*conversion.apply(), sep="\n", file=sys.stderr)
+        finally:
+            lock.release()
 
 
 def cluster_options(arguments: argparse.Namespace) -> Options:

@@ -99,20 +99,17 @@ def add_to(commands: Any) -> None:
 def run(arguments: argparse.Namespace) -> int:
     _check_options(arguments)
     source = None if arguments.source is None else parse_source(arguments.source)
-    if arguments.finalize:
-        command = partial(_finalize, arguments)
-    elif arguments.rollback:
-        command = partial(roll_back, arguments, source)
-    elif arguments.dry_run:
-        command = partial(print_steps, arguments, source)
-    elif source is not None:
-        command = partial(_upgrade, arguments, source)
-    else:
-        raise ConfigurationError("give SOURCE, or one of --dry-run, --rollback and --finalize")
     try:
         if not arguments.config and not Layout.at(arguments.data).etc.is_dir():
             raise ConfigurationError(f"no cloud in {arguments.data}; use --data or --config")
-        return with_environment(arguments, command)
+        if arguments.finalize:
+            return with_environment(arguments, partial(_finalize, arguments))
+        if arguments.rollback:
+            return with_environment(arguments, partial(roll_back, arguments, source))
+        if arguments.dry_run:
+            return print_steps(arguments, source)
+        assert source is not None
+        return with_environment(arguments, partial(_upgrade, arguments, source))
     except OSError as error:
         raise UpgradeFailed(str(error)) from error
 
@@ -123,6 +120,8 @@ def _check_options(arguments: argparse.Namespace) -> None:
     if arguments.yes and not arguments.rollback:
         raise ConfigurationError("--yes is only for --rollback")
     if arguments.source is None:
+        if not (arguments.dry_run or arguments.rollback or arguments.finalize):
+            raise ConfigurationError("give SOURCE, or one of --dry-run, --rollback and --finalize")
         return
     if arguments.finalize:
         raise ConfigurationError("--finalize takes no SOURCE: upgrade all machines first")

@@ -32,6 +32,7 @@ from penncloud.cli.running._rollback import (
     refuse_container_rollback,
 )
 from penncloud.cli.running._upgrade_machine import connected, report, with_environment
+from penncloud.cli.running.legacy import checked_conversion
 from penncloud.deploy.data_directory.exchange import (
     aside_directory,
     begin_exchange,
@@ -234,6 +235,9 @@ def _run(arguments: argparse.Namespace) -> int:
 
     command = partial(_restore, arguments) if arguments.hook == "restore" else call_hook
     with redirect_stdout(sys.stderr):
+        if arguments.hook == "upgrade":  # Otherwise this hook could not read the files.
+            for line in checked_conversion(arguments).apply():
+                report(line)
         return with_environment(arguments, command)
 
 

@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import parse_qs, urlsplit
 
-import msgspec
 import tomli_w
 from attrs import evolve, frozen
 
@@ -28,10 +27,8 @@ from penncloud.platform.config import (
     Agent,
     Cluster,
     Http,
-    Section,
     check_value,
     cluster_section,
-    current_sections,
     plain_value,
     read_file,
     read_sections,
@@ -40,9 +37,8 @@ from penncloud.platform.config import (
 from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.http.public_address import typed_url
-from penncloud.platform.legacy import OLD_KEYS, check_secret_file, successors, without_old_keys
 from penncloud.platform.resources import single_worker_count, worker_count
-from penncloud.platform.text.toml_files import read_toml, warn
+from penncloud.platform.text.toml_files import read_toml
 from penncloud.platform.tls.removed_machines import machine_number
 from penncloud.rpc.endpoints import address_text
 
@@ -93,9 +89,6 @@ def parse_setting(text: str) -> Setting:
     key = key.strip()
     if (section_name, key) == _LB_URL:
         return Setting(*_LB_URL, typed_url(value.strip().strip("\"'"), f"--set {text}"))
-    if key in OLD_KEYS.get(section_name, {}):
-        old_key = (key, OLD_KEYS[section_name][key])
-        kind = msgspec.defstruct("OldSection", [old_key], bases=(Section,), kw_only=True)
     parsed = _parse_value(kind, key, value.strip(), f"--set {text}")
     if key == "workers":
         worker_count(
@@ -148,28 +141,6 @@ def write_generated(path: Path, document: Document) -> None:
     replace_file(path, format_toml(document, comments), 0o600)
 
 
-def _current_settings(settings: Sequence[Setting], topology: Topology) -> list[Setting]:
-    """Return the settings with obsolete keys replaced by their successors."""
-    given: Document = {}
-    for setting in settings:
-        given.setdefault(setting.section, {})[setting.key] = setting.value
-    check_secret_file(given.get("cluster", {}).get("secret_file"), topology.tls, "--tls off")
-    given["lb"] = {"host": topology.host, "advertise": topology.advertise} | given.get("lb", {})
-    return [
-        Setting(name, key, value)
-        for name, values in successors(given, "--set ").items()
-        for key, value in values.items()
-    ] + [each for each in settings if each.key not in OLD_KEYS.get(each.section, {})]
-
-
-def _read_current_keys(path: Path) -> Document:
-    """Read a generated configuration file, leaving out obsolete keys that it may still contain.
-
-    `legacy.remove_obsolete_keys` may not have converted it yet.
-    """
-    return current_sections(without_old_keys(read_sections(path)), f"{path}: ")
-
-
 def remove_admin_password(layout: Layout) -> None:
     """Remove the first administrator's password from the files."""
     for path in layout.etc.glob("http-*.toml"):
@@ -179,10 +150,7 @@ def remove_admin_password(layout: Layout) -> None:
 
 
 def is_single(layout: Layout) -> bool:
-    """Return whether the previous start ran all servers in one process. Raises ConfigurationError.
-
-    This also reads files of earlier versions.
-    """
+    """Return whether the previous start ran all servers in one process. Raises ConfigurationError."""
     path = layout.first_configuration("agent")
     return path.exists() and bool(read_toml(str(path)).get("agent", {}).get("single", False))
 
@@ -230,7 +198,7 @@ def read_cluster(layout: Layout) -> Cluster:
         is_new = not path.exists()
     except PermissionError as error:
         raise ConfigurationError(f"{path}: {error.strerror}") from error
-    return Cluster() if is_new else cluster_section(_read_current_keys(path), f"{path}: ")
+    return Cluster() if is_new else cluster_section(read_file(str(path)), f"{path}: ")
 
 
 def write_configuration(layout: Layout, topology: Topology, settings: Sequence[Setting]) -> None:
@@ -238,7 +206,6 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
 
     Raises ConfigurationError if a setting is invalid or follows from the topology.
     """
-    settings = _current_settings(settings, topology)
     _refuse_derived_keys(layout, topology, settings)
     present_url = current_value(layout, (), *_LB_URL) or ""
     url_choice.note_automatic(layout, balancer_url(layout, topology, settings), present_url)
@@ -426,7 +393,7 @@ def current_value(layout: Layout, settings: Sequence[Setting], role: str, key: s
         if (setting.section, setting.key) == (role, key):
             return setting.value
     path = layout.first_configuration("agent" if role == "cluster" else role)
-    return _read_current_keys(path).get(role, {}).get(key) if path.exists() else None
+    return read_file(str(path)).get(role, {}).get(key) if path.exists() else None
 
 
 def public_url(layout: Layout, topology: Topology, settings: Sequence[Setting] = ()) -> str:
@@ -438,11 +405,7 @@ def chosen_url(layout: Layout, settings: Sequence[Setting] = ()) -> str:
     """Return the public URL (`lb_url`) that the administrator has set, or "". Raises ConfigurationError."""
     url = current_value(layout, settings, *_LB_URL) or ""
     if Setting(*_LB_URL, url) in settings or url_choice.is_chosen(layout, url):
-        try:
-            return typed_url(url, f"{layout.first_configuration('http')}: lb_url")
-        except ConfigurationError as error:
-            warn(f"{error}; the value is ignored")
-            return url_choice.read(layout).chosen
+        return typed_url(url, f"{layout.first_configuration('http')}: lb_url")
     return ""
 
 

@@ -17,7 +17,7 @@ from penncloud.deploy.data_directory import cloud_configuration as shared
 from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration, Values
 from penncloud.deploy.data_directory.configuration import read_cluster, read_topology
 from penncloud.deploy.data_directory.layout import Layout
-from penncloud.platform.config import Store, cluster_section, read_file
+from penncloud.platform.config import Store, cluster_section, read_file, wrong_value
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.stored import decode_json
 
@@ -68,6 +68,18 @@ class SavedSetup(msgspec.Struct, frozen=True):
         # Users of a cloud that had HTTPS must not send their passwords without it.
         host = "" if "lb.tls_key" in missing else self.host
         return replace(self, cloud=replace(self.cloud, ports=ports), host=host, withheld=missing)
+
+    def wrong_values(self) -> dict[str, str]:
+        """Return why the servers refuse a saved value, by its name. Earlier releases only warned."""
+        values = self.cloud.values
+        # The data has addresses in the domain, so only --domain replaces that.
+        names = (name for name in values if shared.is_known(name) and name != shared.DOMAIN)
+        problems = {name: wrong_value(name.partition(".")[2], values[name]) for name in names}
+        return {name: problem for name, problem in problems.items() if problem}
+
+    def without_wrong_values(self) -> SavedSetup:
+        values = shared.changed(self.cloud.values, dict.fromkeys(self.wrong_values()))
+        return replace(self, cloud=replace(self.cloud, values=values))
 
     @property
     def text(self) -> str:

@@ -5,13 +5,12 @@ from __future__ import annotations
 import re
 import sys
 import tomllib
-from collections.abc import Iterator
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.text.typed_text import decode_typed, first_lookalike, is_misread
+from penncloud.platform.text.typed_text import first_lookalike
 
 _PLACE: Final = re.compile(r"\(at line (\d+), column (\d+)\)$")
 # Keys whose values can contain any character: passwords, paths and names.
@@ -31,33 +30,41 @@ _MISTAKES: Final = {
 
 
 def read_toml(path: str | Path) -> dict[str, Any]:
-    """Return the content of a TOML file in UTF-8, UTF-16 or Windows-1252. Raises ConfigurationError.
+    """Return the content of a TOML file in UTF-8. Raises ConfigurationError."""
+    return parse_toml(path, read_text(path))
 
-    A doubtful character inside a value is only a warning, because earlier releases started with such files.
-    """
+
+def read_text(path: str | Path) -> str:
+    """Return the text of a file in UTF-8. Raises ConfigurationError."""
+    text = utf8_text(read_bytes(path))
+    if text is None:
+        raise ConfigurationError(f"{path}: the file is not in UTF-8; save it as UTF-8")
+    return text
+
+
+def read_bytes(path: str | Path) -> bytes:
     try:
-        text, is_legacy = decode_typed(Path(path).read_bytes())
-        document = tomllib.loads(text)
+        return Path(path).read_bytes()
     except OSError as error:
         raise ConfigurationError(f"{path}: cannot read: {error.strerror}") from error
-    except UnicodeError as error:
-        raise ConfigurationError(f"{path}: not valid TOML: {error}; save it as UTF-8") from error
+
+
+def utf8_text(data: bytes) -> str | None:
+    """Decode UTF-8 with an optional byte order mark, and any line ends. Return None for other encodings."""
+    if b"\0" in data:  # ASCII in UTF-16 is valid UTF-8.
+        return None
+    try:
+        return re.sub(r"\r\n?", "\n", data.decode("utf-8-sig"))
+    except UnicodeDecodeError:
+        return None
+
+
+def parse_toml(path: str | Path, text: str) -> dict[str, Any]:
+    """Parse the text of the file `path`. Raises ConfigurationError."""
+    try:
+        return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise ConfigurationError(f"{path}: not valid TOML: {_explain(error, text)}") from error
-    for key, value in _texts("", document):
-        is_unreadable = is_legacy and is_misread(value)
-        problem = check_text(key, value)
-        if is_unreadable or problem:
-            position = re.search(rf"(?m)^[^#\n]*{re.escape(value)}", text)
-            line = (
-                "" if position is None else f" line {text.count(chr(10), 0, position.end()) + 1}:"
-            )
-            if is_unreadable:
-                raise ConfigurationError(
-                    f"{path}:{line} {key} is in an unknown encoding; save the file as UTF-8"
-                )
-            warn(f"{path}:{line} {problem}")
-    return document
 
 
 @lru_cache(maxsize=256)
@@ -70,18 +77,6 @@ def check_text(key: str, value: str) -> str:
     """Return a message if a value contains a character that a word processor has put there, else ""."""
     found = "" if _FREE_TEXT.fullmatch(key) else first_lookalike(value)
     return found and f"{key} contains {found}"
-
-
-def _texts(key: str, value: Any) -> Iterator[tuple[str, str]]:
-    """Yield all strings with their keys."""
-    if isinstance(value, str):
-        yield key, value
-    elif isinstance(value, list):
-        for item in value:
-            yield from _texts(key, item)
-    elif isinstance(value, dict):
-        for name, item in value.items():
-            yield from _texts(name, item)
 
 
 def _explain(error: tomllib.TOMLDecodeError, text: str) -> str:

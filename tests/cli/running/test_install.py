@@ -9,6 +9,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._command import DONE, USAGE
 from penncloud.cli._main import run
+from penncloud.cli.running import install
 
 CONFIGURATION = """
 [cluster]
@@ -43,6 +44,14 @@ class InstallTests(SynchronousTestCase):
 
     def installed(self) -> set[str]:
         return {str(path.relative_to(self.root)) for path in self.root.rglob("*") if path.is_file()}
+
+    def test_an_old_file_is_converted_unless_nothing_is_installed(self) -> None:
+        self.patch(install, "install", lambda *_, **__: None)
+        self.config.write_text(CONFIGURATION + "[smtp]\nstandby = true\n")
+        self.assertIn("use http.smtp_standby", self.install("--dry-run")[1])
+        code, output = self.install()
+        self.assertEqual(code, DONE)
+        self.assertIn("penncloud.toml.before-upgrade", output)
 
     def test_root(self) -> None:
         """The files are in systemd's directories. A second call changes nothing."""

@@ -45,10 +45,6 @@ class CommandTests(SynchronousTestCase):
         self.assertEqual(found, code, output.getvalue())
         return output.getvalue()
 
-    def test_old_abbreviations_keep_their_meaning(self):
-        parsed = self.connector.parse("upgrade", ".", "--f", "--d", "here")
-        self.assertEqual((parsed.force, parsed.data), (True, "here"))
-
     def test_wrong_combinations_are_refused(self):
         self.start()
         for words in (
@@ -95,7 +91,7 @@ class CommandTests(SynchronousTestCase):
 
     def test_an_old_command_is_refused_only_below_the_floor(self):
         parent, new = self.data / "process", self.data / "releases/0.8+00000000"
-        write(parent / "cmdline", "python\0penncloud\0upgrade\0new.whl\0--d\0.\0")
+        write(parent / "cmdline", "python\0penncloud\0upgrade\0new.whl\0--data\0.\0")
         (parent / "cwd").symlink_to(self.data)
         top = parser("upgrade")
         top.set_defaults(connector=self.connector)
@@ -108,6 +104,29 @@ class CommandTests(SynchronousTestCase):
             self.assertEqual(bool(refusal_of_upgrade(top, new, parent)), is_refused)
         write(new / BUILD_FILE, "00000000")
         self.assertEqual(refusal_of_upgrade(top, new, parent), "")
+
+    def test_an_old_command_is_refused_if_a_file_needs_an_editor(self):
+        parent, new = self.data / "process", self.data / "releases/0.9+00000000"
+        write(parent / "cmdline", "penncloud\0upgrade\0new.whl\0--data\0.\0")
+        (parent / "cwd").symlink_to(self.data)
+        top = parser("upgrade")
+        top.set_defaults(connector=self.connector)
+        self.start(servers=COMPATIBILITY_FLOOR)
+        write(self.data / "etc/smtp-1.toml", "[smtp]\nstandby = true")
+        self.assertEqual(refusal_of_upgrade(top, new, parent), "")
+        write(self.data / "etc/smtp-1.toml", "[smtp]\nmax_message_bytes = -1")
+        self.assertIn("must not be negative", refusal_of_upgrade(top, new, parent))
+
+    def test_a_dry_run_shows_the_conversion_of_a_file_and_still_connects(self):
+        self.start(servers=COMPATIBILITY_FLOOR)
+        path = self.data / "penncloud.toml"
+        content = '[http]\nid = "http-1"\n[smtp]\nstandby = true'.encode("utf-16")
+        path.write_bytes(content)
+        with redirect_stdout(StringIO()) as output:
+            self.connector.call("upgrade", "--dry-run", "--config", str(path))
+        steps = "(?s)to UTF-8.*smtp.standby with http.smtp_standby = true.*On machine-1"
+        self.assertRegex(output.getvalue(), steps)
+        self.assertEqual(path.read_bytes(), content)
 
     def test_a_container_postpones_the_finalization_unless_it_is_too_late(self):
         self.start()
