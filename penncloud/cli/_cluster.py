@@ -6,7 +6,7 @@ import argparse
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from twisted.internet.task import deferLater
@@ -44,8 +44,8 @@ DirectoryCommand = Callable[[CloudClient, Environment], Awaitable[int]]
 TableCommand = Callable[[StoreTable, Environment], Awaitable[int]]
 
 
-def add_data_option(parser: argparse._ActionsContainer) -> None:
-    """Add `--data`, for commands that need a cluster on this machine."""
+def add_data_option(parser: Any) -> None:
+    """Add `--data` to a parser or a group, for commands that need a cluster on this machine."""
     parser.add_argument(
         "--data",
         default=LOCAL_DATA,

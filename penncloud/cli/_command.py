@@ -7,7 +7,7 @@ import contextlib
 import getpass
 import re
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextvars import ContextVar
 from datetime import UTC, datetime
 from pathlib import Path
@@ -39,21 +39,42 @@ class ArgumentParser(argparse.ArgumentParser):
     argparse ends a list of positional arguments at the next option. Its `parse_intermixed_args` supports
     neither subcommands nor, in Python 3.11, positional arguments that exclude an option. What argparse
     accepts keeps its meaning.
+
+    `actions` has the parser's arguments, and `subcommands` the parsers of its subcommands by their names.
+    argparse keeps both private.
     """
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
+        self.actions: list[argparse.Action] = []
+        self.subcommands: Mapping[str, ArgumentParser] = {}
         super().__init__(*arguments, **options)
         self.register("action", None, _StoreOption)
 
+    def add_argument(self, *names: str, **options: Any) -> argparse.Action:
+        action = super().add_argument(*names, **options)
+        self.actions.append(action)
+        return action
+
+    def add_argument_group(self, *arguments: Any, **options: Any) -> Any:
+        return _Group(super().add_argument_group(*arguments, **options), self.actions)
+
+    def add_mutually_exclusive_group(self, **options: Any) -> Any:
+        return _Group(super().add_mutually_exclusive_group(**options), self.actions)
+
+    def add_subparsers(self, **options: Any) -> Any:
+        commands = super().add_subparsers(**options)
+        self.subcommands = commands.choices
+        return commands
+
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> tuple[Any, list[str]]:
         parsed, left = super().parse_known_args(args, namespace)
-        if not left or any(each.nargs == argparse.PARSER for each in self._actions):
+        if not left or self.subcommands:
             return parsed, left
         return super().parse_known_args(self._with_positionals_together(args), namespace)
 
     def _with_positionals_together(self, arguments: Sequence[str]) -> list[str]:
         sorter = argparse.ArgumentParser(self.prog, add_help=False)
-        for each in self._actions:
+        for each in self.actions:
             if each.option_strings:
                 sorter.add_argument(*each.option_strings, nargs=each.nargs, action=_CollectOption)
         end = arguments.index("--") if "--" in arguments else len(arguments)
@@ -65,11 +86,30 @@ class ArgumentParser(argparse.ArgumentParser):
         return [*found.collected, "--", *words, *arguments[end + 1 :]]
 
 
-class _StoreOption(argparse._StoreAction):
-    """argparse's default action, which also records the values for `overridden_options`."""
+class _Group:
+    """Wraps a group of argparse, and adds its arguments to the `actions` of its parser."""
+
+    def __init__(self, group: Any, actions: list[argparse.Action]) -> None:
+        self._group = group
+        self._actions_of_parser = actions
+
+    def add_argument(self, *names: str, **options: Any) -> argparse.Action:
+        action: argparse.Action = self._group.add_argument(*names, **options)
+        self._actions_of_parser.append(action)
+        return action
+
+    def add_mutually_exclusive_group(self, **options: Any) -> _Group:
+        return _Group(self._group.add_mutually_exclusive_group(**options), self._actions_of_parser)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._group, name)
+
+
+class _StoreOption(argparse.Action):
+    """Stores a value like argparse's default action, and also records it for `overridden_options`."""
 
     def __call__(self, parser: Any, namespace: Any, values: Any, option_string: Any = None) -> None:
-        super().__call__(parser, namespace, values, option_string)
+        setattr(namespace, self.dest, values)
         if self.option_strings:
             given = vars(namespace).setdefault("given_options", {})
             given.setdefault(self.option_strings[-1], []).append(values)

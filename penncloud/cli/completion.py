@@ -8,7 +8,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from penncloud.cli._command import DONE, add_command
+from penncloud.cli._command import DONE, ArgumentParser, add_command
 
 
 def add_to(commands: Any) -> None:
@@ -33,12 +33,10 @@ def _run(arguments: argparse.Namespace) -> int:
     return DONE
 
 
-def _mark_paths(parser: argparse.ArgumentParser, completers: dict[str, Any]) -> None:
+def _mark_paths(parser: ArgumentParser, completers: dict[str, Any]) -> None:
     """Make the shell complete arguments such as FILE, FILE.zip and DIR as paths."""
-    # argparse has no public way to the arguments of a parser.
-    for action in parser._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            for subparser in action.choices.values():
-                _mark_paths(subparser, completers)
-        elif completer := completers.get(str(action.metavar).partition(".")[0]):
+    for subcommand in parser.subcommands.values():
+        _mark_paths(subcommand, completers)
+    for action in parser.actions:
+        if completer := completers.get(str(action.metavar).partition(".")[0]):
             action.complete = completer  # type: ignore[attr-defined]

@@ -1,6 +1,7 @@
 """Private names of a library occur only in its module `LIBRARY_internals`.
 
-So there is one place to compare with a new version of the library. The standard library is exempt.
+So there is one place to compare with a new version of the library. The standard library is exempt,
+except for argparse.
 """
 
 import ast
@@ -16,7 +17,6 @@ from twisted.trial.unittest import SynchronousTestCase
 _ROOT = Path(__file__).resolve().parents[2]
 # Of named tuples.
 _PUBLIC = {"_asdict", "_fields", "_make", "_replace"}
-_OF_ARGPARSE = {"_actions", "_add_action", "_option_string_actions"}
 
 
 def _is_private(name):
@@ -25,7 +25,7 @@ def _is_private(name):
 
 def _is_library(dotted_name):
     package = dotted_name.partition(".")[0]
-    return package != "penncloud" and package not in sys.stdlib_module_names
+    return package == "argparse" or package not in {"penncloud", *sys.stdlib_module_names}
 
 
 def _imported(nodes):
@@ -97,7 +97,7 @@ def _foreign_names(source):
     classes = [node for node in nodes if isinstance(node, ast.ClassDef)]
     found = {name for name in imported.values() if _is_library(name)}
     found = {name for name in found if any(map(_is_private, name.split(".")))}
-    allowed = _PUBLIC | (_OF_ARGPARSE if "argparse" in imported else set())
+    allowed = set(_PUBLIC)
     for definition in classes:
         if members := _members(definition):
             allowed |= members
@@ -125,6 +125,8 @@ class PrivateNameTests(SynchronousTestCase):
             ("from OpenSSL._util import lib", "OpenSSL._util.lib"),
             ("from OpenSSL.SSL import _lib as lib", "OpenSSL.SSL._lib"),
             ("from OpenSSL import SSL\nSSL._lib", "_lib"),
+            ("import argparse\nargparse._StoreAction", "_StoreAction"),
+            ("import argparse\nparser._actions", "_actions"),
             ("request.headers._rawHeaders = {}", "_rawHeaders"),
             ("getattr(request, '_disconnected', False)", "_disconnected"),
             (subclass + "def _ebAuthenticated(self): pass", "_ebAuthenticated"),

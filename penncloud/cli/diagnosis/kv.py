@@ -22,6 +22,7 @@ from penncloud.cli._command import (
     FAILED,
     UNAVAILABLE,
     USAGE,
+    ArgumentParser,
     add_command,
     add_group,
     add_json_option,
@@ -63,10 +64,11 @@ class Streams:
 KvCommand = Callable[[Table, argparse.Namespace, Streams], Awaitable[int]]
 
 
-class IntermixedParser(argparse.ArgumentParser):
+class IntermixedParser(ArgumentParser):
     """Accepts options between positional arguments: `put ROW COL --data DIR VALUE`.
 
-    argparse supports this with `parse_intermixed_args`, but not for subcommands.
+    argparse supports this with `parse_intermixed_args`, but not for subcommands. Unlike the base class,
+    it also accepts arguments such as `-5` in front of a `--`.
     """
 
     _parsing = False
@@ -74,7 +76,7 @@ class IntermixedParser(argparse.ArgumentParser):
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         # parse_known_intermixed_args calls this method again.
         if self._parsing:
-            return super().parse_known_args(args, namespace)
+            return argparse.ArgumentParser.parse_known_args(self, args, namespace)
         self._parsing = True
         try:
             return self.parse_known_intermixed_args(args, namespace)
