@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-import math
 import re
-import shutil
 import sys
-import time
 from types import TracebackType
-from typing import Final, Self
+from typing import TYPE_CHECKING, Final, Self
 
 from penncloud.platform.text.terminal_text import exact
 from penncloud.services.formats.ledger import Kind, Ledger
 from penncloud.services.formats.sources import Skipped
 
-_REDRAW_S: Final = 0.1
-_BAR_CELLS: Final = 20
+if TYPE_CHECKING:
+    from tqdm import tqdm
+
+# The text comes last, because tqdm cuts the line at the width of the terminal.
+_WITH_BAR: Final = "{percentage:3.0f}% |{bar:20}| {desc}"
+_WITHOUT_BAR: Final = "{desc}"
 
 # The most lines about skipped items. A directory can have thousands of such files.
 _MAX_NOTES: Final = 100
@@ -26,8 +27,7 @@ class Progress:
 
     def __init__(self) -> None:
         self._is_terminal = sys.stdout.isatty()
-        self._drawn_at = -math.inf
-        self._is_shown = False
+        self._line: tqdm | None = None
 
     def __enter__(self) -> Self:
         return self
@@ -39,21 +39,18 @@ class Progress:
 
     def show(self, text: str, part: float | None = None) -> None:
         """Show the current activity and the fraction done, from 0 to 1. Safe to call often."""
-        if not self._is_terminal or time.monotonic() - self._drawn_at < _REDRAW_S:
+        if not self._is_terminal:
             return
-        percent = "" if part is None else f" ({min(max(part, 0), 1):.0%})"
-        # A line that wraps could not be overwritten.
-        width = max(0, shutil.get_terminal_size().columns - len(percent) - 1)
-        print(
-            f"\r{printable(text)[:width]}{percent}\x1b[K",
-            end="",
-            file=exact(sys.stdout),
-            flush=True,
-        )
-        self._drawn_at, self._is_shown = time.monotonic(), True
-
-    def show_bar(self, text: str, part: float) -> None:
-        self.show(f"[{'#' * int(part * _BAR_CELLS):-<{_BAR_CELLS}}] {text}", part)
+        text = printable(text)
+        percent = round(100 * min(max(part or 0, 0), 1))
+        layout = _WITHOUT_BAR if part is None else _WITH_BAR
+        line = self._line
+        if line is None:
+            self._line = _start_line(text, percent, layout)
+        else:
+            line.set_description_str(text, refresh=False)
+            line.bar_format = layout
+            line.update(percent - line.n)
 
     def print(self, text: str) -> None:
         """Print permanent lines, which the progress line does not overwrite."""
@@ -61,9 +58,24 @@ class Progress:
         print("\n".join(map(printable, text.split("\n"))), flush=True)
 
     def clear(self) -> None:
-        if self._is_shown:
-            print("\r\x1b[K", end="", file=exact(sys.stdout), flush=True)
-        self._drawn_at, self._is_shown = -math.inf, False
+        line, self._line = self._line, None
+        if line is not None:
+            line.close()
+
+
+def _start_line(text: str, percent: int, layout: str) -> tqdm:
+    from tqdm import tqdm  # Most commands show no progress.
+
+    return tqdm(
+        desc=text,
+        initial=percent,
+        total=100,
+        bar_format=layout,
+        file=exact(sys.stdout),
+        leave=False,
+        dynamic_ncols=True,
+        miniters=0,  # A new text is drawn even if the percentage stays.
+    )
 
 
 def printable(text: str) -> str:

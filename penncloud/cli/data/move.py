@@ -343,7 +343,7 @@ async def _report(arguments: argparse.Namespace, cloud: Cloud, move_id: str) -> 
         while (status := await _moves(cloud).status(move_id)).is_busy and arguments.wait:
             done = sum(each.state in ("surveyed", "copied") for each in status.people)
             text = f"{move_id}: {done} of {len(status.people)} people{_remaining(status)}"
-            progress.show_bar(
+            progress.show(
                 text, done / len(status.people) if status.stage == "survey" else status.part
             )
             await deferLater(cloud.environment.reactor, _POLL_S)

@@ -149,9 +149,9 @@ class ProgressTests(SynchronousTestCase):
         return stream.getvalue()
 
     def test_terminal_gets_a_line_that_is_removed_again(self):
-        self.assertEqual(
-            self.output(Terminal()), "\rReading? (50%)\x1b[K\r\x1b[KRead\n\rWriting\x1b[K\r\x1b[K"
-        )
+        first, last = self.output(Terminal()).split("Read\n")
+        self.assertRegex(first, r"^\r 50% \|.{20}\| Reading\?\r {36}\r$")
+        self.assertEqual(last, "\rWriting\r       \r")
 
     def test_other_output_gets_only_the_results(self):
         self.assertEqual(self.output(io.StringIO()), "Read\n")
