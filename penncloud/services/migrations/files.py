@@ -15,6 +15,7 @@ from penncloud.services.migrations.failures import run_steps
 from penncloud.services.migrations.files_counters import count_folder_sizes, count_used
 from penncloud.services.migrations.files_favourites import convert_favourites
 from penncloud.services.migrations.files_index import build_indexes, delete_old_names
+from penncloud.services.migrations.files_team_folders import take_over_namesake
 from penncloud.services.migrations.files_transfers import (
     ABANDONED_FOLDERS,
     EARLIER_TRANSFERS,
@@ -53,6 +54,7 @@ class FilesConverter(Converter):
             steps.append(partial(build_indexes, tree))
         steps.append(partial(convert_favourites, tree, is_indexed=is_indexed))
         steps.append(partial(delete_old_names, tree))
+        steps.append(partial(take_over_namesake, tree))
         await run_steps(*steps)
 
     def jobs(self) -> Mapping[JobKind, Handler]:

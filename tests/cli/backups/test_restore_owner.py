@@ -238,17 +238,6 @@ class WholeOwnerTests(ChatCase):
         self.do(self.cloud.groups.update("lab", has_folder=True))
         self.assertEqual(self.do(files.tree("anna").find(ROOT, "lab")).owner, "lab")
 
-    def test_the_team_folder_takes_over_an_ordinary_folder_with_its_name(self):
-        self.create_lab("anna")
-        files, top = self.cloud.files, team_folder_id("lab")
-        editor = Editor(files.as_owner("lab"))
-        ordinary = self.do(editor.create_folder(ROOT, "lab"))
-        plans = self.do(editor.create_folder(ordinary.id, "Plans"))
-        self.do(self.cloud.groups.update("lab", has_folder=True))
-        self.assertEqual([x.id for x in self.do(files.tree("lab").list(ROOT)).entries], [top])
-        self.assertEqual(self.do(files.tree("lab").find(top, "Plans")).id, plans.id)
-        self.assertEqual(self.do(files.tree("anna").find(ROOT, "lab")).owner, "lab")
-
     def upload(self, text, **options):
         upload = self.do(self.cloud.files.home("anna").upload(ROOT, "notes.txt", **options))
         self.do(upload.write(text))

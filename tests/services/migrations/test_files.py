@@ -12,8 +12,9 @@ from penncloud.services.base.rights import Right
 from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.shares.links import LINK_INDEX, LINKS, NoSuchLink
 from penncloud.services.files.tree.cells import NODES
-from penncloud.services.files.tree.entries import FAVOURITE, ROOT, Item
+from penncloud.services.files.tree.entries import FAVOURITE, ROOT, Item, stored_id, team_folder_id
 from penncloud.services.files.tree.rows import FILE_ROWS, NAME_ROWS, POINTER_ROWS
+from penncloud.services.files.writing.editing import Editor
 from penncloud.services.identity.grants import NO_TERMS, Terms
 from penncloud.services.migrations.files_favourites import STARRED
 from penncloud.services.migrations.files_index import build_index
@@ -46,6 +47,19 @@ class TreeTests(OldFilesCase):
         self.assertEqual(self.run_now(self.home.space.usage()).total, 3)
         self.assertEqual(self.run_now(self.home.root()).size, 3)
         self.assertEqual(self.run_now(self.home.lookup(["photos", "summer"])).size, 3)
+
+    def test_a_team_folder_takes_over_an_ordinary_folder_with_its_name(self):
+        self.run_now(self.cloud.groups.create("lab", members=["bob"]))
+        editor = Editor(self.world.files.as_owner("lab"))
+        ordinary = self.run_now(editor.create_folder(ROOT, "lab"))
+        plans = self.run_now(editor.create_folder(ordinary.id, "Plans"))
+        own = self.run_now(self.home.create_folder(ROOT, "ann"))
+        self.convert()
+        self.assertEqual(self.run_now(self.home.lookup(["ann"])).id, own.id)
+        self.run_now(self.cloud.groups.update("lab", has_folder=True))
+        root = self.run_now(self.world.files.tree("lab").list(ROOT))
+        self.assertEqual([each.id for each in root.entries], [team_folder_id("lab")])
+        self.assertEqual(stored_id(self.seen_by_bob("lab", "Plans").id), plans.id)
 
     def test_only_the_old_copies_of_names_are_deleted(self):
         row = NAME_ROWS.row("ann")

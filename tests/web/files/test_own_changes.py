@@ -2,7 +2,6 @@
 
 import re
 
-from penncloud.services.files.tree.cells import NODES
 from penncloud.services.files.tree.changes import KEPT_RECORDS, RECENT
 from penncloud.services.files.tree.entries import ROOT
 from tests.web.team_case import TeamCase
@@ -33,11 +32,6 @@ class OwnChangesTests(TeamCase):
         await self.link("ann", "/Drafts")
         self.assertEqual(await self.shown(ROOT, "Drafts"), seen)
         self.assertEqual(await self.act("move", seen, ROOT, target=self.data), [])
-
-    async def test_a_link_to_a_file_of_version_0_2_finds_it(self):
-        file = await self.home.create_file(ROOT, "old.txt", b"x")
-        await self.cloud.table.delete(b"files/ann", NODES[file.id].name)
-        self.assertEqual(await self.link_status(await self.link("ann", "/old.txt")), 200)
 
     async def test_each_action_follows_an_own_save(self):
         await self.dav("ann", 204, "PUT", "lab/data/run.csv", b"3")

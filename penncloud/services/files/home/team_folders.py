@@ -12,22 +12,19 @@ from typing import Final
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import MARK, name_of
-from penncloud.services.base.rights import Edit, Manage, Read
-from penncloud.services.files.history.trash import Trash
+from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.cells import NODES, TREE, put_new_folder
 from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
     Folder,
-    Item,
     NoSuchEntry,
     if_exists,
     team_folder_id,
 )
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.files.writing.editing import Editor
 from penncloud.services.identity.groups import find_group
 
 _MOUNTED: Final = FILE_ROWS.column(
@@ -43,7 +40,6 @@ async def follow_group(trees: Trees, name: str) -> None:
     # NoSuchEntry: the group is being deleted.
     with suppress(NoSuchEntry):
         folder = await ensure_team_folder(tree)
-        await _take_over_namesake(tree, folder)
         # This reads the members again. Later members get the folder from `follow_member`.
         await trees.shares(name).mount_for_group(folder.id, name)
         await tree.writable_row().mark(_MOUNTED)
@@ -66,10 +62,6 @@ async def follow_member(trees: Trees, group: str, user: str, *, is_member: bool)
 async def ensure_team_folder(tree: Tree[Edit]) -> Folder:
     """Return the team folder in the tree of a group, and create it if necessary. Raises NoSuchEntry."""
     folder_id = team_folder_id(tree.user)
-    namesake = await tree.find(ROOT, tree.user)
-    if namesake and namesake.id != folder_id:
-        # If this fails, another server has done it, or the mutation below fails too.
-        await Editor(tree).move([_item(namesake)], ROOT, _aside_name(tree.user))
     tree_version = await tree.version()
     if await top_folder_id(tree) == ROOT:
         now = tree.now()
@@ -77,33 +69,6 @@ async def ensure_team_folder(tree: Tree[Edit]) -> Folder:
         conditions = TREE.if_version(tree_version), NODES[folder_id].if_missing()
         await tree.mutate([*conditions, *put_new_folder(entry, Folder(ROOT, ()), now)])
     return Folder(folder_id, ((folder_id, tree.user),))
-
-
-async def _take_over_namesake(tree: Tree[Manage], team_folder: Folder) -> None:
-    """Move the contents of an ordinary folder that had the group's name into the team folder.
-
-    An earlier version has restored the group's files into such a folder.
-    """
-    editor, name = Editor(tree), _aside_name(tree.user)
-    namesake = await tree.find(ROOT, name)
-    if namesake is None:
-        return
-    while entries := (await tree.list(namesake.id)).entries:
-        if not (await editor.move(list(map(_item, entries)), team_folder.id)).done:
-            break
-    if entries or not namesake.is_folder:
-        free_name = await tree.free_name(team_folder.id, name)
-        await editor.move([Item(ROOT, name)], team_folder.id, free_name)
-    else:
-        await Trash(tree).delete_forever((await editor.delete([Item(ROOT, name)])).trash_ids)
-
-
-def _aside_name(group: str) -> str:
-    return f"{group} (restored)"
-
-
-def _item(entry: Entry) -> Item:
-    return Item(entry.folder, entry.name, entry.version)
 
 
 async def top_folder_id(tree: Tree[Read]) -> str:
