@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import getpass
 import io
 import re
@@ -15,28 +14,6 @@ from penncloud.platform.text.decoding import decode, marked_charset
 
 _QUOTES: Final = "\u2018\u2019\u201a\u201b“”„‟«»\u2032″\uff02"
 _DASHES: Final = "\u2010\u2011\u2012\u2013—―\u2212\uff0d"
-# What several letters of another script become in Windows-1252.
-_NOT_WESTERN: Final = re.compile(r"[¡-ÿ]{3}|ƒ|\ufffd")
-
-
-def decode_typed(data: bytes) -> tuple[str, bool]:
-    """Decode bytes of unknown encoding. Return the text, with LF line ends, and whether it was Windows-1252.
-
-    Windows-1252 is the fallback for data that is not Unicode.
-
-    Raises UnicodeError if it is damaged.
-    """
-    if (codec := marked_charset(data)) not in ("", "utf-8"):
-        return re.sub(r"\r\n?", "\n", data.decode(codec).removeprefix("\ufeff")), False
-    lines, is_legacy = [], False
-    # Lines are decoded separately, because editors with different charsets may have written them.
-    for line in re.split(rb"\r\n?|\n", data.removeprefix(codecs.BOM_UTF8)):
-        try:
-            lines.append(line.decode())
-        except UnicodeDecodeError:
-            lines.append(line.decode("cp1252", "replace"))
-            is_legacy = True
-    return "\n".join(lines), is_legacy
 
 
 def decode_secret(data: bytes) -> str:
@@ -50,11 +27,6 @@ def decode_secret(data: bytes) -> str:
 def with_newlines(text: str) -> str:
     """Return a text with LF for all line breaks. Office programs copy some as a vertical tab or form feed."""
     return re.sub(r"\r\n?|[\v\f]", "\n", text)
-
-
-def is_misread(text: str) -> bool:
-    """Return whether a text that was read as Windows-1252 is probably in another charset."""
-    return _NOT_WESTERN.search(text) is not None
 
 
 def read_stdin_line() -> str | None:

@@ -8,7 +8,7 @@ from typing import Final
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_ROLES
 from penncloud.store.coordinator.messages import NodeInfo
 
-_STEPS: Final = "docs/running/upgrade-by-hand.md#skip-releases-in-a-cluster"
+_STEPS: Final = "docs/running/upgrade-old.md"
 # Balancers and coordinators report no version of the data.
 _VERSIONED_ROLES: Final = (*DATA_ROLES, "storage", "agent")
 
