@@ -26,6 +26,7 @@ PHASE = "servers"
 
 # Quick tests, and the libraries that the product uses in them.
 TESTS = {
+    "cli.backups.test_backup_plan.ProgressTests": "tqdm",
     "cli.test_completion": "shtab",
     "deploy.dns.test_providers.CloudflareTests": "dns-lexicon",
     "deploy.test_configuration.TomlTests": "tomli-w",
