@@ -67,13 +67,14 @@ class Worker:
     def __init__(self, reactor: Any, configuration: WorkerConfiguration) -> None:
         """Create the worker's backend client and web server. Raises ConfigurationError."""
         cluster, role = configuration.cluster, configuration.role
-        shared = evolve(real_environment(reactor), workers=configuration.inboxes)
-        if configuration.memory_fd:
-            shared = evolve(shared, shared_memory=SharedMemory(configuration.memory_fd))
-            os.close(configuration.memory_fd)
-        if configuration.log_fd:
-            os.set_inheritable(configuration.log_fd, False)
-            shared = evolve(shared, shared_log=SharedLog(configuration.log_fd))
+        shared = evolve(
+            real_environment(reactor),
+            workers=configuration.inboxes,
+            shared_memory=SharedMemory(configuration.memory_fd),
+            shared_log=SharedLog(configuration.log_fd),
+        )
+        os.close(configuration.memory_fd)
+        os.set_inheritable(configuration.log_fd, False)
         if configuration.balancer:
             shared = evolve(shared, local_servers=LocalServers())
         environment = with_credentials(shared, cluster, role)

@@ -97,11 +97,11 @@ class WorkerConfiguration(msgspec.Struct, frozen=True):
     resolver: str
     inboxes: int
     # The id of the load balancer whose clients the worker serves, if any.
-    balancer: str = ""
-    # Descriptors for that balancer's connections, `SharedMemory` and `SharedLog`. Older parents have none.
-    clients_fd: int = 0
-    memory_fd: int = 0
-    log_fd: int = 0
+    balancer: str
+    # Descriptors for that balancer's connections, `SharedMemory` and `SharedLog`.
+    clients_fd: int
+    memory_fd: int
+    log_fd: int
 
 
 class Report(msgspec.Struct, frozen=True):
