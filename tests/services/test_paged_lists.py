@@ -3,16 +3,13 @@
 import msgspec
 
 from penncloud.services.base.jobs.queue import Job, JobKind, Lease
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.mail.queue.items import (
     MAX_DOMAINS,
-    WAITING,
     Item,
     Recipient,
     queue_position,
     shard_of,
 )
-from penncloud.services.mail.queue.legacy import INDEX_QUEUE, index_queue
 from tests.harness.extra_feature import add_feature
 from tests.services.files.case import FilesCase
 
@@ -77,16 +74,12 @@ class QueueListTests(ListCase):
     def item(self, key, created=0.0, domain="x.org"):
         return Item(key, "m", "ann", "a@b.org", [Recipient("b@x.org")], created, 0.0, domain)
 
-    def trust_index(self):
-        self.run_now(self.cloud.migrations.advance(DataVersion(*[INDEX_QUEUE.number] * 3)))
-
     def check(self, *ids):
         found = self.pages(self.list.following, queue_position)
         self.assertEqual(tuple(each.id for each in found), ids)
         self.assertEqual(self.run_now(self.list.count()), (len(ids), False))
 
     def test_messages_are_listed_until_they_are_sent_or_deleted(self):
-        self.trust_index()
         items = [self.item(key, 9 - number) for number, key in enumerate("abcde")]
         versions = [self.run_now(self.queue.schedule(item)) for item in items]
         self.run_now(self.queue.schedule(self.item("submission", domain="")))
@@ -99,20 +92,9 @@ class QueueListTests(ListCase):
         self.check(*"eba")
 
     def test_a_message_to_most_domains_is_listed_when_servers_have_tried_them(self):
-        self.trust_index()
         claimed = self.run_now(self.queue.submit(self.item("s", domain="")))
         ids = [f"s.{number:03}" for number in range(MAX_DOMAINS + 1)]
         self.run_now(self.queue.finish(claimed, list(map(self.item, ids))))
         for item, version in self.run_now(self.queue.due(shard_of("s"), 200))[0]:
             self.run_now(self.queue.claim(item, version))
         self.check(*ids)
-
-    def test_what_old_servers_have_queued_and_sent(self):
-        for key in "abc":
-            self.run_now(self.queue.schedule(self.item(key)))
-        self.run_now(self.queue.row_of("a").delete(WAITING[queue_position(self.item("a"))]))
-        self.run_now(self.queue.row_of("d").mark(WAITING["0000000000000-d"]))
-        self.check(*"abc")
-        self.run_now(index_queue(self.queue, "ann"))
-        self.trust_index()
-        self.check(*"abc")

@@ -1,7 +1,5 @@
 """The address at which a message has reached a mailbox: in its entry, in filters and in searches."""
 
-import msgspec
-
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery
 from penncloud.services.mail.search.query import Circumstances, parse_query
@@ -70,10 +68,6 @@ class DeliveredToTests(ForwardingCase):
         for to, folder in (("sales", "archive"), ("bob", "trash"), ("team", "inbox")):
             await self.receive(to, message=letter(subject=to, fields=b"To: sales@penncloud\r\n"))
             self.assertEqual(await self.counts("bob", folder=folder), [1])
-        # Version 0.5 cannot read settings with other fields than its own.
-        stored = await self.world.table.get(self.bob.row.name, b"settings")
-        first, second = msgspec.json.decode(stored.value)["filters"]
-        self.assertEqual({first["field"], second["further"][0]["field"]}, {"to_or_cc"})
 
     async def test_search_finds_it(self):
         for to in ("sales", "team", "bob"):

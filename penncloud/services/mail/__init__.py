@@ -19,5 +19,4 @@
 - `upkeep`: maintenance jobs and expiry
 - `imports`, `export`, `backups`, `leaving`: all mail of an owner at once
 - `administration`: changes of aliases and the queue by administrators
-- `legacy`: the migrations, and the repair of counters
 """

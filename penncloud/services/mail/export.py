@@ -22,7 +22,7 @@ from penncloud.services.mail.imports.status_fields import own_fields
 from penncloud.services.mail.mailbox.cells import added_fields
 from penncloud.services.mail.mailbox.folders import SEPARATOR, Folder, unused_name
 from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage
-from penncloud.services.mail.settings.legacy import filter_document
+from penncloud.services.mail.settings.legacy import exported_filter
 from penncloud.services.mail.settings.mail_settings import image_senders
 from penncloud.services.mail.settings.signatures import read_with_signatures
 from penncloud.services.mail.storage.bodies import Bodies, NoSuchMessage
@@ -40,14 +40,14 @@ async def export_mailbox(
     mailbox: Mailbox[Read], bodies: Bodies, addresses: Sequence[str], recent: Sequence[NamedAddress]
 ) -> AsyncIterator[ExportedFile]:
     """Yield a mailbox's export files. `addresses` are the owner's own; `recent` are recent recipients."""
-    exists = await mailbox.row.open_existing()
+    exists = await mailbox.row.exists()
     folders = [each.folder for each in await mailbox.folders()] if exists else []
     names = {each.id: each.name for each in folders}
     stored, signatures = await read_with_signatures(mailbox)
     settings = known_fields(stored)
     settings["main_signature"] = signatures.main
     settings["signatures"] = {x: signatures.of(x) for x in addresses}
-    filters = [filter_document(x) | {"folder": names.get(x.move_to)} for x in stored.filters]
+    filters = [exported_filter(x) | {"folder": names.get(x.move_to)} for x in stored.filters]
     del settings["filters"], settings["has_push"], settings["junk_model"]
     settings["image_senders"] = await image_senders(mailbox)
     if labels := await mailbox.labels():

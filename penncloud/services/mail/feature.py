@@ -13,7 +13,6 @@ from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
-from penncloud.services.base.migrations import Conversion, Migration, convert_nothing
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.restoration import Restoration, was_moved
 from penncloud.services.base.revocable import PENDING_WORK_KEY, Revocable, pending_work
@@ -59,7 +58,6 @@ from penncloud.services.mail.junk.learning import JunkFilter
 from penncloud.services.mail.junk.storage import ADVISERS, LEARNED
 from penncloud.services.mail.later.scheduling import Scheduling
 from penncloud.services.mail.leaving import MailTransfer, delete_mailbox
-from penncloud.services.mail.legacy import OLD_FORMATS, convert, move_sender_name
 from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MAILBOX_ROWS
 from penncloud.services.mail.mailbox.listings import renew_restored_listings
 from penncloud.services.mail.mailbox.mailbox import Mailbox
@@ -68,7 +66,6 @@ from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, Mailbox
 from penncloud.services.mail.mailbox.sorting_requests import SORTING
 from penncloud.services.mail.notifications import MailNotifications
 from penncloud.services.mail.queue.items import QUEUE_ROWS, Queue
-from penncloud.services.mail.queue.legacy import INDEX_QUEUE, index_queue
 from penncloud.services.mail.queue.refusals import REFUSALS_ROW, HostRefusals
 from penncloud.services.mail.queue.waiting import QueueList
 from penncloud.services.mail.search.index import MailIndex
@@ -82,11 +79,11 @@ from penncloud.services.mail.sending.outbox import Outbox
 from penncloud.services.mail.sending.recipients import RecipientSuggestions
 from penncloud.services.mail.sending.sending import Sending
 from penncloud.services.mail.settings.access_rules import ACCESS_RULES
-from penncloud.services.mail.settings.mail_settings import SENDER_NAMES, SenderNames
+from penncloud.services.mail.settings.mail_settings import SenderNames
 from penncloud.services.mail.settings.rules import Rules
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
 from penncloud.services.mail.sorting.sorter import Sorter
-from penncloud.services.mail.storage.bodies import BODY_ROWS, COMPRESSED_BODIES, INTENT_ROWS, Bodies
+from penncloud.services.mail.storage.bodies import BODY_ROWS, INTENT_ROWS, Bodies
 from penncloud.services.mail.trace.search import MailLog
 from penncloud.services.mail.trace.status import DeliveryStatus
 from penncloud.services.mail.trace.storage import REFUSED_ROW, TRACE_EXPIRY, TRACE_ROW
@@ -153,7 +150,7 @@ class MailFeature(Feature):
         role = common.role
         self.queue = Queue(table, environment, role.id, common.incarnation)
         self.host_refusals = HostRefusals(table, environment)
-        self.queue_list = QueueList(self.queue, common.migrations)
+        self.queue_list = QueueList(self.queue)
         self.delivery = LocalDelivery(common, self.addresses, self.mailbox, self.bodies, self.queue)
         self.trace = self.delivery.trace
         self.log = MailLog(common, self.trace, self.mailbox)
@@ -273,14 +270,6 @@ class MailFeature(Feature):
             TRAINING_JOB: None,
         }
 
-    def migrations(self) -> Mapping[Migration, Conversion]:
-        return {
-            OLD_FORMATS: partial(convert, self.mailbox),
-            INDEX_QUEUE: partial(index_queue, self.queue),
-            COMPRESSED_BODIES: convert_nothing,
-            SENDER_NAMES: partial(move_sender_name, self._common, self.mailbox),
-        }
-
     async def group_changed(self, group: str) -> None:
         await self.shared.follow_group(group)
 
@@ -357,10 +346,8 @@ class MailFeature(Feature):
             emptied = await emptied_groups(self._common.groups, owner)
             await self.aliases.hand_over(owner, heir, emptied)
             await self.disabled_users.replace_target(owner, heir)
-        row = self.mailbox(owner).row
-        await row.open_existing()
         # Deliveries that were in flight have either arrived by now, or go to the heir.
-        await row.close()
+        await self.mailbox(owner).row.close()
         await self._transfer(owner, heir).run()
 
     async def delete(self, owner: str) -> None:

@@ -24,7 +24,7 @@ from attrs import frozen
 from penncloud.platform.i18n import Number, tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather, retry_on_conflict
-from penncloud.services.base.records import MARK, TEXT, Span, json_of
+from penncloud.services.base.records import MARK, TEXT, Layout, Span, json_of
 from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail.mailbox.apart import KEYWORDS, MUTED
@@ -55,7 +55,6 @@ from penncloud.services.mail.mailbox.folders import (
     normal_name,
     unused_name,
 )
-from penncloud.services.mail.mailbox.legacy import ALL_PLACES
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.references import RELEASED, mailbox_reference
 from penncloud.services.mail.mailbox.threads import Threads, find_threaded
@@ -88,6 +87,7 @@ TRANSFERS: Final = MAILBOX_ROWS.columns(
     "how far this folder of the leaver has been copied",
     key=(TEXT, TEXT),
 )
+_PLACES: Final = Layout().columns("at/ID/REST", MARK, "the cells of `PLACES`", key=(TEXT, TEXT))
 
 
 @frozen
@@ -103,7 +103,7 @@ class MailTransfer:
         if not folders:
             return
         present = default_folders(0)
-        if await heir.row.open_existing():
+        if await heir.row.exists():
             present = [each.folder for each in await heir.folders()]
         names = {normal_name(each.name) for each in present}
         root = self._new_root(present)
@@ -137,7 +137,7 @@ class MailTransfer:
 
     async def _folders(self) -> list[Folder]:
         """Return the folders to copy, parents first, without the default ones that are empty."""
-        if not await self._leaver.row.open_existing():
+        if not await self._leaver.row.exists():
             return []
         folders = [
             each.folder
@@ -156,7 +156,7 @@ class MailTransfer:
 
     async def left_out_bytes(self) -> int:
         """Return the size of the messages in the folders that are not copied."""
-        if not await self._leaver.row.open_existing():
+        if not await self._leaver.row.exists():
             return 0
         size_bytes = 0
         for each in await self._leaver.folders():
@@ -260,14 +260,14 @@ def _name_below(root: str, name: str) -> str:
 
 
 async def delete_mailbox(mailbox: Mailbox[Manage]) -> None:
-    """Delete a mailbox of any format, and the bodies that have no other reference."""
+    """Delete a mailbox, and the bodies that have no other reference."""
     row = mailbox.row.even_if_closed
     if not await row.has_any():
         return
     await mailbox.row.close()
     # Without folders nothing can be read, so a repeated transfer finds nothing to copy.
     await row.delete(FOLDERS)
-    for marks in (ALL_PLACES, RELEASED):
+    for marks in (_PLACES, RELEASED):
         await _release_all(mailbox, marks)
     for heir in await row.keys(HEIRS):
         await MAILBOX_ROWS.open(row.table, heir).delete_all(TRANSFERS.under(mailbox.name))

@@ -10,14 +10,12 @@ from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
-from penncloud.services.base.migrations import Conversion, Migration, convert_nothing
 from penncloud.services.base.records import name_of
 from penncloud.services.base.revocable import PENDING_WORK_KEY, Revocable, pending_work
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.common import Common
 from penncloud.services.identity.logins.requesters import Requester
 from penncloud.services.moving.consequences import move_consequences
-from penncloud.services.moving.legacy import CHECKED_MOVES
 from penncloud.services.moving.marks import MOVED_ROWS
 from penncloud.services.moving.plans import reports
 from penncloud.services.moving.plans.lanes import (
@@ -70,9 +68,6 @@ class MovingFeature(Feature):
     def jobs(self) -> Mapping[JobKind, Handler]:
         run = self._lanes.run
         return {COPY: run, COPY_OWN: run, FETCH: run, EXPIRY: self._lifetimes.expire}
-
-    def migrations(self) -> Mapping[Migration, Conversion]:
-        return {CHECKED_MOVES: convert_nothing}
 
     def notification_source(self) -> ResultNotifications:
         return ResultNotifications(self._common)

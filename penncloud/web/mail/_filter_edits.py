@@ -6,23 +6,18 @@ was changed elsewhere is one of those that the base doesn't list.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
 
 from penncloud.platform.i18n import tr, translate, trc
+from penncloud.platform.stored import known_fields, without_unknown
 from penncloud.services.base.edits import Base, values_of
 from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.mailbox import Overview
 from penncloud.services.mail.settings.filters import ACTIONS, MailFilter
-from penncloud.services.mail.settings.legacy import (
-    edit_values,
-    filter_json,
-    from_edit_values,
-    stored_name,
-)
 from penncloud.services.mail.settings.mail_settings import MAX_FILTERS
 from penncloud.services.mail.settings.rules import BadRule
 from penncloud.web.core.edits import Shown
@@ -39,9 +34,14 @@ class FilterGone(BadRule):
         )
 
 
+def filter_json(rule: MailFilter) -> msgspec.Raw:
+    """Return the JSON by which forms identify a filter."""
+    return msgspec.Raw(msgspec.json.encode(without_unknown(rule)))
+
+
 def base_of_filter(edited: MailFilter, filters: Sequence[MailFilter]) -> Base:
     existing = {str(index): filter_json(each) for index, each in enumerate(filters)}
-    return Base.of(edit_values(edited) | existing)
+    return Base.of(_values(edited) | existing)
 
 
 def merge_filter(
@@ -62,7 +62,7 @@ def merge_filter(
     ]
     if len(successors) != 1:
         raise FilterGone
-    merged = from_edit_values(base.merge(edit_values(new), edit_values(successors[0])))
+    merged = _from_values(base.merge(_values(new), _values(successors[0])))
     if not merged.has_action:
         raise FilterGone
     return successors[0], merged
@@ -73,7 +73,7 @@ def filter_labels(overview: Overview, words: Any) -> dict[str, Shown]:
     folders = {each.folder.id: folder_label(each.folder) for each in overview.folders}
 
     def conditions_text(value: msgspec.Raw) -> str:
-        rule = from_edit_values({"conditions": value})
+        rule = _from_values({"conditions": value})
         word = trc("mail filter", "and") if rule.match == "all" else trc("mail filter", "or")
         return f" {translate(word)} ".join(
             " ".join(
@@ -91,11 +91,28 @@ def filter_labels(overview: Overview, words: Any) -> dict[str, Shown]:
 
     return {
         "conditions": Shown(tr("Conditions to match"), conditions_text),
-        "folder": Shown(tr("Move it to"), lambda folder_id: folders.get(folder_id, "")),
+        "move_to": Shown(tr("Move it to"), lambda folder_id: folders.get(folder_id, "")),
         "labels": Shown(tr("Add labels"), labels_text),
         "forward_to": Shown(tr("Forward it to")),
-        **{stored_name(name): Shown(label) for name, label, _ in words.filter_switches},
+        **{name: Shown(label) for name, label, _ in words.filter_switches},
     }
+
+
+def _values(rule: MailFilter) -> dict[str, Any]:
+    """Return a filter's fields as the values of a `Base`. `conditions` includes how many have to match."""
+    values = known_fields(without_unknown(rule))
+    values["conditions"] = msgspec.Raw(
+        msgspec.json.encode([values["conditions"], values.pop("match")])
+    )
+    values["labels"] = rule.labels or []
+    return values
+
+
+def _from_values(values: Mapping[str, Any]) -> MailFilter:
+    """Build a filter from the result of `_values`. Only `conditions` is required."""
+    conditions, match = msgspec.json.decode(values["conditions"])
+    rule = msgspec.convert({**values, "conditions": conditions, "match": match}, MailFilter)
+    return rule.with_labels(rule.labels or ())
 
 
 def _has_seen(base: Base, rule: MailFilter) -> bool:

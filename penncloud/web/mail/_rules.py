@@ -28,7 +28,6 @@ from penncloud.services.mail.settings.filters import (
     MailFilter,
     Test,
 )
-from penncloud.services.mail.settings.legacy import filter_json, parse_filter
 from penncloud.services.mail.settings.mail_settings import MAX_FILTERS, read_settings
 from penncloud.services.mail.settings.rules import BadRule
 from penncloud.services.mail.storage.bodies import NoSuchMessage
@@ -36,7 +35,13 @@ from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
-from penncloud.web.mail._filter_edits import FilterGone, base_of_filter, filter_labels, merge_filter
+from penncloud.web.mail._filter_edits import (
+    FilterGone,
+    base_of_filter,
+    filter_json,
+    filter_labels,
+    merge_filter,
+)
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._settings import SettingsPages, to_settings
 
@@ -287,7 +292,7 @@ def _entered(form: Form) -> MailFilter:
 
 def _decode(text: str) -> MailFilter | None:
     try:
-        return parse_filter(text) if text else None
+        return decode_input(text, MailFilter) if text else None
     except (msgspec.MsgspecError, RecursionError) as error:
         raise WebError(400, tr("Invalid filter.")) from error
 

@@ -22,11 +22,11 @@ from penncloud.services.mail.mailbox.labels import MAX_LABEL_CHARS, Label, label
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.mailbox.views import label_view
 from penncloud.services.mail.message.summary import shown_snippet
-from penncloud.services.mail.settings.legacy import filter_json
 from penncloud.services.mail.unsubscribing import UNSUBSCRIBED, offer_of
 from penncloud.web.core.context import WebContext
 from penncloud.web.files import has_thumbnail
 from penncloud.web.mail._correspondents import Correspondents
+from penncloud.web.mail._filter_edits import filter_json
 
 _DIGEST: Final = re.compile(r' data-digest="(\w+)"')
 _INDENTATION: Final = re.compile(r"\n +")

@@ -30,7 +30,7 @@ class QueueTests(RuleCase):
         return {item.id: len(item.recipients) for some in found for item, _ in some}
 
     def listed(self):
-        items = self.wait(QueueList(self.queue, self.cloud.migrations).following("", 10))
+        items = self.wait(QueueList(self.queue).following("", 10))
         return {each.id: each.is_held for each in items}
 
     def test_the_running_cloud_tells_what_was_delivered(self):

@@ -1,4 +1,4 @@
-"""Large messages are compressed once a failed upgrade cannot return to a release without that."""
+"""Large messages are compressed."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ import base64
 import random
 
 from penncloud.services.base.blobs import CHUNK_BYTES, BlobDamaged, chunk_cells
-from penncloud.services.base.migrations import DataVersion, Migrations
-from penncloud.services.mail.storage.bodies import COMPRESSED_BODIES, Bodies
+from penncloud.services.mail.storage.bodies import Bodies
 from tests.services.backups.case import MailAndFiles, incomplete
 from tests.services.base.blobs_case import BlobsCase
 
@@ -16,9 +15,8 @@ ATTACHMENT = base64.encodebytes(BINARY)
 
 
 class CompressedBodyTests(BlobsCase):
-    async def stored_share(self, content: bytes, version: int) -> float:
+    async def stored_share(self, content: bytes) -> float:
         """Store a message, read it before and after damage, and return its relative size."""
-        await Migrations(self.table).advance(DataVersion(version, version, version))
         bodies = Bodies(self.table, self.environment)
         writer = await bodies.open()
         await writer.write(content)
@@ -35,17 +33,14 @@ class CompressedBodyTests(BlobsCase):
             await self.load(blob)
         return size / len(content)
 
-    def test_attachment_shrinks_only_after_the_upgrade(self) -> None:
-        version = COMPRESSED_BODIES.number
-        self.assertEqual(self.run_now(self.stored_share(ATTACHMENT, version - 1)), 1)
-        self.assertLess(self.run_now(self.stored_share(ATTACHMENT, version)), 0.77)
+    def test_attachment_shrinks(self) -> None:
+        self.assertLess(self.run_now(self.stored_share(ATTACHMENT)), 0.77)
 
     def test_binary_content_does_not_grow(self) -> None:
-        self.assertEqual(self.run_now(self.stored_share(BINARY, COMPRESSED_BODIES.number)), 1)
+        self.assertEqual(self.run_now(self.stored_share(BINARY)), 1)
 
     def test_backup_accepts_short_chunks_but_no_missing_ones(self) -> None:
         cloud = MailAndFiles()
-        self.run_now(Migrations(cloud.table).advance(DataVersion(*[COMPRESSED_BODIES.number] * 3)))
         self.run_now(cloud.send("long"))
         row = cloud.table.chunk_rows()[0]
         self.assertLess(len(cloud.table.rows()[row][b"data"][1]), 2000)

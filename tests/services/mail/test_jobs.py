@@ -85,8 +85,6 @@ class MailJobTests(TestCase):
     async def test_owner_without_a_mailbox_gets_none(self):
         await self.jobs.schedule(UPKEEP, "carol")
         await self.world.run_jobs()
-        for convert in self.world.mail.migrations().values():
-            await convert("carol")
         self.assertEqual([row for row in self.world.rows(b"mail") if b"carol" in row], [])
 
 

@@ -18,7 +18,7 @@ from penncloud.services.mail.conversations.members import thread_around
 from penncloud.services.mail.delivery.local_delivery import RecipientsLeft
 from penncloud.services.mail.mailbox import folders
 from penncloud.services.mail.mailbox.apart import KEYWORDS, MUTED
-from penncloud.services.mail.mailbox.cells import FLAGGED, SEEN, Entry
+from penncloud.services.mail.mailbox.cells import FLAGGED, SEEN
 from penncloud.services.mail.mailbox.folders import BadFolder, Folder
 from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.services.mail.sending.outbox import UnknownRecipients
@@ -216,19 +216,6 @@ class TransferTests(LeavingCase):
         with self.assertRaisesRegex(BadFolder, "admin would have 13 mail folders"):
             await self.mail.check_transfer("bob", "admin")
         self.assertEqual(self.world.table.version, version)
-
-    async def test_mailbox_of_version_0_2(self):
-        for owner, heir in (("bob", "carol"), ("alice", "")):
-            id_ = (await store(self.world, letter("old"), owner)).id
-            entry = Entry(id_, "0", id_, "a@x", owner, "old", START_S, "", 40, "<old@x>")
-            row, position = b"mail/" + owner.encode(), b"%016x" % 1
-            await self.world.table.put(row, b"inbox/" + position, msgspec.json.encode(entry))
-            await self.world.table.put(row, b"at/%b/i%b" % (id_.encode(), position), b"")
-            await lock(self.world, owner, heir)
-            await leave(self.mail, owner, heir)
-        self.assertEqual((await subjects(self.world, "carol"))["bob/INBOX"], ["old"])
-        self.assertEqual(self.world.rows(b"mail/"), [b"mail/carol"])
-        self.assertEqual(len(self.world.rows(b"message/")), 1)
 
 
 class DeletionTests(LeavingCase):

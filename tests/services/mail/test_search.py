@@ -285,32 +285,6 @@ class MailSearchTests(SearchCase):
         self.assertEqual(len((await self.index.read_state())[1].segments), 3)
         self.assertEqual(await self.find("anna"), [f"number {n}" for n in reversed(range(40))])
 
-    async def write_index_of_version_1(self) -> dict[bytes, bytes]:
-        """Write the index of 0.3 for the first message, which has "łodz" as its only word."""
-        [(_, entry)] = [each async for each in self.box.entries("inbox")]
-        created = (await self.box.folder("inbox")).folder.created
-        id_ = b"%08x0000000000" % int(self.world.environment.now())
-        cells = {
-            b"state": b'{"segments":[{"id":"%b","documents":1}],'
-            b'"folders":{"inbox":{"created":%d,"first":1,"last":1}}}' % (id_, created),
-            b"segment/%b/documents/00000000" % id_: segments.pack([index.document_of(entry)]),
-            b"segment/%b/terms/id:" % id_: segments.pack({f"id:{entry.id}": [0], "text:łodz": [0]}),
-        }
-        for column, value in cells.items():
-            await self.world.table.put(INDEX, column, value)
-        return cells
-
-    async def test_index_of_version_1_is_left_to_old_servers_until_the_migration(self) -> None:
-        await self.deliver(message("Łódź"))
-        old = await self.write_index_of_version_1()
-        await self.world.run_jobs(30 * 86400)
-        self.assertEqual(await self.find("lodz"), ["Łódź"])
-        self.assertLessEqual(old.keys(), set(self.world.table.columns(INDEX)))
-        for convert in self.world.mail.migrations().values():
-            await convert("bob")
-        self.assertEqual(old.keys() & self.world.table.columns(INDEX), set())
-        self.assertEqual(await self.find("lodz"), ["Łódź"])
-
     async def test_rebuild(self) -> None:
         await self.deliver_many(30)
         await self.index.update()

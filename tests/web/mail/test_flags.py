@@ -3,24 +3,12 @@
 import re
 
 from penncloud.services.mail.mailbox.cells import DELETED
-from penncloud.services.mail.mailbox.mailbox import Mailbox
-from penncloud.services.mail.mailbox.row import UPKEEP, MailboxRow
 from tests.web.mail.mail_case import ConversationCase, multipart
 
 
-class RowOfEarlierRelease(MailboxRow):
-    """Writes like a server of 0.4."""
-
-    async def change(self, operations):
-        unknown = b"unread-kept"
-        return await super().change(
-            [x for x in operations if not getattr(x, "col", b"").endswith(unknown)]
-        )
-
-
 class FlagsCase(ConversationCase):
-    async def store(self, uids, *flags, box=None):
-        await (box or self.box).editor.change_flags("inbox", uids, lambda _: frozenset(flags))
+    async def store(self, uids, *flags):
+        await self.box.editor.change_flags("inbox", uids, lambda _: frozenset(flags))
 
     async def flags(self, uid, folder="inbox"):
         return (await self.box.get(folder, uid)).flags
@@ -35,12 +23,6 @@ class FlagsCase(ConversationCase):
 
 
 class DeletedTests(FlagsCase):
-    def earlier_release(self):
-        row = self.box.row
-        return Mailbox(
-            RowOfEarlierRelease(row.table, row.environment, row.jobs, "bob"), self.box.bodies
-        )
-
     async def test_is_unread_nowhere_until_the_mark_is_removed(self):
         await self.deliver_only(b"Subject: Dinner\r\n\r\nText")
         paths = ("/", "/notifications/state", "/mail/new?after=0", "/mail/search?q=is:unread")
@@ -66,30 +48,6 @@ class DeletedTests(FlagsCase):
         await self.change(self.bob, "/mail/inbox/2", "move", to="archive")
         self.assertEqual([await self.flags(1), await self.flags(1, "archive")], [set(), set()])
         self.assertFalse(any(each.may_have_deleted for each in await self.box.folders()))
-
-    async def test_mark_of_an_earlier_release_counts(self):
-        await self.store([2], DELETED, box=self.earlier_release())
-        await self.assert_unread(2)
-        await self.add("News")
-        await self.cloud.mail.jobs()[UPKEEP]("bob")
-        await self.assert_unread(3)
-
-    async def test_mailbox_of_an_earlier_release_is_right_at_once(self):
-        await self.store([2], DELETED)
-        await self.cloud.table.delete(b"mail/bob", b"folders/inbox/unread-kept")
-        await self.assert_unread(2)
-        await self.box.editor.mark("inbox", [1], unread=False)
-        await self.assert_unread(1)
-
-    async def test_earlier_release_can_expunge_what_we_have_marked(self):
-        await self.store([1, 2], DELETED)
-        await self.earlier_release().editor.delete("inbox", [2])
-        await self.assert_unread(1)
-        await self.store([1], box=self.earlier_release())
-        await self.add("News")
-        await self.assert_unread(3)
-        await self.cloud.mail.jobs()[UPKEEP]("bob")
-        self.assertFalse((await self.box.folder("inbox")).may_have_deleted)
 
 
 class OtherFlagsTests(FlagsCase):

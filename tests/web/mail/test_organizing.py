@@ -17,8 +17,7 @@ from penncloud.services.mail.mailbox.cells import DELETED, FLAGGED, SEEN
 from penncloud.services.mail.mailbox.labels import LABELS
 from penncloud.services.mail.mailbox.listings import store_listings
 from penncloud.services.mail.mailbox.row import UPKEEP
-from penncloud.services.mail.settings.legacy import FILTER_COPIES, filter_json
-from penncloud.services.mail.settings.mail_settings import SETTINGS, read_settings
+from penncloud.services.mail.settings.mail_settings import read_settings
 from tests.harness.costs import count_reads
 from tests.harness.memory_table import READS
 from tests.web.mail.mail_case import MailCase
@@ -337,13 +336,9 @@ class FilterTests(OrganizingCase):
         settings = await read_settings(self.box)
         self.assertEqual(settings.without_targets(["x@example.org"]), settings)
 
-    async def test_filters_keep_their_labels_if_0_5_has_rewritten_the_settings(self):
-        for text, label in (("ann", "A"), ("alice", "B"), ("ben", "C"), ("ben", "D")):
+    async def test_filters_lose_a_deleted_label(self):
+        for text, label in (("alice", "B"), ("ben", "C"), ("ben", "D")):
             await self.save("filters", field="from", text=text, label=label)
-        old = await read_settings(self.box)
-        filters = [each.with_labels(()) for each in old.filters[1:]]
-        copies = FILTER_COPIES.put(list(map(filter_json, old.filters)))
-        await self.box.row.write([SETTINGS.put(replace(old, filters=filters)), copies])
         await self.write(self.alice, to="bob", subject="Hi", text="Hi")
         self.assertEqual((await self.box.get("inbox", 1)).flags, {"b"})
         for deleted, left in (("c", ["b", "", "d"]), ("d", ["b", "", ""]), ("b", ["", "", ""])):

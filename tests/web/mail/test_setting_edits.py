@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from penncloud.services.mail.settings.legacy import filter_json
 from penncloud.services.mail.settings.mail_settings import read_settings
+from penncloud.web.mail._filter_edits import filter_json
 from tests.edits.open_form import OpenForm
 from tests.web.mail.mail_case import MailCase
 

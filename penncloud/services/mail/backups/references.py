@@ -15,7 +15,6 @@ from penncloud.services.base.references import BackupCell, Reference, ReferenceF
 from penncloud.services.mail.delivery.postponed import BATCHES, POSTPONED_ROW
 from penncloud.services.mail.lists.rows import LIST_ROWS, POSTS
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
-from penncloud.services.mail.mailbox.legacy import OLD_BOXES
 from penncloud.services.mail.queue.items import QUEUE_ROWS
 from penncloud.services.mail.storage.bodies import BODY, BODY_ROWS, RAW
 
@@ -36,12 +35,13 @@ _T = TypeVar("_T")
 def entries_as(kind: type[_T]) -> Mapping[str, Columns[str, _T]]:
     """Return the store columns of message metadata by prefix, set up to decode only the fields of `kind`.
 
-    An entry is the last line of its cell. In `OLD_BOXES`, no line with flags precedes it.
+    An entry is the last line of its cell. The oldest backups have it in `inbox/` or `sent/`, without flags.
     """
     entry = json_of(kind)
     last_line = Codec("entry", entry.encode, lambda value: entry.decode(value.rpartition(b"\n")[2]))
     return {
-        x: Layout().columns(f"{x}/REST", last_line, "an entry") for x in ("message", *OLD_BOXES)
+        x: Layout().columns(f"{x}/REST", last_line, "an entry")
+        for x in ("message", "inbox", "sent")
     }
 
 

@@ -56,7 +56,7 @@ class MailRestore:
         """Restore the owner's missing mail from the backup. Raises QuotaExceeded, Unavailable."""
         wanted = self._restoration
         saved, mailbox = self._saved.mailbox(wanted.owner), self._delivery.mailbox(wanted.owner)
-        if not await saved.row.open_existing():
+        if not await saved.row.exists():
             return
         present = [each.folder for each in await mailbox.folders() if each.folder.is_selectable]
         folders = [each.folder for each in await saved.folders() if each.folder.is_selectable]

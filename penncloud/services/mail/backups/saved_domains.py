@@ -20,7 +20,6 @@ from penncloud.services.formats.addresses import BadAddress, ascii_domain, parse
 from penncloud.services.mail.authentication.dkim_keys import DKIM_ROWS
 from penncloud.services.mail.backups.references import entries_as
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
-from penncloud.services.mail.mailbox.legacy import OLD_BOXES
 from penncloud.services.mail.storage.bodies import BODY_ROWS, RAW
 
 # How many of the latest received messages are read, unless they are large enough for a blob.
@@ -52,7 +51,7 @@ def find_domains(cells: Callable[[], Iterable[BackupCell]]) -> list[str]:
             uses[domain] += 1
         elif cell.row_of(MAILBOX_ROWS):
             entry = next(filter(None, map(cell.value, _ENTRIES.values())), None)
-            if entry and (entry.reference == "sent" or cell.is_in(OLD_BOXES["sent"])):
+            if entry and (entry.reference == "sent" or cell.is_in(_ENTRIES["sent"])):
                 uses[_domain_of(entry.sender)] += 1
             elif entry and entry.return_path is not None:
                 received.append((entry.date, entry.id))

@@ -16,12 +16,11 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple, TypeVar
 
-import msgspec
 from attrs import define, field, frozen
 
 from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.platform.stored import Stored
-from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import (
     HEX,
     TEXT,
@@ -141,7 +140,7 @@ class Progress(Stored, frozen=True):
     """How far the index is built: the change log up to `version`, and each folder up to its last UID.
 
     `created` is that of the inbox, which changes with a restore. 0: the index has to be emptied first.
-    Without `has_labels`, parts can lack their labels, see `legacy`.
+    `has_labels` tells the migrations that the parts have their labels.
     """
 
     created: int = 0
@@ -163,7 +162,7 @@ _POSITION: Final = Codec[str](
     lambda position: position.encode().translate(_INVERTED),
     lambda data: data.translate(_INVERTED).decode(),
 )
-_STATE: Final = INDEX_ROWS.column(
+PROGRESS: Final = INDEX_ROWS.column(
     "conversations", json_of(Progress), "how far the conversations are indexed"
 )
 _ORDER: Final = INDEX_ROWS.columns(
@@ -189,7 +188,7 @@ _INDEXED: Final = INDEX_ROWS.columns(
     "what a message has added to its thread",
     key=(TEXT, HEX),
 )
-_ALL_BUT_STATE: Final = WHOLE_ROW.starting_with("conversation/")
+_ALL_BUT_PROGRESS: Final = WHOLE_ROW.starting_with("conversation/")
 
 
 @frozen
@@ -246,7 +245,7 @@ class ConversationIndex:
         return changed if version == new_version else None
 
     async def exists(self) -> bool:
-        return bool(await self._row.read(_STATE))
+        return bool(await self._row.read(PROGRESS))
 
     async def page(
         self, folder_id: str, before: str, limit: int, known: OrderPage | None = None
@@ -255,13 +254,13 @@ class ConversationIndex:
 
         `known` is an earlier result for these arguments.
         """
-        if known is not None and (await self._row.read(_STATE)).version == known.version:
+        if known is not None and (await self._row.read(PROGRESS)).version == known.version:
             return known
         span = _ORDER.under(folder_id).after(before or None)
-        loaded = await self._row.load([_STATE], [span.first(limit)])
+        loaded = await self._row.load([PROGRESS], [span.first(limit)])
         page = loaded.page(span)
         threads = list(zip(page.values(), page.keys(), strict=True))
-        return OrderPage(loaded[_STATE].value or Progress(), loaded[_STATE].version, threads)
+        return OrderPage(loaded[PROGRESS].value or Progress(), loaded[PROGRESS].version, threads)
 
     async def parts(self, threads: Sequence[str]) -> dict[str, dict[str, Part]]:
         """Return each thread's indexed summary (message counts and newest messages) by folder."""
@@ -270,7 +269,7 @@ class ConversationIndex:
 
     async def discard(self) -> None:
         """Reset the index, so that the next steps rebuild it."""
-        await self._row.put(_STATE, Progress())
+        await self._row.put(PROGRESS, Progress())
 
     async def update(
         self,
@@ -298,28 +297,10 @@ class ConversationIndex:
             room = None
         return False
 
-    async def lacks_labels(self) -> bool:
-        progress = await self._row.get(_STATE)
-        return progress is not None and not progress.has_labels
-
-    async def mark_labelled(self) -> None:
-        await self._row.update(
-            _STATE, lambda old: old and msgspec.structs.replace(old, has_labels=True)
-        )
-
-    @retry_on_conflict
-    async def index_again(self, folder_id: str, uids: Sequence[int]) -> None:
-        state = await self._row.read(_STATE)
-        progress = state.value or Progress()
-        step = _Step(progress.version, progress.last_uids, Pace(self._mailbox.environment))
-        await self._read_marked(step, folder_id, uids)
-        if operations := await self._operations(step):
-            await self._row.mutate([*state.replace(progress), *operations])
-
     async def _step(
         self, folders: Sequence[FolderStatus], wanted: Sequence[FolderStatus], room: int | None
     ) -> bool:
-        state = await self._row.read(_STATE)
+        state = await self._row.read(PROGRESS)
         old = new = state.value or Progress()
         operations: list[SubOperation] = []
         is_complete, threads = False, None
@@ -362,7 +343,7 @@ class ConversationIndex:
 
     async def _clear(self, folders: Sequence[FolderStatus]) -> tuple[Progress, list[SubOperation]]:
         """Return the new progress and the next batch of deletions for emptying the index."""
-        page = await self._row.page(_ALL_BUT_STATE, _OPERATIONS, max_value=0)
+        page = await self._row.page(_ALL_BUT_PROGRESS, _OPERATIONS, max_value=0)
         version = max(_modseq(folders), await self._mailbox.row.get(CHANGE_START, 0))
         progress = (
             Progress() if page.more else Progress(_created(folders), version, has_labels=True)
@@ -433,7 +414,7 @@ class ConversationIndex:
             messages.items(), columns, found, strict=True
         ):
             step.threads.update(each.thread for each in (old, new) if each is not None)
-            if old != new or (new and new.labels):  # Its part can have lost them.
+            if old != new:
                 operations.append(_put_or_delete(column, new))
                 for each, sign in ((old, -1), (new, 1)):
                     if each is not None:

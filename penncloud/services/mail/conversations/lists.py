@@ -32,7 +32,6 @@ from penncloud.services.mail.conversations.index import (
     Part,
     Progress,
 )
-from penncloud.services.mail.conversations.legacy import restore_labels
 from penncloud.services.mail.conversations.members import thread_uids
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, SENT, TRASH
 from penncloud.services.mail.mailbox.mailbox import (
@@ -243,8 +242,6 @@ class Conversations:
         """Update the index, if the mailbox has one, before its change log expires."""
         if await self.group_more():
             await self._request_job()
-        else:
-            await restore_labels(self._mailbox, self._index)
 
     async def group_more(self) -> bool:
         """Run a bounded number of indexing steps if there is an index. Return whether work remains."""

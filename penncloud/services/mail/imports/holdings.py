@@ -89,7 +89,7 @@ async def _digest_of(mailbox: Mailbox[Read], entry: Entry) -> str:
 
 async def _entries(mailbox: Mailbox[Read]) -> AsyncIterator[list[tuple[Entry, bool]]]:
     """Yield the metadata of all messages in pages, each with whether it is junk, trashed or deleted."""
-    if not await mailbox.row.open_existing():
+    if not await mailbox.row.exists():
         return
     pace = Pace(mailbox.environment)
     for status in await mailbox.folders():

@@ -8,5 +8,5 @@
 - `views`: the starred, unread or labelled messages of all folders
 - `listings`, `uid_arrays`: the UIDs, flags and unread counts of whole folders
 - `sent_records`: what went to other servers in the last days
-- `cells`, `row`, `legacy`: how it is stored, and its jobs
+- `cells`, `row`: how it is stored, and its jobs
 """

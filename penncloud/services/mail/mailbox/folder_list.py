@@ -169,7 +169,7 @@ class FolderList:
         row = self._row
         old = await row.get(FOLDERS)
         if old is None:
-            return  # The mailbox is new or not converted yet.
+            return  # The mailbox is new.
         folders = [
             msgspec.structs.replace(each, created=max(int(row.now()), each.created + 1))
             for each in old

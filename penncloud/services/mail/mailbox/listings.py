@@ -5,9 +5,8 @@ Before each use, a listing is brought up to date with the log of changes and wit
 UID. So one that is old or missing only takes more time.
 
 Listings also correct webmail's unread counts, which exclude messages that are marked as deleted.
-The counter `unread` includes them, as IMAP requires. `unread-kept` does not, but it can be missing or wrong
-until maintenance has run `legacy.correct_counters`. So it is never shown, and only saves a read: if it is as
-new as the other one and equal to it, there is nothing to subtract. Otherwise the listing tells how much.
+The counter `unread` includes them, as IMAP requires, and `unread-kept` does not. If the two are equal, there
+is nothing to subtract. Otherwise the listing tells which messages these are.
 """
 
 from __future__ import annotations

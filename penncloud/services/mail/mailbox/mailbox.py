@@ -592,7 +592,7 @@ def _status(folder: Folder, loaded: Loaded, mailbox_version: int) -> FolderStatu
         listed_uid=listed.value_or(0),
         modseq=modseq,
         mailbox_version=mailbox_version,
-        may_have_deleted=count > 0 and not (kept.version >= modseq and kept.value == count),
+        may_have_deleted=count > 0 and kept.value != count,
     )
 
 

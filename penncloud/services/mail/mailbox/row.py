@@ -1,9 +1,9 @@
 """The table row of a mailbox: creates and closes it, and guards each change with a format check.
 
 A mailbox is created when it is first used. Every mutation that adds something requires that the cell `format`
-has the current value, so that no extra read is needed to find out that the mailbox is new, has to be
-converted, or is closed. A closed mailbox can be read until it is deleted. Then the reservation of its
-owner's name prevents that it is created again.
+has the current value, so that no extra read is needed to find out that the mailbox is new or closed.
+A closed mailbox can be read until it is deleted. Then the reservation of its owner's name prevents that it is
+created again.
 """
 
 from __future__ import annotations
@@ -30,7 +30,6 @@ from penncloud.services.mail.mailbox.cells import (
     added_uids,
 )
 from penncloud.services.mail.mailbox.folders import Folder, default_folders
-from penncloud.services.mail.mailbox.legacy import convert_messages
 from penncloud.store.table import Conflict, MutationResult, SubOperation, Table
 
 UPKEEP: Final = JobKind(
@@ -146,46 +145,23 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
         await self._row.update(column, change, write=self.write)
 
     async def open(self) -> None:
-        """Create or convert the mailbox if that was not done before. Raises MailboxClosed."""
+        """Create the mailbox if that was not done before. Raises MailboxClosed."""
         found = await self.get(FORMAT)
         if found == _CLOSED:
             raise MailboxClosed(self.owner)
         if found is None:
-            if await is_reserved(self.table, self.owner) and not await self.has_any():
+            if await is_reserved(self.table, self.owner):
                 raise MailboxClosed(self.owner)
-            await self._create(default_folders(self.now()))
-
-    async def _create(self, folders: list[Folder]) -> None:
-        if await self.get(FORMAT) is None:
-            converted = await convert_messages(self._row)
+            creation = [FORMAT.put(FORMAT_VERSION), FOLDERS.put(default_folders(self.now()))]
             with suppress(Conflict):  # Another server has just done the same.
-                await self._row.mutate(
-                    [
-                        FORMAT.if_missing(),
-                        FORMAT.put(FORMAT_VERSION),
-                        FOLDERS.put(folders),
-                        converted,
-                    ]
-                )
+                await self._row.mutate([FORMAT.if_missing(), *creation])
 
-    async def open_existing(self) -> bool:
-        """Return whether the mailbox exists, upgrading an old storage format but never creating it."""
-        if await self.read(FOLDERS):
-            return True
-        if not await self.has_any():
-            return False
-        try:
-            await self.open()
-        except MailboxClosed:
-            return False
-        return True
+    async def exists(self) -> bool:
+        return bool(await self.read(FOLDERS))
 
     async def is_in_use(self) -> bool:
-        """Return whether the mailbox exists and its owner is not being deleted, so jobs may change it.
-
-        Otherwise like `open_existing`.
-        """
-        return not await is_reserved(self.table, self.owner) and await self.open_existing()
+        """Return whether the mailbox exists and its owner is not being deleted, so jobs may change it."""
+        return not await is_reserved(self.table, self.owner) and await self.exists()
 
     async def close(self: MailboxRow[Manage]) -> None:
         """Refuse all further changes."""

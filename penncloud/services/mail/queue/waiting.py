@@ -1,7 +1,6 @@
 """Lists the queued messages that wait for other mail servers, for administrators, oldest first.
 
-Each has a cell `waiting/POSITION`, see `items`. Until the migration `INDEX_QUEUE` is complete, these can be
-missing or stale, so the whole queue is read.
+Each has a cell `waiting/POSITION`, see `items`.
 """
 
 from __future__ import annotations
@@ -9,9 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.services.base.concurrency import gather
-from penncloud.services.base.migrations import Migrations
 from penncloud.services.mail.queue.items import SHARDS, WAITING, Item, Queue, item_id_at
-from penncloud.services.mail.queue.legacy import INDEX_QUEUE, read_waiting
 
 # Messages that are counted in each of the rows of the queue.
 MAX_COUNTED: Final = 250
@@ -20,15 +17,12 @@ MAX_COUNTED: Final = 250
 class QueueList:
     """Pages through and counts the waiting messages in the queue. Every method raises Unavailable."""
 
-    def __init__(self, queue: Queue, migrations: Migrations) -> None:
+    def __init__(self, queue: Queue) -> None:
         self._rows = [queue.row(shard) for shard in range(SHARDS)]
         self._queue = queue
-        self._migrations = migrations
 
     async def following(self, position: str, limit: int) -> list[Item]:
         """Return the first `limit` messages whose `queue_position` is greater than `position`."""
-        if not await self._migrations.is_done(INDEX_QUEUE):
-            return (await read_waiting(self._queue, position))[:limit]
         items: list[Item] = []
         # It takes another round if messages are sent meanwhile.
         while len(items) < limit:
@@ -44,7 +38,5 @@ class QueueList:
 
     async def count(self) -> tuple[int, bool]:
         """Return the number of waiting messages, and whether the count was cut off at its limit."""
-        if not await self._migrations.is_done(INDEX_QUEUE):
-            return len(await read_waiting(self._queue)), False
         pages = await gather(row.page(WAITING, MAX_COUNTED) for row in self._rows)
         return sum(map(len, pages)), any(page.more for page in pages)

@@ -1,6 +1,6 @@
 """The search index of a user's mail: adds new messages, and merges segments.
 
-The columns begin with the version of the terms. `legacy` has version 1.
+The columns begin with the version of the terms.
 
 The index refers to messages by their id in `bodies`, so moving a message does not change it. Deleted messages
 stay in it until a merge or `purge`; searches leave out messages that are not in the mailbox.

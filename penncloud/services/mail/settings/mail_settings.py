@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 from typing import Final
 
 import msgspec
@@ -12,8 +12,9 @@ from msgspec.structs import replace
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
-from penncloud.services.base.migrations import Migration
-from penncloud.services.base.records import BYTES, Layout, json_of
+from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.migrations import Migrations
+from penncloud.services.base.records import BYTES, Layout, Slot, json_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.common import Common
 from penncloud.services.identity.profiles import ProfileChange, check_full_name
@@ -23,11 +24,7 @@ from penncloud.services.mail.mailbox.folders import JUNK
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.message.summary import Summary
 from penncloud.services.mail.settings.filters import NO_ACTIONS, MailFilter, apply_filters
-from penncloud.services.mail.settings.legacy import (
-    FILTER_COPIES,
-    restore_labels,
-    with_stored_filters,
-)
+from penncloud.services.mail.settings.legacy import with_old_filters
 from penncloud.store.table import SubOperation
 
 MAX_FILTERS: Final = 100
@@ -35,8 +32,6 @@ MAX_VACATION_ADDRESSES: Final = 10
 
 # Senders whose images are always shown. The oldest are forgotten.
 MAX_IMAGE_SENDERS: Final = 500
-
-SENDER_NAMES: Final = Migration(8, "Makes the name in the mail settings of a user the full name.")
 
 
 class AutoForward(Stored, frozen=True):
@@ -80,7 +75,7 @@ class MailSettings(Stored, frozen=True):
     filters: list[MailFilter] = []
     vacation: Vacation | None = None
     writes_plain_text: bool = False  # new messages begin without formatting
-    # For the From header of a group. Until the migration, also of a user without a full name.
+    # For the From header of a group. Also a user's old name, if the profile has refused it.
     sender_name: str = ""
     signature: str = ""  # the main one as plain text, see `signatures`
     forwarding: AutoForward = AutoForward()
@@ -127,41 +122,40 @@ class MailSettings(Stored, frozen=True):
         return AutoForward(tuple(dict.fromkeys(addresses)), keep_copy)
 
 
-_AS_JSON: Final = with_stored_filters(json_of(MailSettings))
+_AS_JSON: Final = with_old_filters(json_of(MailSettings))
 SETTINGS: Final = MAILBOX_ROWS.column(
     "settings", _AS_JSON, "filters, forwarding, vacation reply, name and signature"
 )
+# Writes the filters as `MailFilter` declares them, which has to wait for the finalization.
+NEW_SETTINGS: Final = Layout().column("settings", json_of(MailSettings), "the same cell")
 _AS_STORED: Final = Layout().column("settings", BYTES, "the same cell, for a condition on it")
 _IMAGE_SENDERS: Final = MAILBOX_ROWS.column(
     "image-senders", json_of(list[str]), "the senders whose remote images are always shown"
 )
 
 
-def whole_settings(
-    stored: MailSettings | None, copies: Sequence[msgspec.Raw] | None
-) -> MailSettings:
-    """Return the stored settings, with lost filter labels restored from the `FILTER_COPIES` cell."""
-    if stored and copies:
-        return replace(stored, filters=restore_labels(stored.filters, copies))
-    return stored or MailSettings()
-
-
 async def read_settings(mailbox: Mailbox[Read]) -> MailSettings:
-    stored, copies = await mailbox.row.read_many((SETTINGS, FILTER_COPIES))
-    return whole_settings(stored.value, copies.value)
+    return await mailbox.row.get(SETTINGS) or MailSettings()
+
+
+async def replace_settings(
+    mailbox: Mailbox[Edit], stored: Slot[MailSettings], new: MailSettings
+) -> list[SubOperation]:
+    """Return the operations that store new settings, if the `stored` ones are unchanged."""
+    if new.filters and await Migrations(mailbox.row.table).is_finalized(NEW_FORMATS):
+        return [stored.if_unchanged(), NEW_SETTINGS.put(new)]
+    return stored.replace(new)
 
 
 @retry_on_conflict
 async def change_settings(
     mailbox: Mailbox[Edit], change: Callable[[MailSettings], MailSettings]
 ) -> None:
-    stored, copies = await mailbox.row.read_many((SETTINGS, FILTER_COPIES))
-    old = whole_settings(stored.value, copies.value)
+    stored = await mailbox.row.read(SETTINGS)
+    old = stored.value_or(MailSettings())
     new = change(old)
     if new is not stored.value:
-        operations = stored.replace(new)
-        if copies:
-            operations.append(FILTER_COPIES.delete())
+        operations = await replace_settings(mailbox, stored, new)
         if (view := new.sorting.inbox_view) != old.sorting.inbox_view:
             operations.append(INBOX_VIEW.put(view) if view else INBOX_VIEW.delete())
         await mailbox.row.write(operations)
@@ -177,13 +171,10 @@ class KnownSettings:
 
     @staticmethod
     async def read(mailbox: Mailbox[Read]) -> KnownSettings:
-        stored, copies = await mailbox.row.read_many((_AS_STORED, FILTER_COPIES))
-        if not (value := stored.value):
+        value = await mailbox.row.get(_AS_STORED)
+        if not value:
             return _NOT_SET
-        # Settings whose labels were dropped have the same value as those whose labels were removed.
-        condition = stored.if_unchanged() if copies else _AS_STORED.if_value(value)
-        settings = whole_settings(_AS_JSON.decode(value), copies.value)
-        return KnownSettings(settings, condition, stored.size + copies.size)
+        return KnownSettings(_AS_JSON.decode(value), _AS_STORED.if_value(value), len(value))
 
 
 _NOT_SET: Final = KnownSettings(MailSettings(), SETTINGS.if_missing(), 0)

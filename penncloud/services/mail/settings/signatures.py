@@ -25,11 +25,10 @@ from penncloud.services.formats.addresses import comparable
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.message import html, plain_text
-from penncloud.services.mail.settings.legacy import FILTER_COPIES
 from penncloud.services.mail.settings.mail_settings import (
     SETTINGS,
     MailSettings,
-    whole_settings,
+    replace_settings,
 )
 
 MAX_SIGNATURE_CHARS: Final = 2_000
@@ -103,8 +102,8 @@ class Signatures:
 
 async def read_with_signatures(mailbox: Mailbox[Read]) -> tuple[MailSettings, Signatures]:
     """Return the settings and the signatures, with one read."""
-    slots = await mailbox.row.read_many((SETTINGS, FILTER_COPIES, _SIGNATURES))
-    settings, stored = whole_settings(slots[0].value, slots[1].value), slots[2].value_or(_Stored())
+    settings_slot, slot = await mailbox.row.read_many((SETTINGS, _SIGNATURES))
+    settings, stored = settings_slot.value_or(MailSettings()), slot.value_or(_Stored())
     return settings, Signatures(_main(stored, settings), stored.by_address)
 
 
@@ -124,7 +123,9 @@ async def set_main_signature(
     await mailbox.row.write(
         [
             *slot.replace(replace(stored, main=keep_unknown(stored.main, merged))),
-            *settings_slot.replace(replace(settings, signature=merged.text)),
+            *await replace_settings(
+                mailbox, settings_slot, replace(settings, signature=merged.text)
+            ),
         ]
     )
     return merged

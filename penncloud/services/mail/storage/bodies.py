@@ -34,7 +34,6 @@ from penncloud.platform.scheduling.long_bytes import join_pieces
 from penncloud.platform.stored import Stored
 from penncloud.services.base.blobs import BLOB_CELLS, BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.migrations import Migration, Migrations
 from penncloud.services.base.records import (
     BYTES,
     MARK,
@@ -55,8 +54,6 @@ TOMBSTONE_CELLS: Final = Layout()
 TOMBSTONES: Final = TOMBSTONE_CELLS.columns(
     "given-up/ID", MARK, "a tombstone: this message can no longer be added"
 )
-
-COMPRESSED_BODIES: Final = Migration(10, "Compresses large messages from now on.")
 
 # Larger contents are stored as blobs.
 INLINE_BYTES: Final = 64 * 1024
@@ -132,7 +129,6 @@ class Bodies:
     def __init__(self, table: Table, environment: Environment) -> None:
         self._table = table
         self._blobs = Blobs(table, environment)
-        self.migrations = Migrations(table)
         self._environment = environment
         self._intent: _Intent | None = None
 
@@ -152,8 +148,7 @@ class Bodies:
 
     async def _create_blob(self, row: Row) -> BlobWriter:
         # Attachments are in base64, so even those of compressed files shrink by a quarter.
-        compress = await self.migrations.is_done(COMPRESSED_BODIES)
-        return await self._blobs.create(row, compress=compress)
+        return await self._blobs.create(row, compress=True)
 
     async def find(self, message_id: str) -> Body:
         """Return the description of a body. Raises NoSuchMessage."""

@@ -15,7 +15,6 @@ from penncloud.services.mail.imports.rush import ImportLoad
 from penncloud.services.mail.junk.learning import JunkFilter
 from penncloud.services.mail.later.scheduling import Scheduling
 from penncloud.services.mail.later.snoozing import wake_due
-from penncloud.services.mail.legacy import correct_counters
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.marks import TRAINING, TRAINING_JOB
 from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, waiting_folders
@@ -77,7 +76,6 @@ class MailboxJobs:
                 Conversations(mailbox, self._common.jobs).keep_up(),
             )
         )
-        await correct_counters(mailbox)
         await keep_up_views(mailbox)
         now = mailbox.row.now()
         if has_running_changes:

@@ -1,44 +1,29 @@
-"""Lists and indexes the queue items that version 0.3 has stored without a `waiting/` index cell."""
+"""Indexes the queue items that version 0.3 has stored without a `waiting/` index cell."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 from typing import Final
 
-from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import MARK, Row
 from penncloud.services.mail.queue.items import (
     ITEMS,
     QUEUE_ROWS,
     SHARDS,
     WAITING,
-    Item,
     Queue,
     item_id_at,
     queue_position,
 )
 from penncloud.store.table import Conflict
 
-INDEX_QUEUE: Final = Migration(5, "Indexes the queue of outgoing mail by age.")
-
 _INDEXED: Final = QUEUE_ROWS.column(
     "indexed", MARK, "`waiting/` includes what version 0.3 has queued"
 )
 
 
-async def read_waiting(queue: Queue, after: str = "") -> list[Item]:
-    """Return the waiting messages after a position, the oldest first, without using the index."""
-    items = [x async for x in queue.all() if x.is_waiting and queue_position(x) > after]
-    return sorted(items, key=queue_position)
-
-
-async def index_queue(queue: Queue, _owner: str) -> None:
-    """Build the index of waiting messages for a queue that an older release wrote.
-
-    The migration calls this for each owner, and only the first call has work.
-    """
-    if await queue.row(SHARDS - 1).get(_INDEXED):
-        return
+async def index_queue(queue: Queue) -> None:
+    """Add the missing cells to the index of waiting messages, and delete the stale ones."""
     for row in map(queue.row, range(SHARDS)):
         if not await row.get(_INDEXED):
             async for item in row.scan(ITEMS):
