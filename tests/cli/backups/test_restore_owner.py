@@ -11,7 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli._main import run
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.repository import Repository
-from penncloud.services.base.declarations import Feature
+from penncloud.services.base.declarations import Feature, convert_old_data
 from penncloud.services.base.records import TEXT, RowKind
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.files.tree.entries import ROOT, team_folder_id
@@ -53,6 +53,11 @@ class FolderTests(SynchronousTestCase):
 
 
 class WholeOwnerTests(ChatCase):
+    def converted_rows(self):
+        """Return a copy of the rows after the conversion with which the first command begins."""
+        self.do(convert_old_data(self.cloud.features))
+        return copy.deepcopy(self.table.rows())
+
     def command(self, *words, code=0):
         connector = MemoryConnector(self.cloud, finish=self.do)
         with contextlib.redirect_stdout(io.StringIO()) as output:
@@ -117,7 +122,7 @@ class WholeOwnerTests(ChatCase):
         restore = self.back_up()
         self.replace_anna()
         self.replace_lab("carl")
-        before = copy.deepcopy(self.table.rows())
+        before = self.converted_rows()
         for options in (["--user=anna"], ["--user=anna", "--only=identity"], ["--user=lab"]):
             with contextlib.redirect_stderr(io.StringIO()) as errors:
                 restore(*options, "--replace", code=1)
@@ -135,7 +140,7 @@ class WholeOwnerTests(ChatCase):
         self.do(self.cloud.people.update("anna", full_name="Anna Berg"))
         restore = partial(self.back_up(), "--user=anna", "--into-new-owner")
         self.replace_anna()
-        before = copy.deepcopy(self.table.rows())
+        before = self.converted_rows()
         output = restore("--dry-run")
         self.assertEqual(self.table.rows(), before)
         self.assertRegex(output, "(?s)files: 1 to restore.*large.bin returns.*Nothing was changed")
