@@ -3,7 +3,7 @@
 import { onConnection } from "../core/events.js";
 import { userName } from "../core/http.js";
 import { tr, trn } from "../core/i18n.js";
-import { showNotice, withdrawNotice } from "../core/notice.js";
+import { withdrawNotice } from "../core/notice.js";
 import { unsavedWordFiles } from "../word/storage-keys.js";
 import { allActions, isReserved, offlineSettings } from "./actions.js";
 import { stayInContact } from "./contact.js";
