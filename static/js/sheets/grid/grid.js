@@ -15,6 +15,7 @@ import { addKeys } from "./keys.js";
 import { core, library, override, sheets, unitId } from "./library.js";
 import { shortenNarrowNumbers } from "./narrow-numbers.js";
 import { kindOf } from "./notation.js";
+import { correctNumberFormats } from "./number-formats.js";
 import { paintWithResults } from "./painting.js";
 import { Recorder } from "./recorder.js";
 import { connectReplacing } from "./replacing.js";
@@ -79,6 +80,7 @@ function formatCells(view) {
   const { language, region: country } = new Intl.Locale(region).maximize();
   const locale = [`${language}-${country}`, "en-US", "de-DE"].find((each) => core.numfmt.format("0.0", 1.5, { locale: each })[1] === view.notation.point);
   view.get(library("sheets-numfmt").SheetsNumfmtCellContentController).setNumfmtLocal(locale);
+  correctNumberFormats(view);
   shortenNarrowNumbers(view.notation.point);
   override(view.get(ui.IStatusBarService), "setState", (setState, sums) => {
     const areDates = kindOf(sums?.pattern ?? "") === "date";
