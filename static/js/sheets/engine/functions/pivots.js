@@ -27,16 +27,14 @@ const isSame = (one, other) => one.trim().toLowerCase() === other.trim().toLower
  * @param {Area} area
  */
 function pivotAt({ sheet, top, left, bottom, right }) {
-  const { pivots = [], parts = [] } = sheet.source;
+  const { pivots = [] } = sheet.source;
   const found = pivots.filter(({ range }) => overlap(range, [top, left, bottom, right]));
   if (found.length === 1) {
     return found[0];
   }
   // The filters above a table belong to it too, and of several tables Excel takes the newest.
   const mayBeFilter = pivots.some(({ range, filters }) => filters.length && top < range[0]);
-  // During an upgrade, an older server sends only `parts`, without `pivots`.
-  const isUndescribed = !sheet.source.pivots && parts.some(({ kind, damaged_by: edits }) => kind === "pivot_table" && edits?.includes("set"));
-  return found.length || mayBeFilter || isUndescribed ? unsupported() : null;
+  return found.length || mayBeFilter ? unsupported() : null;
 }
 
 /** @param {Pivot} pivot @param {string} name such as "Sum of Price" or "Price" */
