@@ -39,11 +39,11 @@ find_python() {
     return 1
 }
 
-# make_venv PYTHON [--without-pip]: creates .venv with pip. The option leaves pip to install_penncloud, if that can add it.
+# make_venv PYTHON: creates .venv with pip.
 make_venv() {
     "$1" -P -c 'import ensurepip' 2>/dev/null || apt_install python3-venv || true
     if "$1" -P -c 'import ensurepip' 2>/dev/null; then
-        "$1" -P -m venv "${@:2}" "$venv"
+        "$1" -P -m venv "$venv"
     elif (cd / && python3 -c 'import pip') 2>/dev/null; then
         # Without python3-venv, pip can still install into another environment.
         "$1" -P -m venv --without-pip "$venv"
@@ -55,18 +55,33 @@ make_venv() {
     fi
 }
 
-# prepare_venv PYTHON [--without-pip]: creates .venv if it is missing, has another version of Python, or has no pip.
+# prepare_venv PYTHON: creates .venv if it is missing, has another version of Python, or has no pip.
 prepare_venv() {
     if [ "$("$venv/bin/python" -VV 2>/dev/null)" != "$("$1" -VV)" ] ||
         ! "$venv/bin/python" -P -m pip --version >/dev/null 2>&1; then
         say "creating $venv"
         rm -rf "$venv"
-        make_venv "$@"
+        make_venv "$1"
     fi
 }
 
-# install_penncloud [--editable] [--extras=EXTRAS]: installs this checkout and the locked libraries in .venv.
-install_penncloud() { "$venv/bin/python" -E "$root/scripts/installing/install.py" "$@"; }
+# install_penncloud ARGUMENTS...: runs `pip install` in .venv with the locked versions. setup.py adds the browser libraries.
+install_penncloud() (
+    local site record others=()
+    site=$(echo "$venv"/lib/*/site-packages)
+    # pip would take a library whose installation was interrupted for installed. It writes INSTALLER after the files.
+    for record in "$site"/*.dist-info; do
+        [ -e "$record/INSTALLER" ] || rm -rf "$record"
+    done
+    # An optional library is updated only if it is named.
+    [ ! -d "$site/psycopg" ] || others=("psycopg[binary]")
+    # /tmp may be in memory, or unable to run the Node.js of the build.
+    export TMPDIR=$venv/.installing
+    trap 'rm -rf "$TMPDIR"' EXIT
+    mkdir -p "$TMPDIR"
+    "$venv/bin/python" -P -m pip --disable-pip-version-check install --root-user-action=ignore \
+        --constraint="$lock" "$@" "${others[@]}" >&2
+)
 
 # Succeeds if all files exist that the build of the browser libraries has listed in its stamp.
 has_browser_libraries() (
@@ -83,9 +98,9 @@ ensure_venv() {
     key=$( (printf '%s\n' "$root"; "$python" -VV; cat "${inputs[@]}") | sha256sum | cut -c1-32)
     line="$key [$extras]"
     if ! grep -qxF "$line" "$stamp" 2>/dev/null || ! has_browser_libraries; then
-        prepare_venv "$python" --without-pip
+        prepare_venv "$python"
         say "installing PennCloud${extras:+ with $extras} in $venv"
-        install_penncloud --editable --extras="$extras" </dev/null
+        install_penncloud --editable "$root${extras:+[$extras]}" </dev/null
         # An installation with several extras is also one with each of them, and with none.
         {
             grep -s "^$key " "$stamp" || true

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from pathlib import Path
 
@@ -93,8 +92,6 @@ FILES = {
     for folder, (package, files) in LIBRARIES.items()
     for name, source in {"LICENSE.txt": "LICENSE", **files}.items()
 }
-# The licenses of the last two are copied, too.
-COPIED_PACKAGES = [*(package for package, _ in LIBRARIES.values()), "@kurkle/color", "js-base64"]
 
 # The editor's libraries import each other by the names of their packages, so they are bundled as one module.
 EDITOR_MODULE = """
@@ -108,7 +105,6 @@ export * from "@codemirror/view";
 export * from "@lezer/highlight";
 export * as Y from "yjs";
 """
-EDITOR_PACKAGES = re.findall(r'from "(.+)"', EDITOR_MODULE)
 EDITOR_FILES = ("editor/libraries.mjs", "editor/LICENSE.txt")
 
 # What static/js/word/editor/ uses of the editor for Word files.
@@ -118,7 +114,6 @@ export {initializeHarfBuzz} from "@docx-editor.dev/core/layout";
 export {packagedFonts} from "@docx-editor.dev/fonts";
 export {createT, deepMerge, en, localizeDisabledReason} from "@docx-editor.dev/i18n";
 """
-WORD_PACKAGES = [f"@docx-editor.dev/{name}" for name in ("core", "fonts", "i18n")]
 WORD_FILES = ("word/dist/libraries.mjs", "word/dist/LICENSE.txt")
 
 # The grid of spreadsheets is Univer. Its packages come minified, and are only concatenated,
@@ -166,14 +161,5 @@ GRID_FILES = (
     *(f"univer/{language}.mjs" for language in GRID_LANGUAGES),
 )
 ALL_FILES = (*FILES, *EDITOR_FILES, *WORD_FILES, *GRID_FILES)
-BUNDLED_PACKAGES = (*EDITOR_PACKAGES, *WORD_PACKAGES)
-ALL_PACKAGES = (*COPIED_PACKAGES, *BUNDLED_PACKAGES, *GRID_PACKAGES, *GRID_PEERS)
-# The files that the build reads from unbundled packages, besides licenses and package.json.
-READ_FILES = {
-    *(os.path.normpath(source) for source in FILES.values()),
-    *GRID_MODULES.values(),
-    *(f"{name}/lib/index.css" for name in GRID_PACKAGES),
-    *(f"{name}/lib/umd/locale/{x}.js" for name in GRID_PACKAGES for x in GRID_LANGUAGES),
-}
-# Only programs for Node.js need these packages. The Word editor has its own copy of harfbuzzjs.
-NOT_FOR_BROWSERS = {"@grpc/grpc-js", "harfbuzzjs", "require-from-string"}
+# Only programs for Node.js need this dependency of the grid.
+NOT_FOR_BROWSERS = {"@grpc/grpc-js"}

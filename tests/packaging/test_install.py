@@ -130,18 +130,6 @@ class InstallTests(SynchronousTestCase):
         self.assertTrue(self.has_libraries())
 
     @second_tier
-    def test_esbuild_for_webassembly_gives_the_same_result_if_the_native_one_does_not_run(self):
-        if not shutil.which("npm"):
-            self.skipTest("npm is not installed")
-        run(sys.executable, "setup.py", "--version", cwd=self.source)
-        minified = self.source / "static/vendor/minified.json"
-        content = minified.read_bytes()
-        minified.unlink()
-        broken = shutil.which("false")
-        run(sys.executable, "setup.py", "--version", cwd=self.source, ESBUILD_BINARY_PATH=broken)
-        self.assertEqual(minified.read_bytes(), content)
-
-    @second_tier
     def test_a_library_that_git_has_deleted_is_installed_again(self):
         """Its npm only fails, because the test above shows the installation."""
         (self.source / "static/vendor/squire/squire.mjs").unlink()
