@@ -4,12 +4,24 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.services.base.records import BYTES
+import msgspec
+
+from penncloud.services.base.records import json_of
+from penncloud.services.collections.cells import with_data
 from penncloud.services.contacts.books import CONTACT_ROWS
 from penncloud.services.migrations.converter import Converter
 
+
+class _Deleted(msgspec.Struct, frozen=True):
+    book: str
+    name: str
+    time: float
+
+
 _UNDO: Final = CONTACT_ROWS.column(
-    "undo", BYTES, "version 0.6: the card that was last deleted, for the button “Undo”"
+    "undo",
+    with_data(json_of(_Deleted)),
+    "version 0.6: the card that was last deleted, for the button “Undo”",
 )
 
 

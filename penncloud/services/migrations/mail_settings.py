@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import BYTES, Row, json_of
+from penncloud.services.base.records import Row, json_of
 from penncloud.services.common import Common
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
@@ -21,7 +22,7 @@ from penncloud.services.mail.settings.mail_settings import NEW_SETTINGS, SETTING
 # 0.5 dropped the labels of filters whenever it wrote the settings, so 0.6 and 0.7 wrote this copy.
 FILTER_COPIES: Final = MAILBOX_ROWS.column(
     "settings-filters",
-    BYTES,
+    json_of(list[msgspec.Raw]),
     "versions 0.6 and 0.7: a copy of the filters, if some of them add labels",
 )
 
@@ -30,12 +31,13 @@ FILTER_COPIES: Final = MAILBOX_ROWS.column(
 async def restore_filter_labels(row: Row) -> None:
     """Restore the labels of filters from their copies, unless some filter has labels. Delete the copies."""
     stored, copies = await row.read_many((SETTINGS, FILTER_COPIES))
-    if not copies.value:
+    if not copies:
         return
     operations = [stored.if_unchanged(), *copies.replace(None)]
     settings = stored.value
     if settings and not any(each.labels for each in settings.filters):
-        copied = with_old_filters(json_of(MailSettings)).decode(b'{"filters":%b}' % copies.value)
+        document = msgspec.json.encode({"filters": copies.value})
+        copied = with_old_filters(json_of(MailSettings)).decode(document)
         filters = _with_labels(settings.filters, copied.filters)
         operations.append(SETTINGS.put(replace(settings, filters=filters)))
     await row.mutate(operations)

@@ -386,7 +386,7 @@ class FilterTests(OrganizingCase):
 
     async def test_only_a_stored_filter_is_applied(self):
         await self.add(1)
-        rule = json.dumps({"field": "from", "text": "ann", "folder": "", "labels": [DELETED]})
+        rule = json.dumps({"conditions": [{"field": "from", "text": "ann"}], "labels": [DELETED]})
         self.assertEqual((await self.save("filters", apply=rule)).status, 409)
         self.assertEqual((await self.save("filters", apply=rule, run="{")).status, 400)
         self.assertEqual(await self.flags(), {1: set()})
