@@ -8,7 +8,7 @@ const { createHash } = require("node:crypto");
 const fs = require("node:fs");
 const { posix: path } = require("node:path");
 const { Script } = require("node:vm");
-const esbuild = require(process.argv[3] ?? "esbuild-wasm");
+const esbuild = require(process.argv[3] ?? "esbuild");
 
 const ROOT = process.argv[2] ?? __dirname;
 const OUTPUT = "vendor/minified.json";

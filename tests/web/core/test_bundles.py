@@ -49,7 +49,7 @@ SOURCES = {
 
 
 def node(*arguments) -> subprocess.CompletedProcess[str]:
-    if not shutil.which("node") or not (static_dir() / "../node_modules/esbuild-wasm").exists():
+    if not shutil.which("node") or not (static_dir() / "../node_modules/esbuild").exists():
         raise SkipTest("Node.js or esbuild is not installed")
     return subprocess.run(["node", *arguments], capture_output=True, text=True, check=False)
 
