@@ -6,8 +6,7 @@ version 0. `jobs.migrator` raises it while the cloud serves.
 Before anything is converted, `finalization` records the version that has begun. A release that does not know
 this one refuses the data, because a part of it may have the new format already.
 
-A conversion whose result the previous release can read and write does not have to wait for that. A service
-that needs it calls `Migrations.ensure`.
+The conversions themselves are in `services.migrations`.
 """
 
 from __future__ import annotations
@@ -20,7 +19,6 @@ import msgspec
 from attrs import evolve, frozen
 from msgspec.structs import replace
 
-from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored, decode_json
@@ -29,8 +27,6 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import RowKind, json_of
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Subscription, Table
-
-_MAX_REMEMBERED: Final = 20_000
 
 # Converts the data of an owner. It skips data that has this or a later version, and two calls can run at
 # the same time.
@@ -51,10 +47,6 @@ class Migration:
 
     number: int
     purpose: str
-
-
-async def convert_nothing(_owner: str) -> None:
-    """Do nothing: the conversion function of a migration that only permits a new format."""
 
 
 class DataVersion(Stored, frozen=True):
@@ -113,10 +105,8 @@ class Migrations:
     ) -> None:
         self._row = MIGRATIONS_ROW.open(table)
         self._declarations = declarations
-        # Both stay true while this process runs, because a restore stops the servers.
-        self._complete = 0
-        self._converted: Cache[tuple[int, str], bool] = Cache(
-            "converted_rows", _MAX_REMEMBERED * ENTRY_BYTES
+        self._complete = (
+            0  # It stays true while this process runs, because a restore stops the servers.
         )
 
     @cached_property
@@ -233,15 +223,3 @@ class Migrations:
             self._complete = 0
             reset = replace(version, complete=0, scheduled=0, begun=begun)
             await self._row.mutate([VERSION.put(reset), DEADLINE.delete()])
-
-    async def is_done(self, migration: Migration) -> bool:
-        """Return whether a migration has converted all data. Reads the store until it has."""
-        number = migration.number
-        return self._complete >= number or (await self.version()).complete >= number
-
-    async def ensure(self, migration: Migration, owner: str, convert: Conversion) -> None:
-        """Convert the data of an owner now, unless it is known to be converted."""
-        if self._converted.get((migration.number, owner)) or await self.is_done(migration):
-            return
-        await convert(owner)
-        self._converted.put((migration.number, owner), True)

@@ -23,6 +23,7 @@ from penncloud.services.base.records import json_of
 from penncloud.services.common import Common
 from penncloud.services.identity.rows import next_owners
 from penncloud.services.migrations.converter import Converter
+from penncloud.services.migrations.failures import convert_each
 from penncloud.store.table import Table, Unavailable
 
 OLD_DATA: Final = JobKind(
@@ -100,19 +101,11 @@ class OldData:
             _log.failure("cannot convert the old data of {owner}", owner=owner or "the cloud")
 
     async def _convert(self, owner: str, version: int) -> None:
-        errors = []
-        for converter in self._converters():
-            try:
-                if owner == _CLOUD:
-                    await converter.convert_old_cloud(version)
-                else:
-                    await converter.convert_old_owner(owner, version)
-            except (CancelledError, Unavailable):
-                raise
-            except Exception as error:  # noqa: BLE001 - the other features are still converted
-                errors.append(error)
-        if errors:
-            raise errors[0]
+        converters = self._converters()
+        if owner == _CLOUD:
+            await convert_each(converters, lambda each: each.convert_old_cloud(version))
+        else:
+            await convert_each(converters, lambda each: each.convert_old_owner(owner, version))
 
     async def _advance(self, owners: Sequence[str]) -> Position:
         """Store that these owners are converted, and return the position, which another process may raise."""

@@ -84,10 +84,9 @@ class MigrationTests(CloudCase):
             self.assertEqual((self.converted(), self.version()), ([], DataVersion()))
             status = self.do(cloud.job_admin.data_status(self.directory.current.nodes))
             self.assertEqual(status.older_servers, [old.id])
-        self.assertFalse(self.do(cloud.migrations.is_done(FIRST)))
         self.do(self.directory.remove_server("http-2"))
         self.advance(30)
-        self.assertTrue(self.do(cloud.migrations.is_done(SECOND)))
+        self.assertEqual(self.version().complete, SECOND.number)
 
     def test_it_waits_for_older_storage_servers_and_running_agents(self):
         self.directory.set(node("storage-1", 0))
@@ -140,21 +139,6 @@ class MigrationTests(CloudCase):
         )
         self.advance(300)
         self.assertEqual(self.version().complete, 101)
-
-    def test_ensure_converts_an_owner_once_and_none_after_the_migration(self):
-        cloud = self.cloud(migrations=[FIRST])
-
-        def ensure(owner):
-            self.do(cloud.migrations.ensure(FIRST, owner, cloud.migrations.conversions[FIRST]))
-
-        ensure("ann")
-        cloud.table.calls.clear()
-        ensure("ann")
-        self.assertEqual((self.keys(), cloud.table.calls), (["100 ann"], {}))
-        self.frontend()
-        self.advance(10)
-        ensure("bob"), ensure("cyd")
-        self.assertEqual((self.keys(), cloud.table.calls), (["100 ann"], {"get": 1}))
 
 
 class NewerDataTests(CloudCase):
