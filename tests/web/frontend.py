@@ -6,19 +6,17 @@ import random
 import re
 from collections.abc import Callable
 from functools import cache, partial
-from inspect import signature
-from typing import Any, ClassVar
+from typing import Any
 
 import treq
 from attrs import define, field
 from jinja2.bccache import Bucket, FileSystemBytecodeCache
-from klein import Klein
 from prometheus_client import CollectorRegistry
 from treq.client import HTTPClient
 from twisted.internet.defer import Deferred, maybeDeferred, succeed
 from twisted.internet.interfaces import IListeningPort
 from twisted.web.client import Agent, HTTPConnectionPool
-from werkzeug.routing import Map, Rule
+from werkzeug.routing import Rule
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns.lookups import DnsClient
@@ -26,11 +24,10 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.resources import static_dir
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges
 from penncloud.web import server as web_server
-from penncloud.web.core import application, rendering
+from penncloud.web.core import rendering
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.site import WebSite
 from penncloud.web.core.statics import Statics
-from penncloud.web.core.werkzeug_internals import omit_url_builders
 from penncloud.web.server import Backend, SiteServer
 from tests.harness.jobs import count_jumps_as_time
 from tests.harness.memory_directory import MemoryDirectory
@@ -60,83 +57,9 @@ rendering._Templates = partial(rendering._Templates, bytecode_cache=_CompiledTem
 web_server.Statics = cache(web_server.Statics)
 
 
-# A route is registered only at its first request. The tests start thousands of frontends with 750 routes
-# each, and use few of them. Requests still go through Klein and Werkzeug. `test_routing` compares the result
-# with that of the real registration.
-
-register_route = application.Application.route
-_OPTIONS_OF_APPLICATION = frozenset(signature(register_route).parameters)
-
-
-class _ByEndpoint(dict):
-    """Has a route registered when its entry is first needed."""
-
-    def __init__(self, register: Callable[[str], None]) -> None:
-        self._register = register
-
-    def __missing__(self, endpoint: str) -> Any:
-        self._register(endpoint)
-        assert endpoint in self, "`Application.route` has given the endpoint another name"
-        return self[endpoint]
-
-
-class _SharedMap(Map):
-    """Compiles a list of routes once for all frontends. The name of an endpoint includes URL and methods."""
-
-    _compiled: ClassVar[dict[tuple[str, ...], Map]] = {}
-
-    def __init__(self, app: Any) -> None:
-        super().__init__()
-        self._app = app
-        self._gates = app._context.gates
-        self._noted: dict[str, tuple[str, dict[str, Any], Any, Any]] = {}
-        app._routes = _ByEndpoint(self._register)
-        app._endpoints = _ByEndpoint(self._register)
-
-    def note(self, url: str, options: dict[str, Any], gate: Any, function: Any) -> Any:
-        methods = ",".join(options.get("methods", ("GET",)))
-        endpoint = f"{function.__module__}.{function.__qualname__} {url} {methods}"
-        self._noted[endpoint] = url, options, gate, function
-        self._remap = True
-        if endpoint in self._app._routes:  # As in Klein, the latest function wins.
-            self._register(endpoint)
-        return function
-
-    def _register(self, endpoint: str) -> None:
-        url, options, gate, function = self._noted[endpoint]
-        outer, self._gates.current = self._gates.current, gate
-        register_route(self._app, url, **options)(function)
-        self._gates.current = outer
-
-    def add(self, rulefactory: Any) -> None:
-        """Ignore Klein's rule, because the shared map has it."""
-
-    def update(self) -> None:
-        if not self._remap:
-            return
-        names = tuple(self._noted)
-        if names not in self._compiled:
-            app = Klein()
-            omit_url_builders(app)
-            compiled = self._compiled[names] = app.url_map
-            for setting in ("strict_slashes", "merge_slashes", "converters"):
-                setattr(compiled, setting, getattr(self, setting))
-            for endpoint, (url, options, _, _) in self._noted.items():
-                others = {k: x for k, x in options.items() if k not in _OPTIONS_OF_APPLICATION}
-                methods = options.get("methods", ("GET",))
-                compiled.add(Rule(url, endpoint=endpoint, methods=methods, **others))
-            compiled.update()
-        compiled = self._compiled[names]
-        self._matcher, self._rules_by_endpoint = compiled._matcher, compiled._rules_by_endpoint
-        self._remap = False
-
-
-def _route_lazily(app: Any, url: str, **options: Any) -> Callable[[Any], Any]:
-    return partial(app._url_map.note, url, options, app._context.gates.current)
-
-
-application.omit_url_builders = lambda app: setattr(app, "_url_map", _SharedMap(app))
-application.Application.route = _route_lazily
+# The tests start thousands of frontends. Most of the time for a route would go into functions that build its
+# URL, which we do not use.
+Rule._compile_builder = lambda *_: lambda *_: None
 
 
 def run_here(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Deferred[Any]:

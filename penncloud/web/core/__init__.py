@@ -1,6 +1,6 @@
 """The web framework that all pages use: requests, routing, forms, live updates and the page frame.
 
-- `site`, `request`, `body`: HTTP. `application` finds the route and checks the login: start there
+- `site`, `request`, `body`: HTTP. `routing` finds the route, and `application` checks the login: start there
 - `security`, `conditions`, `held_rights`, `errors`: checking and refusing requests
 - `context`: what a feature's `mount` gets
 - `forms`, `rendering`, `compiled_templates`, `statics`: pages
@@ -8,5 +8,4 @@
 - `people_field`, `group_members`, `shared_items`: parts that several pages share
 - `api`, `endpoints`: the JSON API
 - `topics`, `events`, `websocket`: live updates
-- `jinja2_internals`, `werkzeug_internals`: the private names of these libraries
 """

@@ -14,16 +14,16 @@ import contextlib
 import math
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, Literal, TypeVar, cast
+from typing import Any, Final, Literal, TypeVar
 from urllib.parse import quote, unquote
 
 import msgspec
 from attrs import frozen
-from klein import Klein
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
+from werkzeug.routing import Map
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import NEUTRAL, message_of, reader_locale, speaking, tr
@@ -56,10 +56,10 @@ from penncloud.web.core.gates import STATUS_FOR_APPS, Gate, SwitchedOff
 from penncloud.web.core.languages import locale_of, translate_message
 from penncloud.web.core.offline import is_from_outbox, respond_once
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
+from penncloud.web.core.routing import Router
 from penncloud.web.core.security import SAFE_METHODS
 from penncloud.web.core.single_use import FIELD, respond_single_use
 from penncloud.web.core.time_zones import reader_zone, time_zone
-from penncloud.web.core.werkzeug_internals import omit_url_builders, remember_last_match
 
 # Maximum body of an ordinary route for users: forms, and JSON from scripts.
 FORM_BYTES: Final = 1024 * 1024
@@ -96,25 +96,23 @@ class Route:
     off_status: int
 
 
-class Application(Klein):
+class Application:
     log = Logger()
 
     def __init__(self, context: WebContext) -> None:
-        super().__init__()
         self._context = context
         self._routes: dict[str, Route] = {}
         self._error_bodies: dict[bytes, ErrorBody] = {}
         self._slots = BodySlots()
         self._whole_slots = BodySlots(MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT)
-        omit_url_builders(self)
-        remember_last_match(self)
-        # Werkzeug would use the Host header in redirects to corrected URLs.
-        self.url_map.strict_slashes = False
-        self.url_map.merge_slashes = False
-        self._matcher = self.url_map.bind("")
-        Klein.handle_errors(self, Exception)(cast(Any, self._handle_error))
+        self.router = Router(self._handle_error)
 
-    def route(  # type: ignore[override]
+    @property
+    def url_map(self) -> Map:
+        """The rules of all routes. Compiling them is slow, so servers do not use this."""
+        return self.router.complete_map()
+
+    def route(
         self,
         url: str,
         *,
@@ -169,12 +167,11 @@ class Application(Klein):
             endpoint = f"{function.__module__}.{function.__qualname__} {url} {','.join(methods)}"
             self._routes[endpoint] = route
 
-            def call(*args: Any, **kwargs: Any) -> Any:
-                # Klein sets attributes on its function, so it cannot be shared either. It would run a
-                # coroutine with a Deferred of its own, so `execute_endpoint` makes the call.
-                return partial(function, *args, **kwargs)
+            def handle(request: WebRequest, /, **variables: Any) -> Deferred[Any]:
+                response = self._respond(route, request, partial(function, request, **variables))
+                return self._shield(Deferred.fromCoroutine(response))
 
-            Klein.route(self, url, methods=list(methods), endpoint=endpoint, **rule)(call)
+            self.router.add(url, handle, methods=methods, endpoint=endpoint, **rule)
             return function
 
         return register
@@ -187,50 +184,43 @@ class Application(Klein):
         """Return the route of a request, or None if the response will be an error."""
         text = unquote(path.decode("ascii", "replace"), errors="replace")
         try:
-            endpoint, _ = self._matcher.match(text, method.decode("ascii", "replace"))
+            endpoint = self.router.find_endpoint(method.decode("ascii", "replace"), text)
         except HTTPException:
             return None
         return self._routes[endpoint]
 
-    def execute_endpoint(self, endpoint: str, request: Any, *args: Any, **kwargs: Any) -> Any:
-        """Respond to a request. Called by Klein."""
-        execute: Any = super().execute_endpoint
-        route = self._routes[endpoint]
+    async def _respond(
+        self, route: Route, request: WebRequest, call: Callable[[], Any]
+    ) -> bytes | None:
+        """Check a request, and let `call` respond to it."""
         request.error_body = route.error_body
-
-        async def respond() -> bytes | None:
-            try:
-                if route.access != "open" and self._context.cloud.settings.is_first_read_due:
-                    await self._context.cloud.settings.refresh()  # for the names of renamed users
-                name_users.set(self._context.cloud.renamed.in_message)
-                await self._check_access(route, request)
-                reader_zone.set(time_zone(request))
-                if route.access in ("open", "program") or request.password_login:
-                    reader_locale.set(NEUTRAL)
-                else:
-                    await self._context.address_reader(request)
-                if route.gate.names:
-                    await self._pass_gate(route)
-                call = execute(endpoint, request, *args, **kwargs)
-                if is_from_outbox(request):
-                    call = partial(respond_once, self._context.table, request, call)
-                elif form_id := _single_use_id(route, request):
-                    call = partial(respond_single_use, self._context, request, form_id, call)
-                result: Any = call()
-                if isinstance(result, Awaitable):
-                    result = await result
-                return self._complete(request, result)
-            except tuple(route.errors) as error:
-                status = next(
-                    each for kind, each in route.errors.items() if isinstance(error, kind)
-                )
-                raise WebError(status, sentence(error)) from error
-            finally:
-                self._slots_for(route, request).release(_slot_name(request), request.body)
-                request.free_body()
-                request.rights.release()
-
-        return self._shield(Deferred.fromCoroutine(respond()))
+        try:
+            if route.access != "open" and self._context.cloud.settings.is_first_read_due:
+                await self._context.cloud.settings.refresh()  # for the names of renamed users
+            name_users.set(self._context.cloud.renamed.in_message)
+            await self._check_access(route, request)
+            reader_zone.set(time_zone(request))
+            if route.access in ("open", "program") or request.password_login:
+                reader_locale.set(NEUTRAL)
+            else:
+                await self._context.address_reader(request)
+            if route.gate.names:
+                await self._pass_gate(route)
+            if is_from_outbox(request):
+                call = partial(respond_once, self._context.table, request, call)
+            elif form_id := _single_use_id(route, request):
+                call = partial(respond_single_use, self._context, request, form_id, call)
+            result: Any = call()
+            if isinstance(result, Awaitable):
+                result = await result
+            return self._complete(request, result)
+        except tuple(route.errors) as error:
+            status = next(each for kind, each in route.errors.items() if isinstance(error, kind))
+            raise WebError(status, sentence(error)) from error
+        finally:
+            self._slots_for(route, request).release(_slot_name(request), request.body)
+            request.free_body()
+            request.rights.release()
 
     async def _check_access(self, route: Route, request: WebRequest) -> None:
         """Check whether the client can use the route, and receive the body of an ordinary route.

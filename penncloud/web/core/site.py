@@ -124,7 +124,7 @@ class WebSite(ClientSite, DirectFrontend):
         proxy_token: str = "",
     ) -> None:
         super().__init__(
-            application.resource(),
+            application.router,
             reactor=environment.reactor,
             connections=ConnectionTable(min(environment.max_clients, MAX_CONNECTIONS)),
         )

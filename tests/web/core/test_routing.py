@@ -1,66 +1,50 @@
-"""`tests.web.frontend` registers routes in a cheaper way than Klein, with the same result."""
+"""Routes are compiled only when a request could match them."""
 
-from attrs import evolve
+import random
+import re
+
 from twisted.internet import reactor
-from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
+from werkzeug.exceptions import HTTPException
 
-from penncloud.web.core import application
-from penncloud.web.core.werkzeug_internals import omit_url_builders
-from tests.web.frontend import register_route, start_frontend
-
-
-def _rules(frontend):
-    return [
-        (
-            each.rule,
-            each.methods,
-            each.endpoint,
-            each.defaults,
-            each.strict_slashes,
-            each.merge_slashes,
-        )
-        for each in frontend.site.application.url_map.iter_rules()
-    ]
+from penncloud.web.core.routing import Router
+from tests.web.frontend import start_frontend
 
 
-def _options(frontend):
-    app = frontend.site.application
-    routes = [app._routes[each.endpoint] for each in app.url_map.iter_rules()]
-    # Each frontend has its own functions and parts.
-    return [
-        evolve(x, log_in=None, error_body=bool(x.error_body), gate=x.gate.names) for x in routes
-    ]
+def _outcome(find, method, path):
+    try:
+        return find(method, path)
+    except HTTPException as error:
+        return error.code, sorted(getattr(error, "valid_methods", ()))
 
 
-class RealRegistrationTests(TestCase):
-    def setUp(self):
-        self.cheap = self.start()
-        self.patch(application.Application, "route", register_route)
-        self.patch(application, "omit_url_builders", omit_url_builders)
-        self.real = self.start()
-
+class RoutingTests(TestCase):
     def start(self):
         frontend = start_frontend(reactor)
-        self.addCleanup(lambda: Deferred.fromCoroutine(frontend.stop()))
+        self.addCleanup(frontend.stop)
         return frontend
 
-    def test_routes_are_the_same(self):
-        self.assertGreater(len(_rules(self.real)), 500)
-        self.assertEqual(_rules(self.cheap), _rules(self.real))
-        self.assertEqual(_options(self.cheap), _options(self.real))
+    def test_requests_get_the_same_routes_as_if_all_were_compiled(self):
+        complete = self.start().site.application.url_map
+        self.assertGreater(len(list(complete.iter_rules())), 500)
+        requests = []
+        for rule in complete.iter_rules():
+            path = re.sub("<.*?>", "1", rule.rule)
+            for each in (path, f"/{path}", f"{path}/", path.rstrip("/"), f"{path}/a/b"):
+                requests += [(min(rule.methods), each), ("TRACE", each)]
+        random.Random(1).shuffle(requests)
+        matcher, router = complete.bind(""), self.start().site.application.router
+        for method, path in requests:
+            expected = _outcome(lambda method, path: matcher.match(path, method)[0], method, path)
+            self.assertEqual(_outcome(router.find_endpoint, method, path), expected, path)
 
-    async def test_answers_are_the_same(self):
-        paths = "/", "/files/", "/files/missing/a", "//files", "/logout", "/unknown", "/dav/"
-        answers = []
-        for frontend in (self.cheap, self.real):
-            browser = frontend.browser()
-            self.assertEqual((await browser.sign_up("ada")).status, 303)
-            found = [await browser.get(path) for path in paths]
-            answers.append([(each.status, each.body) for each in found])
-        self.assertEqual(*answers)
+    def test_only_candidates_are_compiled(self):
+        router = Router(print)
+        for url in ("/a/<unknown_converter:b>", "/b/<c>"):
+            router.add(url, lambda _: b"", endpoint=url)
+        self.assertEqual(router.find_endpoint("GET", "/b/1"), "/b/<c>")
+        self.assertRaises(LookupError, router.find_endpoint, "GET", "/a/1")
 
-    async def test_route_of_a_request_with_a_body_is_searched_once(self):
-        searches = self.real.site.application.url_map._matcher.match
-        await self.real.browser().sign_up("ada")
-        self.assertGreater(searches.cache_info().hits, 0)
+    async def test_first_request_finds_its_route_however_the_path_is_written(self):
+        for path in ("/login", "//login", "/%2Flogin", "/l%6Fgin/"):
+            self.assertEqual((await self.start().browser().get(path)).status, 200, path)
