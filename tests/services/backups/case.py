@@ -28,6 +28,7 @@ from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.mail.storage.bodies import INLINE_BYTES
+from penncloud.services.migrations.old_data import POSITION
 from penncloud.store.client.snapshot import SnapshotLost, TabletSnapshot
 from penncloud.store.coordinator.messages import NodeInfo
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges, row_hash
@@ -173,8 +174,13 @@ class BackupTestCase(SynchronousTestCase):
             (row, col): value
             for row, cells in table.rows().items()
             for col, (_, value) in cells.items()
-            if (row, col) != (BACKUP_ROW, b"restored")
+            if (row, col) != (BACKUP_ROW, b"restored") and not is_mark_of_conversion(row, col)
         }
+
+
+def is_mark_of_conversion(row, col):
+    """A restore converts a backup that no server has converted, and records that."""
+    return col == POSITION.name or (row.startswith(b"queue/") and col == b"indexed")
 
 
 def incomplete(table: MemoryTable) -> set[str]:

@@ -10,6 +10,7 @@ from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
 from penncloud.platform.scheduling.long_work import Pace
+from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.storage.create import create_backup, get_cluster_id
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import (
@@ -366,8 +367,10 @@ class RestoreTests(BackupTestCase):
     def test_restored_data_is_migrated_again(self) -> None:
         self.fill()
         without_version = self.save()
-        self.run_now(Migrations(self.table).advance(DataVersion(1, 1, 1)))
-        expected = DataVersion(begun=1)  # An older backup does not undo the finalization.
+        self.run_now(Migrations(self.table).advance(DataVersion(*[DATA_VERSION] * 3)))
+        expected = DataVersion(
+            begun=DATA_VERSION
+        )  # An older backup does not undo the finalization.
         for manifest in (self.save(), without_version):
             self.successResultOf(self.restore(self.table, manifest, replace=True))
             self.assertEqual(self.run_now(Migrations(self.table).version()), expected)

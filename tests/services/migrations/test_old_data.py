@@ -66,7 +66,7 @@ class OldDataTests(CloudCase):
     def test_an_outage_postpones_nothing(self):
         self.add_users("ann")
         self.outcomes["a ann"] = [Unavailable("no primary")]
-        self.assertRaises(Unavailable, self.do, self.old_data().convert())
+        self.failureResultOf(Deferred.fromCoroutine(self.old_data().convert()), Unavailable)
         self.assertFalse(self.do(is_converted(self.table)))
         self.do(self.old_data().convert())
         self.assertEqual(self.keys(), ["a cloud", "a ann"] * 2)
