@@ -56,6 +56,7 @@ TESTS = {
     "services.previews.test_previews.RendererTests.test_pdf": "pypdfium2",
     "services.mail.test_tree_imports.MaildirTests.test_compressed_messages": "lz4 zstandard",
     "services.identity.test_two_factor": "argon2-cffi pyotp webauthn",
+    "platform.test_http_body": "httptools",
     "smtp.test_tls": "pyopenssl service-identity twisted zope-interface",
     "store.client.test_postgres_table.PostgresTableTests.test_snapshot": "psycopg",
     "store.client.test_s3_dialects": "botocore treq",
