@@ -8,6 +8,7 @@ from joserfc import jwt
 from joserfc.jwk import ECKey
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
+from werkzeug.http import http_date
 
 from penncloud.platform.config import Http
 from penncloud.platform.i18n import tr
@@ -15,7 +16,6 @@ from penncloud.platform.i18n.catalogues import PSEUDO
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import Notification
 from penncloud.services.formats import base64url
-from penncloud.services.formats.http_dates import http_date
 from penncloud.services.notifications.choices import SettingsChange
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.services.push import client, devices, sender

@@ -16,7 +16,7 @@ from cryptography import x509
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
 from penncloud.services.formats import base64url
-from penncloud.services.formats.http_dates import parse_http_date
+from penncloud.services.formats.times import parse_http_date
 
 REQUEST_TIMEOUT_S: Final = 20
 _MAX_RESPONSE_BYTES: Final = 64 * 1024

@@ -3,7 +3,7 @@
 - charsets: `mail_charsets`, `readings`
 - texts: `folding`, `natural_order`, `collation`, `latin_names`, `links`, `rtf`
 - Markdown: `markdown`, `markdown_dialect`, `markdown_tags`
-- values: `addresses`, `times`, `http_dates`, `zone_names`, `media_types`, `base64url`
+- values: `addresses`, `times`, `zone_names`, `media_types`, `base64url`
 - files: `csv_tables`, `headed_tables`, `content_lines`, `archives`, `zip_format`, `compression`,
   `stored_results`
 - imports: `sources`, `ledger`, `check_results`, `import_notes`

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, date, datetime, time, tzinfo
+from email.utils import parsedate_to_datetime
 
 from penncloud.platform.i18n import Listed, Message, Moment
 
@@ -10,6 +11,15 @@ from penncloud.platform.i18n import Listed, Message, Moment
 def utc_time(unix_s: float) -> datetime:
     """Convert Unix seconds to a UTC datetime in whole seconds, encoded like 2026-01-31T12:00:00Z."""
     return datetime.fromtimestamp(int(unix_s), UTC)
+
+
+def parse_http_date(text: str) -> float | None:
+    """Return the Unix time for a date in one of HTTP's three formats (RFC 9110, 5.6.7), or None."""
+    try:
+        moment = parsedate_to_datetime(text)
+    except (ValueError, OverflowError):
+        return None
+    return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp()
 
 
 def local_text(unix_s: float, zone: tzinfo) -> str:

@@ -22,7 +22,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
 from penncloud.services.formats import base64url
-from penncloud.services.formats.http_dates import parse_http_date
+from penncloud.services.formats.times import parse_http_date
 
 MAX_ENDPOINT_CHARS: Final = 2048
 # RFC 8030, 7.2 allows 4,096 with the encryption, but Firefox's service takes less for Android.

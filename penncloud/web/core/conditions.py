@@ -6,7 +6,7 @@ import math
 from typing import Protocol
 
 from penncloud.platform.i18n import tr
-from penncloud.services.formats.http_dates import parse_http_date
+from penncloud.services.formats.times import parse_http_date
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 

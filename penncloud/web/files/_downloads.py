@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from attrs import frozen
+from twisted.web.http import datetimeToString
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import Read
@@ -15,7 +16,6 @@ from penncloud.services.files.home.latest import unwritten_content
 from penncloud.services.files.tree.entries import Denied, Entry, Use, share_of
 from penncloud.services.files.tree.reading import Reader
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.formats.http_dates import http_date
 from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.conditions import check_conditions, is_cached
 from penncloud.web.core.errors import WebError, sentence
@@ -97,7 +97,7 @@ def _set_headers(request: WebRequest, entry: Entry, etag: str, view: bool) -> No
     _set_content_headers(request, entry, view)
     request.setHeader("accept-ranges", "bytes")
     request.setHeader("etag", etag)
-    request.setHeader("last-modified", http_date(entry.modified))
+    request.setHeader("last-modified", datetimeToString(entry.modified))
     # Browsers have to ask each time whether the file has changed.
     request.setHeader("cache-control", "private, no-cache")
 
@@ -163,4 +163,4 @@ def is_unmodified(if_range: str | None, etag: str, modified: float) -> bool:
     if if_range is None:
         return True
     value = if_range.strip()
-    return value in (etag, http_date(modified))
+    return value in (etag, datetimeToString(modified).decode())

@@ -23,6 +23,8 @@ from __future__ import annotations
 from base64 import b64decode
 from typing import Final
 
+from twisted.web.http import datetimeToString
+
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.files.home.home import Home
@@ -31,7 +33,6 @@ from penncloud.services.files.home.upload_rights import find_destination
 from penncloud.services.files.tree.entries import AlreadyStored, Changed, NameTaken, clean_name
 from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.files.writing.uploads import NewFile
-from penncloud.services.formats.http_dates import http_date
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form, parse_number
@@ -157,7 +158,7 @@ class Tus(FilePages):
         if appender.offset == upload.size:
             await self._create_file(request, upload)
         request.setHeader("upload-offset", str(appender.offset))
-        request.setHeader("upload-expires", http_date(appender.upload.active + EXPIRE_S))
+        request.setHeader("upload-expires", datetimeToString(appender.upload.active + EXPIRE_S))
 
     async def _create_file(self, request: WebRequest, upload: PartialUpload) -> None:
         uploads = self._uploads(request)

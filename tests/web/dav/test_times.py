@@ -6,11 +6,11 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
+from werkzeug.http import http_date
 
 from penncloud.services.files.tree.cells import put_entry
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.files.writing.editing import Editor
-from penncloud.services.formats.http_dates import http_date
 from penncloud.web.dav.files.metadata import parse_time
 from tests.web.dav.client import DAV, proppatch, statuses
 from tests.web.nextcloud.client import FILES, ClientCase

@@ -1,16 +1,9 @@
 """Polls and pages of folders are kept, and still show each change at once."""
 
-from datetime import UTC, datetime
 from urllib.parse import quote
-
-from hypothesis import given, settings
-from hypothesis import strategies as st
-from twisted.trial.unittest import SynchronousTestCase
-from twisted.web.http import datetimeToString
 
 from penncloud.services.base.locks import Lock
 from penncloud.services.files.tree.entries import ROOT, Item
-from penncloud.services.formats.http_dates import http_date, rfc_3339_date
 from penncloud.services.identity.grants import Terms
 from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import READS
@@ -111,13 +104,3 @@ class KeptAnswerTests(TeamCase):
             page = (await browser.get(address)).text
             self.assertIn("<bdi>&lt;i&gt;&#34;x&#39;&amp;y z.png</bdi>", page)
             self.assertNotRegex(page, """<i>|"x'|&y|&name""")
-
-
-class DateTests(SynchronousTestCase):
-    @settings(derandomize=True, deadline=None, database=None)
-    @given(st.integers(-11_644_473_600, 253_402_214_400))
-    def test_prepared_parts_give_the_dates_of_the_libraries(self, unix_s):
-        self.assertEqual(http_date(unix_s + 0.7), datetimeToString(unix_s).decode())
-        self.assertEqual(
-            rfc_3339_date(unix_s), f"{datetime.fromtimestamp(unix_s, UTC):%Y-%m-%dT%H:%M:%SZ}"
-        )

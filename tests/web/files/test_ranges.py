@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 from twisted.web.http_headers import Headers
+from werkzeug.http import http_date
 
-from penncloud.services.formats.http_dates import http_date
 from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.conditions import is_cached
 from penncloud.web.core.security import disposition, download_type

@@ -6,9 +6,10 @@ from collections.abc import Hashable, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final
 
+from twisted.web.http import datetimeToString
+
 from penncloud.services.base.locks import Lock
 from penncloud.services.base.records import valid_until
-from penncloud.services.formats.http_dates import http_date
 from penncloud.web.dav.core.resources import Property, Resource, ResourceTree
 from penncloud.web.dav.core.xml import OK, PropertyQuery, Tag, escape
 
@@ -35,7 +36,7 @@ STANDARD: Final[Mapping[str, Property]] = {
         lambda r, _: "<d:collection/>" if r.is_collection else "", is_common=True
     ),
     "{DAV:}getetag": Property(lambda r, _: f'"{r.etag}"'),
-    "{DAV:}getlastmodified": Property(lambda r, _: http_date(r.modified)),
+    "{DAV:}getlastmodified": Property(lambda r, _: datetimeToString(r.modified).decode()),
     "{DAV:}supportedlock": Property(lambda *_: _SUPPORTED_LOCKS, is_common=True),
     LOCKDISCOVERY: Property(_lock_discovery),
 }

@@ -11,7 +11,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.services.files.tree.entries import Entry
-from penncloud.services.formats.http_dates import parse_http_date
+from penncloud.services.formats.times import parse_http_date
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.xml import stored_text

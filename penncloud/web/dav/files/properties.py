@@ -7,11 +7,12 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from attrs import define
+from twisted.web.http import datetimeToString
 
 from penncloud.services.base.locks import Path
 from penncloud.services.files.tree.entries import FAVOURITE, Entry, is_shared
-from penncloud.services.formats.http_dates import http_date, rfc_3339_date
 from penncloud.services.formats.media_types import media_type
+from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.quotas import Usage
 from penncloud.web.dav.core.properties import STANDARD
 from penncloud.web.dav.core.resources import Property, Resource
@@ -89,9 +90,9 @@ PROPERTIES: Final[Mapping[str, Property]] = {
         lambda file, _: None if file.is_collection else media_type(file.entry.name)
     ),
     **dict.fromkeys(MODIFIED[1:], Property(STANDARD[MODIFIED[0]].value, in_allprop=False)),
-    CREATED[0]: _created(rfc_3339_date, in_allprop=True),
+    CREATED[0]: _created(lambda unix_s: f"{utc_time(unix_s):%Y-%m-%dT%H:%M:%SZ}", in_allprop=True),
     CREATED[1]: _created(str),
-    CREATED[2]: _created(http_date),
+    CREATED[2]: _created(lambda unix_s: datetimeToString(unix_s).decode()),
     # RFC 4331, 2: not for clients that want all properties.
     QUOTA_AVAILABLE: Property(_available, in_allprop=False, is_common=True),
     QUOTA_USED: Property(_used, in_allprop=False, is_common=True),

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from penncloud.services.formats.http_dates import http_date
+from twisted.web.http import datetimeToString
+
 from penncloud.web.dav.core.resources import Property
 from penncloud.web.dav.core.xml import escape, stored_text
 from penncloud.web.dav.homes.names import (
@@ -86,7 +87,9 @@ def common_properties(
             DISPLAY_NAME, of_folder(lambda folder: escape(folder.title), in_allprop=True)
         ),
         "{DAV:}getetag": Property(lambda node, _: f'"{node.etag}"' if node.path else None),
-        "{DAV:}getlastmodified": _of_object(lambda node, _: http_date(node.modified)),
+        "{DAV:}getlastmodified": _of_object(
+            lambda node, _: datetimeToString(node.modified).decode()
+        ),
         "{DAV:}getcontentlength": _of_object(lambda node, _: str(node.size)),
         "{DAV:}getcontenttype": _of_object(lambda _, home: f"{home.media_type}; charset=utf-8"),
         "{DAV:}owner": Property(

@@ -9,6 +9,7 @@ from functools import partial
 from typing import ClassVar, Final, Generic, Protocol, TypeVar
 
 from attrs import define, frozen
+from twisted.web.http import datetimeToString
 
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.locks import Path
@@ -26,7 +27,6 @@ from penncloud.services.collections.collections import (
     UidTaken,
 )
 from penncloud.services.collections.store import AppProperties
-from penncloud.services.formats.http_dates import http_date
 from penncloud.services.identity.quotas import Usage
 from penncloud.store.table import PAGE_CELLS
 from penncloud.web.core.errors import WebError, sentence
@@ -301,7 +301,7 @@ class Home(ResourceTree[Node[F]]):
     async def read(self, resource: Node[F]) -> bytes:
         assert resource.stored is not None
         self.request.setHeader("content-type", f"{self.media_type}; charset=utf-8")
-        self.request.setHeader("last-modified", http_date(resource.modified))
+        self.request.setHeader("last-modified", datetimeToString(resource.modified))
         return self.content(resource.stored)
 
     # Changing
