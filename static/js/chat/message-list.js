@@ -23,7 +23,7 @@ export class MessageList extends EventTarget {
   #loading = null; // during a request: whether it replaces the window, and the changes that its response may lack
   #isBroken = false;
 
-  /** `root` is the element of the macro `message_list`. `signal` aborts when it leaves the page. */
+  /** `root` is the element of `chat/message_list.html`. `signal` aborts when it leaves the page. */
   constructor(root, channel, signal) {
     super();
     this.root = root;
