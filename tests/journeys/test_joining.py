@@ -15,10 +15,13 @@ class JoiningTests(Journey):
         page, origin = admin.page, self.origin(admin)
         page.goto(f"{origin}/admin/users")
         page.get_by_role("link", name="Invite people").click()
-        file = {"name": "choir.csv", "mimeType": "text/csv", "buffer": ROSTER.encode("cp1252")}
+        file = {"name": "choir.csv", "mimeType": "text/csv", "buffer": ROSTER.encode("cp850")}
         page.get_by_label("Or a CSV file").set_input_files(file)
         page.get_by_label("Send the invitations by email").uncheck()
         page.get_by_role("button", name="Preview").click()
+        page.get_by_label("Encoding").select_option("cp850")
+        self.check_page(admin)
+        page.get_by_role("button", name="Continue").click()
         expect(page.locator("#import")).to_contain_text("“no address” is not a mail address")
         self.check_page(admin)
         page.get_by_role("button", name="Import 2 rows").click()

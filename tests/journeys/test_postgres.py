@@ -308,7 +308,7 @@ class PostgresJourney(Journey):
     def use_joining(self):
         admin = self.admin()
         admin.go("/admin/import")
-        preview = admin.submit("Preview", file=ROSTER.encode("cp1252"), mail=None)
+        preview = admin.submit("Preview", file=ROSTER.encode(), mail=None)
         self.assertIn("“no address” is not a mail address", preview)
         admin.submit("Import 2 rows")
         links = re.search(r'href="data:text/csv;base64,(.+?)"', admin.html)[1]

@@ -164,6 +164,17 @@ class ConsoleTests(_MoveCase):
         await self.change(key=key)
         self.assertEqual((self.system.labels, set(self.logins)), (True, {"ada", "bob"}))
 
+    async def test_a_file_that_is_not_unicode_needs_its_encoding(self):
+        for row, problem in (
+            ("bob,bö,secret", "Windows-1252 gives “bö”"),
+            ("bob,b,pä", "a password"),
+        ):
+            file = ("a.csv", f"account,login,password\n{row}".encode("cp1252"))
+            answer = await self.new("imap", place="old.test", file=file)
+            self.assertIn(problem.lower(), self.problems(answer)["file"].lower())
+        answer = await self.new("imap", place="old.test", file=file, encoding="cp1252")
+        self.assertEqual(answer.status, 303)
+
     async def test_people_are_corrected_added_and_removed(self):
         people = PEOPLE.removesuffix(SECRET) + "wrong"
         text = await self.create("dav", place="old.test", people=people)

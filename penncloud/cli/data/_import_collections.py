@@ -9,14 +9,16 @@ from typing import Any
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, FAILED, add_command
+from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.cli._progress import Progress, printable
 from penncloud.cli.data._import_check import CheckOutput, add_check_option
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.calendar_files import MAX_FILE_BYTES
+from penncloud.services.calendars.importing import calendar_readings
 from penncloud.services.cloud import Cloud
 from penncloud.services.collections.file_ledger import FileLedger
-from penncloud.services.contacts.imports import MAX_IMPORT_BYTES, import_contacts
+from penncloud.services.contacts.imports import MAX_IMPORT_BYTES, contact_readings, import_contacts
 from penncloud.services.formats.ledger import Kind, Tally
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.moving.checked_objects import CheckedFile
@@ -60,6 +62,7 @@ def add_calendar_command(sources: Any) -> None:
         metavar="TITLE",
         help="calendar, which is created if needed (default: those named in the file, or the first)",
     )
+    add_encoding_option(parser)
     add_check_option(parser)
     add_cluster_options(parser)
 
@@ -67,6 +70,7 @@ def add_calendar_command(sources: Any) -> None:
 def _import_calendar(arguments: argparse.Namespace) -> int:
     typed = get_user_name(arguments, arguments.user)
     data = _read(arguments.file, MAX_FILE_BYTES)
+    codec = choose_codec(arguments.encoding, arguments.file, data, calendar_readings)
 
     async def run(cloud: Cloud) -> int:
         owner = cloud.renamed.key(typed)
@@ -75,10 +79,10 @@ def _import_calendar(arguments: argparse.Namespace) -> int:
             await admin.calendars(owner)  # It refuses an unknown owner.
             with CheckOutput() as output:
                 check = CheckedFile(cloud, owner, output, "")
-                await check.add_calendars(title, data, str(arguments.file))
+                await check.add_calendars(title, data, str(arguments.file), codec)
                 return output.conclude()
         with _Counter() as counter:
-            titles = await admin.import_file(owner, data, title, counter)
+            titles = await admin.import_file(owner, data, title, counter, codec)
         return counter.conclude(f"events into {', '.join(titles)}" if titles else "events")
 
     return with_cloud(arguments, run)
@@ -101,6 +105,7 @@ def add_contacts_command(sources: Any) -> None:
         metavar="TITLE",
         help="address book, which is created if needed (default: the first)",
     )
+    add_encoding_option(parser)
     add_check_option(parser)
     add_cluster_options(parser)
 
@@ -111,6 +116,7 @@ def _import_contacts(arguments: argparse.Namespace) -> int:
         " ".join((arguments.book or "").split()),
     )
     data = _read(arguments.file, MAX_IMPORT_BYTES)
+    codec = choose_codec(arguments.encoding, arguments.file, data, contact_readings)
 
     async def run(cloud: Cloud) -> int:
         user = cloud.renamed.key(typed)
@@ -118,13 +124,13 @@ def _import_contacts(arguments: argparse.Namespace) -> int:
         if arguments.check:
             with CheckOutput() as output:
                 check = CheckedFile(cloud, user, output, "")
-                await check.add_contacts(title, data, str(arguments.file))
+                await check.add_contacts(title, data, str(arguments.file), codec=codec)
                 return output.conclude()
         books = await cloud.address_books.own(user)
         book = next((x for x in books if not title or x.title.casefold() == title.casefold()), None)
         book = book or await cloud.address_books.create(user, title=title)
         with _Counter() as counter:
-            await import_contacts(book, data, counter)
+            await import_contacts(book, data, counter, codec)
         return counter.conclude("contacts")
 
     return with_cloud(arguments, run)

@@ -9,6 +9,7 @@ from typing import Any
 
 from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import add_command
+from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.cli.data._import_check import add_check_option
 from penncloud.cli.data._import_origin import read_password, run_origin
 from penncloud.platform.addresses import is_loopback
@@ -60,6 +61,7 @@ def add_dav_command(sources: Any) -> None:
         action="store_true",
         help="import a team folder that has advanced permissions, so that all members see all its files",
     )
+    add_encoding_option(parser, "the mapping")
     add_check_option(parser)
     add_cluster_options(parser)
 
@@ -67,7 +69,7 @@ def add_dav_command(sources: Any) -> None:
 def _import(arguments: argparse.Namespace) -> int:
     url, login = checked_url(arguments.url), arguments.login
     former = [checked_url(arguments.former_url)] if arguments.former_url else []
-    typed = read_mapping(arguments.mapping) if arguments.mapping else {}
+    typed = read_mapping(arguments.mapping, arguments.encoding) if arguments.mapping else {}
     password = read_password(f"Password of {login} at {url}: ")
 
     def make(cloud: Cloud) -> DavOrigin:
@@ -88,10 +90,11 @@ def _import(arguments: argparse.Namespace) -> int:
     return run_origin(arguments, arguments.user, make)
 
 
-def read_mapping(path: Path) -> dict[str, str]:
+def read_mapping(path: Path, codec: str | None = None) -> dict[str, str]:
     """Read a CSV file that maps old names to names in this cloud. Raises ConfigurationError."""
     try:
-        rows = read_rows(decode_table(path.read_bytes()))
+        data = path.read_bytes()
+        rows = read_rows(decode_table(data, choose_codec(codec, path, data)))
     except OSError as error:
         raise ConfigurationError(f"{path}: {error.strerror}") from error
     except NotATable as error:

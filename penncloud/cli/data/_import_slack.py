@@ -11,9 +11,11 @@ from typing import Any, Final
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, require_domains
 from penncloud.cli._command import DONE, FAILED, actor, add_command
+from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.cli._progress import ImportProgress
 from penncloud.cli.data._import_check import CheckOutput, add_check_option
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.text.decoding import decode
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.chat.posting.attachments import StoredFile
 from penncloud.services.chat.slack.check import ExportCheck
@@ -57,6 +59,7 @@ def add_slack_command(sources: Any) -> None:
         help="add Slack's guests as guests to their private channels",
     )
     parser.add_argument("--dry-run", action="store_true", help="only show what would be imported")
+    add_encoding_option(parser, "the mapping")
     add_check_option(parser)
     add_cluster_options(parser)
 
@@ -67,6 +70,8 @@ def _import(arguments: argparse.Namespace) -> int:
         mapping = arguments.mapping.read_bytes() if arguments.mapping else b""
     except OSError as error:
         raise ConfigurationError(f"{arguments.mapping}: {error.strerror}") from error
+    if codec := choose_codec(arguments.encoding, arguments.mapping, mapping):
+        mapping = decode(mapping, codec).text.encode()
     with closing(Export(arguments.path)) as export:
         run = _check if arguments.check else partial(_copy, arguments)
         return with_cloud(arguments, partial(run, export, mapping))

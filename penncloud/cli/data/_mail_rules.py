@@ -12,7 +12,9 @@ import msgspec
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name, require_domains
 from penncloud.cli._command import actor, add_command, add_json_option, format_json, read_input
+from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.text.decoding import decode
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account
@@ -55,6 +57,7 @@ def add_to(actions: Any) -> None:
         metavar="FILE",
         help="replace all filters with those in this file (-: standard input)",
     )
+    add_encoding_option(filters)
     spam = add_command(
         actions,
         "spam-filter",
@@ -106,7 +109,7 @@ def _run_forward(arguments: argparse.Namespace) -> int:
 
 def _run_filters(arguments: argparse.Namespace) -> int:
     typed = get_user_name(arguments, arguments.user)
-    given = _read_filters(arguments.set) if arguments.set else None
+    given = _read_filters(arguments) if arguments.set else None
 
     async def run(cloud: Cloud) -> None:
         user = cloud.renamed.key(typed)
@@ -147,10 +150,10 @@ def _run_spam_filter(arguments: argparse.Namespace) -> int:
     return with_cloud(arguments, run)
 
 
-def _read_filters(name: str) -> MailFilters:
-    data = read_input(name)
+def _read_filters(arguments: argparse.Namespace) -> MailFilters:
+    name, data = arguments.set, read_input(arguments.set)
+    text = decode(data, choose_codec(arguments.encoding, name, data)).text
     try:
-        # Unlike msgspec, this recognizes the byte order marks and the UTF-16 of Windows.
-        return msgspec.convert(json.loads(data), MailFilters)
+        return msgspec.convert(json.loads(text), MailFilters)
     except (ValueError, RecursionError) as error:
         raise ConfigurationError(f"{name} does not contain valid filters: {error}") from error

@@ -27,6 +27,7 @@ from penncloud.cli._command import (
     print_list,
     read_input,
 )
+from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.cli._progress import Progress, printable
 from penncloud.cli.data._imap_login import read_login
 from penncloud.platform.errors import ConfigurationError
@@ -39,6 +40,7 @@ from penncloud.services.moving.plans.moves import DEFAULT_AT_ONCE, Moves
 from penncloud.services.moving.plans.people_lists import (
     MAX_LIST_BYTES,
     MovePerson,
+    people_readings,
     read_people,
     too_many_people,
     unused_columns,
@@ -124,6 +126,7 @@ def add_to(commands: Any) -> None:
     switch.add_argument("users", metavar="USER", nargs="*", help="default: everybody")
     cancel.add_argument("--delete", action="store_true", help="also delete the report")
     for parser in (create, change):
+        add_encoding_option(parser, "the file of people")
         _add_system_options(parser)
     for parser in (create, show, start, change, finish):
         parser.add_argument(
@@ -191,7 +194,9 @@ def _people(arguments: argparse.Namespace) -> tuple[list[MovePerson], list[str]]
     data = read_input(arguments.people, MAX_LIST_BYTES) if arguments.people else b""
     if len(data) > MAX_LIST_BYTES:
         raise too_many_people()
-    text = decode_table(data)
+    text = decode_table(
+        data, choose_codec(arguments.encoding, arguments.people, data, people_readings)
+    )
     return read_people(text), unused_columns(text)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from functools import partial
 from typing import Any
 
 from penncloud.cli._cloud import with_cloud
@@ -17,6 +18,7 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
 )
+from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.platform.text.terminal_text import exact
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.contents.text_formats import StoredText
@@ -44,6 +46,7 @@ def add_to(commands: Any) -> None:
     for parser in (show, save):
         parser.add_argument("name", metavar="USER", help="username or email address of the account")
         parser.add_argument("path", metavar="PATH", help="the path as the user sees it")
+        add_encoding_option(parser, "text that is not Unicode")
         add_cluster_options(parser)
 
 
@@ -53,7 +56,8 @@ def _show(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         notes = NoteAdministration(cloud.files.trees, cloud.audit)
         note = await notes.open(cloud.renamed.key(name), arguments.path, actor=actor())
-        text, charset = note.content.text, note.content.charset
+        content = _decode(arguments, arguments.path, note.content.data)
+        text, charset = content.text, content.charset
         if arguments.json:
             print(format_json(text=text, etag=note.entry.etag, charset=charset))
         else:
@@ -65,7 +69,7 @@ def _show(arguments: argparse.Namespace) -> int:
 def _save(arguments: argparse.Namespace) -> int:
     name, data = get_user_name(arguments, arguments.name), sys.stdin.buffer.read(MAX_NOTE_BYTES + 1)
     check_size(len(data))
-    text = StoredText.decode(data).text
+    text = _decode(arguments, "-", data).text
 
     async def save(cloud: Cloud) -> int:
         notes = NoteAdministration(cloud.files.trees, cloud.audit)
@@ -76,6 +80,7 @@ def _save(arguments: argparse.Namespace) -> int:
             arguments.etag,
             as_utf8=arguments.utf8,
             actor=actor(),
+            choose_codec=partial(_codec_of, arguments, arguments.path),
         )
         if saved.outcome != "conflict":
             return DONE
@@ -85,3 +90,13 @@ def _save(arguments: argparse.Namespace) -> int:
         return FAILED
 
     return with_cloud(arguments, save)
+
+
+def _decode(arguments: argparse.Namespace, name: str, data: bytes) -> StoredText:
+    return StoredText.decode(data, _codec_of(arguments, name, data))
+
+
+def _codec_of(arguments: argparse.Namespace, name: str, data: bytes) -> str:
+    """Return the codec of stdin or the file. `--encoding` serves both, but not one in Unicode."""
+    readings = StoredText.decode(data).read_as("")[1]
+    return choose_codec(arguments.encoding, name, data, lambda _: readings) if readings else ""

@@ -20,6 +20,7 @@ from penncloud.cli._command import (
     format_table,
     read_input,
 )
+from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.services.cloud import Cloud
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.imports import ImportOptions, ImportReport
@@ -39,6 +40,7 @@ def add_import_command(actions: Any) -> None:
         example="penncloud user import lab.csv --group lab --dry-run",
     )
     parser.add_argument("file", metavar="FILE", help='the list; "-" for stdin')
+    add_encoding_option(parser)
     parser.add_argument("--dry-run", action="store_true", help="only show what would happen")
     parser.add_argument(
         "--group", action="append", default=[], help="add everybody to this group; may be repeated"
@@ -86,6 +88,7 @@ def _import(arguments: argparse.Namespace) -> int:
         admits_guests=arguments.admit_guests,
         keeps_guests=arguments.keep_guests,
         changes_addresses=arguments.change_addresses,
+        codec=choose_codec(arguments.encoding, arguments.file, data),
     )
 
     async def run(cloud: Cloud) -> int:

@@ -19,6 +19,7 @@ from penncloud.cli._command import (
     format_table,
     read_input,
 )
+from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
@@ -58,12 +59,14 @@ def add_to(commands: Any) -> None:
         add("resume", "resume delivery to suspended addresses", _resume),
     ):
         parser.add_argument("addresses", metavar="ADDRESS", nargs="+", help="email addresses")
-    add(
+    importing = add(
         "import",
         "subscribe the members from a Google Groups or Mailman export",
         _import,
         "Addresses that are already on the list are not changed. The exit code is 1 if a line is skipped.",
-    ).add_argument("file", metavar="FILE", help="CSV, or one address per line; - for stdin")
+    )
+    importing.add_argument("file", metavar="FILE", help="CSV, or one address per line; - for stdin")
+    add_encoding_option(importing)
     add("export", "print the subscribers as CSV", _export)
     for parser in (
         add("approve", "approve and send a held post", partial(_decide, is_approved=True)),
@@ -80,6 +83,7 @@ def _run(action: _Action, arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.group)
     if "file" in arguments:
         arguments.content = read_input(arguments.file, MAX_FILE_BYTES)
+        arguments.codec = choose_codec(arguments.encoding, arguments.file, arguments.content)
 
     async def run(cloud: Cloud) -> int | None:
         if not (await cloud.groups.get(name)).is_list:
@@ -118,7 +122,7 @@ async def _add(managed: ManagedList, arguments: argparse.Namespace) -> int:
 
 
 async def _import(managed: ManagedList, arguments: argparse.Namespace) -> int:
-    return _report(await managed.add(arguments.content))
+    return _report(await managed.add(arguments.content, arguments.codec))
 
 
 def _report(result: AddedSubscribers) -> int:

@@ -50,7 +50,9 @@ class CalendarAdministration:
             await get_account(self._common.table, owner)
         return await self._calendars.owned_by(owner)
 
-    async def import_file(self, owner: str, data: bytes, title: str, ledger: Ledger) -> list[str]:
+    async def import_file(
+        self, owner: str, data: bytes, title: str, ledger: Ledger, codec: str = ""
+    ) -> list[str]:
         """Import an iCalendar file for an owner, see `importing.import_file`.
 
         With a `title`, all events go into that calendar.
@@ -60,7 +62,7 @@ class CalendarAdministration:
         elif not group.has_calendar:
             raise BadImport(f"the group “{owner}” has no calendar")
         target = await calendar_titled(self._calendars, owner, title) if title else None
-        return await import_file(self._calendars, owner, data, ledger, target)
+        return await import_file(self._calendars, owner, data, ledger, target, codec=codec)
 
     async def export(
         self, actor: str, owner: str, calendar: str, write: Callable[[bytes], object]

@@ -12,6 +12,7 @@ from urllib.parse import quote, unquote, urljoin, urlsplit
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.http.outside_http import USER_AGENT, AddressRefused, Answer, OutsideHttp
 from penncloud.platform.i18n import tr
+from penncloud.platform.text.charset_labels import codec_of
 
 MAX_REDIRECTS: Final = 5
 MAX_URL_CHARACTERS: Final = 2048
@@ -32,11 +33,8 @@ _SCHEMES: Final = {
 }
 _COOKIE: Final = re.compile(rb"([\w.-]{1,100})=([ -:<-~]{0,4000})(?:;|$)")
 _MAX_COOKIES: Final = 10  # of one answer
-# ISO-8859-1 is left to guessing, because web servers declare it by default.
-_CHARSET: Final = re.compile(
-    r'charset="?(iso-8859-(?:[2-9]|1\d)|windows-125\d|koi8-[ru]|shift_jis|euc-\w\w|gb\w+|big5)\b',
-    re.ASCII | re.IGNORECASE,
-)
+# ISO-8859-1 is left to detection, because web servers declare it by default.
+_CHARSET: Final = re.compile(r'charset="?(?!iso-8859-1\b)([\w-]+)', re.ASCII | re.IGNORECASE)
 
 
 class BadSubscription(PennCloudError):
@@ -66,7 +64,7 @@ def is_page(answer: Answer) -> bool:
 def content_of(answer: Answer) -> bytes:
     """Return the body, converted to UTF-8 if it is in another charset that the server declares."""
     if declared := _CHARSET.search(answer.header("content-type")):
-        for codec in ("utf-8", declared[1]):
+        for codec in ("utf-8", codec_of(declared[1])):
             with suppress(UnicodeError, LookupError):
                 return answer.body.decode(codec).encode()
     return answer.body

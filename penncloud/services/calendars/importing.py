@@ -10,6 +10,7 @@ import re
 import zipfile
 import zlib
 from collections.abc import AsyncIterable, AsyncIterator, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
 from io import BytesIO
 from pathlib import PurePosixPath
@@ -18,7 +19,7 @@ from typing import Final
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr, translate
-from penncloud.platform.scheduling.long_work import Pace, chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Calendars
@@ -35,13 +36,14 @@ from penncloud.services.collections.collections import (
     BadCollection,
     BadObject,
     Delete,
-    ObjectTooLarge,
     Put,
     batches,
     check_put,
     etag_of,
 )
+from penncloud.services.formats.content_lines import in_utf8_if_wide, undeclared_text
 from penncloud.services.formats.ledger import Ledger, Tally
+from penncloud.services.formats.readings import Reading, readings_of
 from penncloud.services.formats.sources import Skipped
 
 MAX_ZIP_FILES: Final = 200
@@ -53,7 +55,6 @@ _DIFFERS: Final = tr(
 )
 _MAX_NOTES: Final = 100
 _AT_ONCE: Final = 200
-_PIECE_BYTES: Final = 128 * 1024
 
 
 class BadImport(PennCloudError):
@@ -66,6 +67,8 @@ async def import_file(
     data: bytes,
     ledger: Ledger,
     target: CalendarView[BusyTimes] | None = None,
+    *,
+    codec: str = "",
 ) -> list[str]:
     """Import a file's objects, skipping existing UIDs. Return the titles of the target calendars.
 
@@ -77,7 +80,8 @@ async def import_file(
     chosen = target.require(Edit) if target else None
     titles: list[str] = []
     noted = 0
-    async for name, file in calendar_files(calendars.collections.environment, data, ledger):
+    environment = calendars.collections.environment
+    async for name, file in calendar_files(environment, data, ledger, codec=codec):
         title = title_of(name, file)
         try:
             view = chosen or await _private_calendar(calendars, user, title, file)
@@ -86,7 +90,8 @@ async def import_file(
             continue
         if (shown := translate(view.shown_title)) not in titles:
             titles.append(shown)
-        async for puts, lines in _puts(view, file.objects(partial(_stored, view)), ledger, file):
+        objects = file.objects(partial(_stored, view), view.stored().names_of)
+        async for puts, lines in _puts(view, objects, ledger, file):
             for batch in batches(puts):
                 added, present = await add_missing(view, batch)
                 async for uid in _differing(view, batch, present):
@@ -105,6 +110,11 @@ async def _private_calendar(
     calendars: Calendars, owner: str, title: str, file: CalendarFile
 ) -> CalendarView[Manage]:
     """Return the calendar for a file whose user has chosen none. Raises BadCollection."""
+    if other_titles := file.other_titles:
+        own = await calendars.owned_by(owner)
+        title = next(
+            (x for x in (title, *other_titles) if x.strip() and find_titled(own, x)), title
+        )
     view = await calendar_titled(calendars, owner, title, file.description, file.color)
     if await calendars.shows_events(view):
         raise BadCollection(
@@ -243,21 +253,59 @@ def _clean_title(title: str) -> str:
     return " ".join(clean_text(title).split())[:MAX_TITLE_CHARACTERS].strip()
 
 
+def calendar_readings(data: bytes) -> list[Reading]:
+    """Return the readings of an iCalendar or zip file, or [] if it needs no choice of an encoding."""
+    if not _is_zip(data):
+        return readings_of(undeclared_text(in_utf8_if_wide(data)))
+    undeclared = []
+    # The import reports what cannot be read.
+    with suppress(BadImport):
+        archive, members = _open_zip(data)
+        for member in members:
+            with suppress(BadObject):
+                undeclared.append(undeclared_text(in_utf8_if_wide(_unpacked(archive, member))))
+    return readings_of(b"".join(undeclared))
+
+
 async def calendar_files(
-    environment: Environment, data: bytes, ledger: Ledger, position: str = ""
+    environment: Environment, data: bytes, ledger: Ledger, position: str = "", codec: str = ""
 ) -> AsyncIterator[tuple[str, CalendarFile]]:
     """Yield each calendar with its name in the zip file, or with "". Raises BadImport."""
+    if not _is_zip(data):
+        try:
+            file = await CalendarFile.read(environment, data, codec)
+        except BadObject as error:
+            raise _cannot_import(error) from None
+        yield "", file
+        return
+    archive, members = _open_zip(data)
+    for member in members:
+        try:
+            content = await environment.run_in_thread(_unpacked, archive, member)
+            file = await CalendarFile.read(environment, content, codec)
+        except BadObject as error:
+            _fail(ledger, member.filename[:200], error, position=position)
+        else:
+            yield member.filename, file
+
+
+def _is_zip(data: bytes) -> bool:
+    return len(data) <= MAX_FILE_BYTES and data.startswith(b"PK")
+
+
+def _cannot_import(reason: object) -> BadImport:
+    return BadImport(tr("the file cannot be imported: {reason}", reason=reason))
+
+
+def _open_zip(data: bytes) -> tuple[zipfile.ZipFile, list[zipfile.ZipInfo]]:
+    """Return an archive and its calendars. Raises BadImport."""
+    # Reading the directory of a zip file cannot yield to the reactor.
+    if data.count(b"PK\1\2") > 50 * MAX_ZIP_FILES:
+        raise _cannot_import(tr("it contains too many files; export only the calendars"))
     try:
-        if len(data) > MAX_FILE_BYTES or not data.startswith(b"PK"):
-            yield "", await CalendarFile.read(environment, data)
-            return
-        # Reading the directory of a zip file cannot yield to the reactor.
-        if data.count(b"PK\1\2") > 50 * MAX_ZIP_FILES:
-            raise ObjectTooLarge(tr("it contains too many files; export only the calendars"))
         archive = zipfile.ZipFile(BytesIO(data))
-    except (BadObject, zipfile.BadZipFile, ValueError, NotImplementedError) as error:
-        reason = error if isinstance(error, BadObject) else tr("the zip file is damaged")
-        raise BadImport(tr("the file cannot be imported: {reason}", reason=reason)) from None
+    except (zipfile.BadZipFile, ValueError, NotImplementedError):
+        raise _cannot_import(tr("the zip file is damaged")) from None
     members = [
         each
         for each in archive.infolist()
@@ -273,31 +321,18 @@ async def calendar_files(
                 megabytes=MAX_UNPACKED_BYTES // 1000000,
             )
         )
-    for member in members:
-        try:
-            file = await CalendarFile.read(
-                environment, await _unpacked(environment, archive, member)
-            )
-        except BadObject as error:
-            _fail(ledger, member.filename[:200], error, position=position)
-        else:
-            yield member.filename, file
+    return archive, members
 
 
-async def _unpacked(
-    environment: Environment, archive: zipfile.ZipFile, member: zipfile.ZipInfo
-) -> bytes:
+def _unpacked(archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> bytes:
     # Other methods are unpacked without a limit on the size of a piece.
     if member.flag_bits & 1 or member.compress_type not in (
         zipfile.ZIP_STORED,
         zipfile.ZIP_DEFLATED,
     ):
         raise BadObject(tr("it is encrypted or compressed in an unusual way; extract it first"))
-    pace, content = Pace(environment), BytesIO()
     try:
         with archive.open(member) as source:
-            while content.tell() <= MAX_FILE_BYTES and content.write(source.read(_PIECE_BYTES)):
-                await pace.step()
+            return source.read(MAX_FILE_BYTES + 1)
     except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError):
         raise BadObject(tr("it is damaged")) from None
-    return content.getvalue()

@@ -33,6 +33,8 @@ _ENCODINGS: Final = ("utf-8", *CODECS)
 # Reverses a wrong decoding as Windows-1252. The usual byte that it lacks is 0x81, the ü of MS-DOS.
 _AS_LATIN_1: Final = {ord(bytes([x]).decode("cp1252", "replace")): x for x in range(0x9F, 0x7F, -1)}
 _WORD: Final = re.compile(rb"[^\s,;=\"']+")
+# The á of MS-DOS is a non-breaking space in other encodings, which the import trims.
+_LATIN_A0: Final = re.compile(rb"(?<=[A-Za-z])\xa0|\xa0(?=[A-Za-z])")
 _NOTED_CELL: Final = re.compile(r"([^:]{1,200}): (.*)")
 _NAME_FIELDS: Final = ("full_name", "prefix", "first_name", "middle_name", "last_name", "suffix")
 _CARDS_PER_READ: Final = 100
@@ -147,6 +149,8 @@ def _hashes(name: str, details: str) -> set[int]:
     hashes = set()
     for *texts, encoding in readings:
         with suppress(UnicodeError):
-            name_words, other_words = [_WORD.findall(each.encode(encoding)) for each in texts]
+            name_words, other_words = [
+                _WORD.findall(_LATIN_A0.sub(b" ", each.encode(encoding))) for each in texts
+            ]
             hashes.add(hash((*dict.fromkeys(name_words), frozenset(other_words))))
     return hashes

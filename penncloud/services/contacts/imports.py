@@ -16,9 +16,8 @@ from typing import Final, TypeAlias
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import as_sentence, tr
 from penncloud.platform.scheduling.long_work import paced, threaded
-from penncloud.platform.text.decoding import find_codec
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, Read
@@ -39,9 +38,11 @@ from penncloud.services.contacts.index import put_of
 from penncloud.services.contacts.large_cards import is_large, read_fitting
 from penncloud.services.contacts.regional import local_months, with_east_asian_order
 from penncloud.services.contacts.vcard import Card, Line, read_card, split_cards
+from penncloud.services.formats.content_lines import in_utf8_if_wide, undeclared_text
 from penncloud.services.formats.csv_tables import NotATable, decode_table
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.formats.ledger import Ledger, Tally
+from penncloud.services.formats.readings import Reading, readings_of
 from penncloud.services.formats.sources import Skipped, Verdict
 from penncloud.services.previews.renderer import RenderingFailed
 
@@ -107,17 +108,25 @@ class _NotReduced(BadObject):
     """A card's photo could not be shrunk this time. A retry may succeed."""
 
 
-async def import_contacts(opened: AddressBook[Read], data: bytes, ledger: Ledger) -> None:
-    """Import the contacts of a vCard or CSV file into an address book.
+def contact_readings(data: bytes) -> list[Reading]:
+    """Return the readings of a vCard or CSV file, or [] if it needs no choice of an encoding."""
+    text = in_utf8_if_wide(data)
+    return readings_of(undeclared_text(text) if _has_cards(text) else data)
+
+
+async def import_contacts(
+    opened: AddressBook[Read], data: bytes, ledger: Ledger, codec: str = ""
+) -> None:
+    """Import the contacts of a vCard or CSV file into an address book. See `read_cards` for `codec`.
 
     Raises BadImport, NoSuchCollection, NotAllowed and QuotaExceeded, which can leave a partial import.
     """
     book = opened.require(Edit)
     await book.refresh()
-    holders = await _holders(book, data)
+    holders = await _holders(book, data, codec)
 
     async def puts() -> AsyncIterator[Put]:
-        async for card in read_cards(book, data, ledger):
+        async for card in read_cards(book, data, ledger, codec=codec):
             # Some programs give different contacts the same UID.
             is_holder = holders.setdefault(card.uid, card.content_uid) == card.content_uid
             try:
@@ -128,18 +137,18 @@ async def import_contacts(opened: AddressBook[Read], data: bytes, ledger: Ledger
     await add_missing(book, puts(), ledger)
 
 
-async def _holders(book: AddressBook[Read], data: bytes) -> dict[str, str]:
+async def _holders(book: AddressBook[Read], data: bytes, codec: str) -> dict[str, str]:
     """For each UID that several cards of an import file share, find which card is already stored.
 
     Map the UID to the `content_uid` of that card.
     """
     if not book.collection.count or len(data) > MAX_IMPORT_BYTES:
         return {}
-    lines = Counter(_UID.findall(_with_codec(data)[0]))
+    lines = Counter(_UID.findall(in_utf8_if_wide(data, codec)))
     if len(lines) == lines.total():
         return {}
     holders: dict[str, str] = {}
-    async for card in read_cards(book, data, Ledger()):
+    async for card in read_cards(book, data, Ledger(), codec=codec):
         if any(lines[each] > 1 for each in _UID.findall(card.own)):
             names = await book.stored().names_of([card.uid])
             for stored in await book.objects([*names.values()]):
@@ -150,34 +159,37 @@ async def _holders(book: AddressBook[Read], data: bytes) -> dict[str, str]:
 
 
 async def read_cards(
-    book: AddressBook[Read], data: bytes, ledger: Ledger, position: str = ""
+    book: AddressBook[Read], data: bytes, ledger: Ledger, position: str = "", codec: str = ""
 ) -> AsyncIterator[FileCard]:
     """Yield the readable cards of a file. Record skipped cards, and then warnings, in `ledger`.
 
-    Raises BadImport.
+    Without a `codec`, a warning names the one that is detected. Raises BadImport.
     """
+    if not codec and (readings := await book.environment.run_in_thread(contact_readings, data)):
+        codec, note = readings[0].codec, as_sentence(readings[0].note)
+        ledger.leave_out("contacts", Skipped(position, note, is_failure=False, is_warning=True))
     year = datetime.fromtimestamp(book.environment.now(), UTC).year
-    large = await _large_cards(book, data)
-    text, codec = _with_codec(data)
-    is_table = len(data) <= MAX_TABLE_BYTES and not _has_cards(text)
+    large = await _large_cards(book, data, codec)
+    is_table = len(data) <= MAX_TABLE_BYTES and not _has_cards(in_utf8_if_wide(data, codec))
     earlier: Mapping[str, str] = {}
     # A vCard in UTF-8 has only one reading.
     if book.collection.count and (is_table or codec):
-        cards = threaded(book.environment, _cards_without_uid(data, year, large))
+        cards = threaded(book.environment, _cards_without_uid(data, year, large, codec))
         earlier = await earlier_uids(book, cards, year)
     steps = threaded if is_table else paced  # One row can be the whole table.
-    async for each in steps(book.environment, read_file(data, year, large, earlier, position)):
+    read = read_file(data, year, large, earlier, position, codec=codec)
+    async for each in steps(book.environment, read):
         if isinstance(each, Skipped):
             ledger.leave_out("contacts", each)
         elif each is not None:
             yield each
 
 
-async def _large_cards(book: AddressBook[Read], data: bytes) -> _LargeCards:
+async def _large_cards(book: AddressBook[Read], data: bytes, codec: str) -> _LargeCards:
     """Read the cards whose photos may have to be reduced, which `read_file` cannot wait for."""
     found: dict[int, Card | BadObject] = {}
     if is_large(data) and len(data) <= MAX_IMPORT_BYTES:
-        text, codec = _with_codec(data)
+        text = in_utf8_if_wide(data, codec)
         async for line, own in paced(book.environment, split_cards(text)):
             try:
                 if is_large(own):
@@ -193,10 +205,14 @@ async def _large_cards(book: AddressBook[Read], data: bytes) -> _LargeCards:
     return found
 
 
-def _cards_without_uid(data: bytes, year: int, large: _LargeCards) -> Iterator[NewCard]:
-    for each in read_file(data, year, large):
-        if isinstance(each, FileCard) and not each.has_uid:
-            yield NewCard(each.content_uid, fingerprints(each.as_read, year))
+def _cards_without_uid(data: bytes, year: int, large: _LargeCards, codec: str) -> Iterator[NewCard]:
+    """Yield the cards that have no UID, or that of a card before them."""
+    uids = set()
+    for each in read_file(data, year, large, codec=codec):
+        if isinstance(each, FileCard):
+            if not each.has_uid or each.uid in uids:
+                yield NewCard(each.content_uid, fingerprints(each.as_read, year))
+            uids.add(each.uid)
 
 
 async def add_missing(
@@ -239,6 +255,8 @@ def read_file(
     large: _LargeCards | None = None,
     earlier: Mapping[str, str] | None = None,
     position: str = "",
+    *,
+    codec: str = "",
 ) -> Iterator[FileCard | Skipped | None]:
     """Parse a vCard or CSV file, and yield each card or the reason why it is skipped.
 
@@ -252,13 +270,13 @@ def read_file(
         )
     notes = ImportNotes()
     contents: dict[str, set[str]] = {}
-    for line, read, own in _cards(data, notes, year, large or {}):
+    for line, read, own in _cards(data, codec, notes, year, large or {}):
         if isinstance(read, Card):
             content_uid = _content_uid(read)
-            uid = read.text("UID") or content_uid
-            if earlier and uid in earlier:
-                uid = earlier[uid]
+            if earlier and content_uid in earlier:
+                content_uid = earlier[content_uid]
                 notes.add(line, _READ_DIFFERENTLY)
+            uid = read.text("UID") or content_uid
             stored = _completed(read, own, uid, line, notes)
             namesakes = contents.setdefault(uid, set())
             if content_uid in namesakes:
@@ -316,30 +334,22 @@ def _with_standard_dates(card: Card, line: int, notes: ImportNotes) -> Card:
 
 
 def _cards(
-    data: bytes, notes: ImportNotes, year: int, large: _LargeCards
+    data: bytes, codec: str, notes: ImportNotes, year: int, large: _LargeCards
 ) -> Iterable[tuple[int, Card | Skipped | None, bytes]]:
     """Split a vCard file. For each card, give its line number, the card or its error, and its bytes."""
-    text, codec = _with_codec(data)
+    text = in_utf8_if_wide(data, codec)
     if _has_cards(text):
         return _vcards(text, codec, notes, large)
     if len(data) > MAX_TABLE_BYTES:
         raise BadImport(
             tr("a CSV file can be up to {limit} MB; split it", limit=MAX_TABLE_BYTES // 10**6)
         )
-    return _rows(data, notes, year)
+    return _rows(data, codec, notes, year)
 
 
 def _has_cards(text: bytes) -> bool:
     start = text[:100_000].replace(b"\r", b"\n")
     return bool(re.search(rb"(?im)^(\xef\xbb\xbf)?[ \t]*+BEGIN: ?VCARD", start))
-
-
-def _with_codec(data: bytes) -> tuple[bytes, str]:
-    """Return a file of vCards in a form that `split_cards` reads, and the codec for `read_card`."""
-    codec = find_codec(data[:1_000_000], is_cut=len(data) > 1_000_000)
-    if codec.startswith(("utf-16", "utf-32")):
-        data = data.decode(codec, "replace").encode()
-    return data, "" if codec == "utf-8" else codec
 
 
 def _cards_and_gaps(data: bytes, notes: ImportNotes) -> Iterator[tuple[int, bytes]]:
@@ -378,12 +388,12 @@ def _vcards(
 
 
 def _rows(
-    data: bytes, notes: ImportNotes, year: int
+    data: bytes, codec: str, notes: ImportNotes, year: int
 ) -> Iterator[tuple[int, Card | Skipped | None, bytes]]:
     if data.startswith(b"PK\x03\x04"):
         raise BadImport(tr("this is an archive or a workbook; unpack it, or save it as CSV"))
     try:
-        for line, fields in read_table(decode_table(data, notes=notes), year, notes):
+        for line, fields in read_table(decode_table(data, codec), year, notes):
             card: Card | Skipped | None = None
             if fields is not None:
                 try:

@@ -15,7 +15,8 @@ from typing import Final
 from attrs import field, frozen
 
 from penncloud.platform.i18n import Number, tr
-from penncloud.platform.text.decoding import find_codec
+from penncloud.platform.text.charset_labels import codec_of
+from penncloud.platform.text.decoding import decode, find_codec
 from penncloud.platform.text.typed_text import with_newlines
 from penncloud.services.collections.collections import BadObject, check_size
 from penncloud.services.formats.content_lines import (
@@ -25,7 +26,7 @@ from penncloud.services.formats.content_lines import (
     INDENTED,
     LOST_CHARACTERS,
     folded,
-    guessed_charset,
+    undeclared_text,
     unindented,
     with_escaped_breaks,
 )
@@ -208,8 +209,8 @@ def read_card(data: bytes, codec: str = "") -> Card:
         raise BadCard(tr("the card is cut off: END:VCARD is missing"))
     is_old = re.search(rb"[\r\n]VERSION: ?2", own, re.IGNORECASE) is not None
     is_clean = not is_old and not repairs and own == data.strip() and _is_text(data)
-    if not codec and not _is_text(own):
-        codec = find_codec(own.replace(b"\0", b""))
+    if not codec and not is_clean and (undeclared := undeclared_text(own)):
+        codec = find_codec(undeclared)
     version, lines, parameters = "", list[Line](), 0
     for index, head, value, is_repaired in _unfolded(physical[:-1], repairs):
         parameters += head[3].count(b";") + head[3].count(b",")
@@ -220,10 +221,10 @@ def read_card(data: bytes, codec: str = "") -> Card:
                     limit=Number(MAX_LINES, has_commas=True),
                 )
             )
-        line, is_decoded = _line(head, value, codec or "utf-8", is_old=is_old)
+        line, is_decoded = _line(head, value, codec, is_old=is_old)
         is_clean = is_clean and not is_repaired and not is_decoded
         if not is_clean:
-            repairs += [(index, each) for each in _guesses(head, value, line, codec or "utf-8")]
+            repairs += [(index, each) for each in _losses(head, value, line)]
         if line.name == "VERSION":
             is_clean = is_clean and not version
             version = version or line.value.strip()
@@ -235,13 +236,11 @@ def read_card(data: bytes, codec: str = "") -> Card:
     return Card("4.0" if version.startswith("4") else "3.0", lines, is_clean, repairs)
 
 
-def _guesses(head: re.Match[bytes], data: bytes, line: Line, codec: str) -> Iterator[str]:
-    """Yield what was guessed or lost when a value was decoded."""
+def _losses(head: re.Match[bytes], data: bytes, line: Line) -> Iterator[str]:
+    """Yield what was lost when a value was decoded."""
     if b"QUOTED-PRINTABLE" in head[3].upper():
         data = binascii.a2b_qp(data)
     text = data.decode(errors="ignore")
-    if b"CHARSET" not in head[3].upper() and text.encode() != data:
-        yield guessed_charset("cp1252" if codec.startswith("utf") else codec)
     if "\ufffd" in line.value:
         yield LOST_CHARACTERS
     if _CONTROL.search(re.sub("[\r\x1b]", "", text)):  # ISO 2022 has escapes.
@@ -343,13 +342,7 @@ def _decoded(data: bytes, charset: str, codec: str) -> str:
     if b"\x1b" not in data:
         with suppress(UnicodeDecodeError):
             return data.decode()
-    label = {"iso-8859-1": "cp1252", "shift_jis": "cp932", "gb2312": "gb18030"}.get(
-        charset.lower(), charset
-    )
-    if re.fullmatch(r"(?i)(utf-?8|iso|windows|cp|euc|gb|big5|koi8|ks_|mac|tis|sjis)[\w-]*", label):
-        with suppress(LookupError):
-            return data.decode(label, "replace")
-    return data.decode("cp1252" if codec.startswith("utf") else codec, "replace")
+    return decode(data, codec_of(charset) or codec).text
 
 
 def _parameters(text: str) -> dict[str, list[str]]:

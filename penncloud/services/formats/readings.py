@@ -17,12 +17,13 @@ from penncloud.platform.text.charset_labels import codec_of
 from penncloud.platform.text.decoding import decode, find_codec
 
 _DOS: Final = ("cp850", "cp437", "cp852", "cp857", "cp775", "cp866", "cp737", "cp862")
-# What a user can choose, by script. Within each, Windows comes first, then DOS, then the Macintosh.
+# What a user can choose, by script. It includes all that the detector finds.
 CODECS: Final = (
     *("cp1252", "cp850", "cp437", "mac-roman", "iso8859-15"),
     *("cp1250", "cp852", "mac-latin2", "iso8859-2", "cp1254", "cp857", "cp1257", "cp775"),
     *("cp1251", "cp866", "mac-cyrillic", "koi8-r", "koi8-u", "iso8859-5"),
     *("cp1253", "cp737", "mac-greek", "iso8859-7", "cp1255", "cp862", "cp1256", "cp1258", "cp874"),
+    *("iso8859-4", "iso8859-13", "iso8859-6", "iso8859-8"),
     *("cp932", "euc_jis_2004", "gb18030", "big5hkscs", "cp949"),
 )
 _NOT_ASCII: Final = re.compile(rb"[\x80-\xff]")
@@ -83,12 +84,12 @@ def chosen_codec(name: str) -> str:
 
 
 def readings_of(data: bytes, codec: str = "", *, is_cut: bool = False) -> list[Reading]:
-    """Return the different readings of a file, or [] if it is Unicode or ASCII.
+    """Return the different readings of a file, or [] if it is Unicode, ASCII or no text.
 
     The first one is that of `codec`, or else of the detected encoding. The others have no invalid bytes.
     """
     used = find_codec(data, codec, is_cut=is_cut)
-    if used.startswith("utf-") or data.isascii():
+    if used.startswith("utf-") or data.isascii() or b"\0" in data[:_SAMPLE_BYTES]:
         return []
     words = _words(data)
     shown = _most_telling(words)

@@ -71,7 +71,7 @@ class ImportOptions:
     """The options for importing a list of people.
 
     `groups` has the groups, as typed, that everybody joins. `is_request` means that the import came over
-    HTTP. For the other fields, see `Planner`.
+    HTTP. `codec` is that of a file, by default the detected one. For the other fields, see `Planner`.
     """
 
     groups: Sequence[str] = ()
@@ -81,6 +81,7 @@ class ImportOptions:
     admits_guests: bool = False
     keeps_guests: bool = False
     changes_addresses: bool = False
+    codec: str = ""
 
 
 @frozen
@@ -96,7 +97,9 @@ class Imports:
     async def preview(self, source: str | bytes, options: ImportOptions) -> ImportReport:
         """Return what `run` would do with a list, see `read_people`."""
         common = self._common
-        listed = await common.environment.run_in_thread(read_people, source, common.cluster.domains)
+        listed = await common.environment.run_in_thread(
+            read_people, source, common.cluster.domains, options.codec
+        )
         planner = Planner(
             common,
             listed,

@@ -72,13 +72,13 @@ class PeopleList:
     notes: ImportNotes
 
 
-def read_people(source: str | bytes, domains: Sequence[str]) -> PeopleList:
+def read_people(source: str | bytes, domains: Sequence[str], codec: str = "") -> PeopleList:
     """Return the people in a text or file. An address in one of `domains` is a username.
 
     Raises BadList, NotATable.
     """
     notes = ImportNotes()
-    text = source if isinstance(source, str) else decode_table(source, notes=notes)
+    text = source if isinstance(source, str) else decode_table(source, codec, notes)
     if len(text) > MAX_LIST_BYTES:
         raise BadList(tr("the list is too long; split it"))
     if table := find_table(text, count_headings):

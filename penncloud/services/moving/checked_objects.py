@@ -114,10 +114,10 @@ class CheckedFile(CheckedObjects):
     It is for `import_file` and `import_contacts`, which keep no marks and replace nothing.
     """
 
-    async def add_calendars(self, title: str, data: bytes, position: str) -> None:
+    async def add_calendars(self, title: str, data: bytes, position: str, codec: str = "") -> None:
         """Look for the events of an iCalendar file or a zip file. Raises BadImport."""
         async for name, file in calendar_files(
-            self._common.environment, data, self._ledger, position
+            self._common.environment, data, self._ledger, position, codec
         ):
             own_title = title or title_of(name, file)
             await self._add_file(own_title, file, name or position, "", NO_HREFS, is_batch=False)

@@ -116,12 +116,13 @@ class MovedObjects:
         *,
         is_batch: bool = False,
         hrefs: Hrefs = NO_HREFS,
+        codec: str = "",
     ) -> None:
         try:
             target = await self._book(title, key)
             matcher = self._matcher("contacts", target, title, position, key, is_batch=is_batch)
             if data.strip():
-                await self._add(matcher, self._cards(target, data, position, hrefs))
+                await self._add(matcher, self._cards(target, data, position, hrefs, codec))
             if not is_batch:
                 await self._finish(matcher, position)
         except BadImport as error:
@@ -293,12 +294,12 @@ class MovedObjects:
                 yield OldEvent(*each, view, position, hrefs.at(file.line))
 
     async def _cards(
-        self, target: Target, data: bytes, position: str, hrefs: Hrefs
+        self, target: Target, data: bytes, position: str, hrefs: Hrefs, codec: str
     ) -> AsyncIterator[OldCard]:
         book = target.opened
         if not isinstance(book, AddressBook):
             book, *_ = await self._books.own(self._owner)
-        async for card in read_cards(book, data, self._ledger, position):
+        async for card in read_cards(book, data, self._ledger, position, codec):
             yield OldCard(card, position, hrefs.at(card.line))
 
     async def _add(self, matcher: Matcher, objects: AsyncIterator[OldObject]) -> None:

@@ -30,7 +30,7 @@ def read_text(path: str, content: bytes, *, is_cut: bool) -> tuple[str, str, str
     decoded = decode(content, is_cut=is_cut)
     if chosen and not decoded.codec.startswith("utf-"):
         decoded = decode(content, chosen, is_cut=is_cut)
-    readings = [] if b"\0" in content else readings_of(content, decoded.codec, is_cut=is_cut)
+    readings = readings_of(content, decoded.codec, is_cut=is_cut)
     text = decoded.text.removesuffix("\x1a")  # MS-DOS ends a file with it.
     return path, text, f"{_COMMENT}{msgspec.json.encode(readings).hex()}-->" if readings else ""
 

@@ -19,8 +19,9 @@ from penncloud.services.joining.imports import ImportOptions, ImportReport
 from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core import single_use
+from penncloud.web.core.encodings import TextUpload
 from penncloud.web.core.errors import sentence
-from penncloud.web.core.forms import parse_multipart
+from penncloud.web.core.forms import Form, parse_multipart
 from penncloud.web.core.request import WebRequest
 
 # A list can grow when it is converted to UTF-8, and the form can have a file besides.
@@ -72,6 +73,11 @@ class ImportPages(AdminPages):
         file = fields.pop("file", b"")
         texts = {name: value.decode(errors="replace") for name, value in fields.items()}
         request.check_csrf(texts.get("csrf", ""))
+        # A file replaces the pasted list.
+        form = Form({name: [text] for name, text in texts.items() if name != "list"})
+        upload = await TextUpload.read(self._context, form, file)
+        if upload.needs_question:
+            return upload.ask(self._context, request, "/admin/import")
 
         def with_text(text: str) -> _Entered:
             text = re.sub(r"\r{0,2}\n|\r", "\n", text)
@@ -88,12 +94,11 @@ class ImportPages(AdminPages):
         imports = self._cloud.feature(JoiningFeature).imports
         entered = with_text(texts.get("list", ""))
         try:
-            if file:
-                entered = with_text(
-                    await self._context.environment.run_in_thread(decode_table, file)
-                )
+            if upload.data:
+                in_thread = self._context.environment.run_in_thread
+                entered = with_text(await in_thread(decode_table, upload.data, upload.codec))
             if texts.get("previewed") != entered.digest:
-                report = await imports.preview(file or entered.text, entered.options)
+                report = await imports.preview(entered.text, entered.options)
                 return await self._report_page(request, entered, report, is_done=False)
             run = partial(self._run, request, entered)
             if form_id := texts.get(single_use.FIELD):

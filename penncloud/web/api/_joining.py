@@ -12,6 +12,7 @@ from penncloud.services.base.audit.log import AuditKind
 from penncloud.services.cluster.configuration import ConfigurationReport
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.formats.csv_tables import NotATable
+from penncloud.services.formats.readings import chosen_codec
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.cloud_settings import GuestMode, Settings, SignUp
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
@@ -22,13 +23,14 @@ from penncloud.services.joining.imports import ImportOptions, ImportReport
 from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
 from penncloud.web.api._users import BAD_NAME, NAME_TAKEN
 from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.encodings import UNKNOWN_ENCODING, Encoding
 from penncloud.web.core.endpoints import Base64, Body, Name, Page, Paging, Refusal
 
 api = Endpoints(ADMIN_SCOPE)
 
 
 class UserImport(Body, frozen=True):
-    """A list of addresses or a CSV table, either as `text`, or as a `file` in any charset.
+    """A list of addresses or a CSV table, either as `text`, or as a `file` in some `encoding`.
 
     Everybody also joins the `groups`. With `invite_again`, those who have no password yet get a new link.
     The rows that the table marks as guests are skipped. With `keep_guests`, they become guests here, and if
@@ -40,6 +42,7 @@ class UserImport(Body, frozen=True):
 
     text: str = ""
     file: Base64 = b""
+    encoding: Encoding = ""
     groups: Annotated[list[Name], Meta(max_length=100)] = []
     send_mail: bool = True
     invite_again: bool = False
@@ -83,6 +86,7 @@ class AuditRecord(msgspec.Struct):
     Refusal(409, "bad_list", (BadList, NotATable)),
     BAD_NAME,
     NAME_TAKEN,
+    UNKNOWN_ENCODING,
     max_body_bytes=lambda _: 2 * MAX_LIST_BYTES,
 )
 async def import_users(call: Call, body: UserImport) -> ImportReport:
@@ -102,6 +106,7 @@ async def import_users(call: Call, body: UserImport) -> ImportReport:
         admits_guests=not body.skip_guests,
         keeps_guests=body.keep_guests,
         changes_addresses=body.change_addresses,
+        codec=chosen_codec(body.encoding),
     )
     if body.dry_run:
         return await imports.preview(source, options)

@@ -51,11 +51,13 @@ from penncloud.services.collections.collections import (
 )
 from penncloud.services.collections.file_ledger import FileLedger
 from penncloud.services.formats.addresses import comparable
+from penncloud.services.formats.readings import chosen_codec
 from penncloud.services.formats.times import utc_time
 from penncloud.services.formats.zone_names import find_named_zone
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.web.calendars._transfer import send_calendar
 from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.encodings import UNKNOWN_ENCODING, Encoding
 from penncloud.web.core.endpoints import (
     Body,
     FileBody,
@@ -407,21 +409,29 @@ class CalendarImport(msgspec.Struct):
 
 
 @api.route(
-    "POST", "/calendar-imports", _BAD_FILE, *_REFUSALS, max_body_bytes=lambda _: MAX_FILE_BYTES
+    "POST",
+    "/calendar-imports",
+    _BAD_FILE,
+    *_REFUSALS,
+    UNKNOWN_ENCODING,
+    max_body_bytes=lambda _: MAX_FILE_BYTES,
 )
-async def import_calendar(call: Call, file: FileBody, calendar: _Line = "") -> CalendarImport:
+async def import_calendar(
+    call: Call, file: FileBody, calendar: _Line = "", encoding: Encoding = ""
+) -> CalendarImport:
     """Import an iCalendar file, or a zip file with several. Repeating it adds nothing.
 
     Without `calendar`, each goes into your calendar with its name, which is created if necessary. If
     others can see the events there, it fails instead.
     """
+    codec = chosen_codec(encoding)
     if calendar:
         await call.cloud.calendars.open(call.user, calendar)
     data = b"".join([piece async for piece in file.pieces])
     # The right can have ended during the upload.
     target = await call.cloud.calendars.open(call.user, calendar) if calendar else None
     ledger = FileLedger()
-    titles = await import_file(call.cloud.calendars, call.user, data, ledger, target)
+    titles = await import_file(call.cloud.calendars, call.user, data, ledger, target, codec=codec)
     total = ledger.total
     return CalendarImport(
         added=total.added,

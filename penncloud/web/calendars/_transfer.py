@@ -10,7 +10,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed, Right
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.ical.calendar_files import MAX_FILE_BYTES
-from penncloud.services.calendars.importing import BadImport, import_file
+from penncloud.services.calendars.importing import BadImport, calendar_readings, import_file
 from penncloud.services.calendars.leaving import as_file, file_name
 from penncloud.services.calendars.view import BusyTimes, CalendarView
 from penncloud.services.collections.collections import NoSuchCollection
@@ -19,6 +19,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.core.application import FORM_BYTES, Application
 from penncloud.web.core.context import Pages
+from penncloud.web.core.encodings import TextUpload
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
@@ -54,12 +55,17 @@ class TransferPages(Pages):
         )
 
     async def import_file(self, request: WebRequest) -> bytes:
-        form, data = request.form_with_file("file")
+        form, file = request.form_with_file("file")
+        upload = await TextUpload.read(self._context, form, file, calendar_readings)
         calendars, user, key = self._cloud.calendars, request.login.name, form.text("calendar", "")
         target = await calendars.open(user, key) if key else None
+        if upload.needs_question:
+            return upload.ask(self._context, request, "/calendar/import")
         ledger = FileLedger()
         try:
-            titles = await import_file(calendars, user, data, ledger, target)
+            titles = await import_file(
+                calendars, user, upload.data, ledger, target, codec=upload.codec
+            )
         except (BadImport, NotAllowed) as error:
             return await self.show(request, sentence(error))
         except QuotaExceeded as error:

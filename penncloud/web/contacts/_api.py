@@ -25,10 +25,12 @@ from penncloud.services.contacts.imports import (
     BadImport,
     import_contacts,
 )
+from penncloud.services.formats.readings import chosen_codec
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.previews.portraits import make_photo
 from penncloud.web.contacts._books import send_book
 from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.encodings import UNKNOWN_ENCODING, Encoding
 from penncloud.web.core.endpoints import (
     Base64,
     Body,
@@ -211,13 +213,16 @@ class ContactImport(msgspec.Struct):
     _NO_BOOK,
     _READ_ONLY,
     Refusal(409, "bad_file", BadImport),
+    UNKNOWN_ENCODING,
     max_body_bytes=lambda _: MAX_IMPORT_BYTES,
 )
-async def import_contact_file(call: Call, book: str, file: FileBody) -> ContactImport:
+async def import_contact_file(
+    call: Call, book: str, file: FileBody, encoding: Encoding = ""
+) -> ContactImport:
     """Add the contacts in a vCard or CSV file. Repeating it adds nothing."""
     opened = await call.cloud.address_books.open(call.user, book)
-    ledger = FileLedger()
-    await import_contacts(opened, b"".join([piece async for piece in file.pieces]), ledger)
+    codec, ledger = chosen_codec(encoding), FileLedger()
+    await import_contacts(opened, b"".join([piece async for piece in file.pieces]), ledger, codec)
     total = ledger.total
     return ContactImport(total.added, total.present, total.failed, ledger.problems + ledger.remarks)
 

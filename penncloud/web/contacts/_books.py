@@ -12,12 +12,18 @@ from penncloud.services.collections.file_ledger import FileLedger
 from penncloud.services.contacts.books import MAX_TITLE_CHARS, AddressBook
 from penncloud.services.contacts.exports import as_csv, as_vcards
 from penncloud.services.contacts.feature import file_stem
-from penncloud.services.contacts.imports import MAX_IMPORT_BYTES, BadImport, import_contacts
+from penncloud.services.contacts.imports import (
+    MAX_IMPORT_BYTES,
+    BadImport,
+    contact_readings,
+    import_contacts,
+)
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.contacts._lists import places_of
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.edits import ask_on_conflict, read_base
+from penncloud.web.core.encodings import TextUpload
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.undo_deletion import with_undo
@@ -63,11 +69,14 @@ class BookPages(Pages):
         await send_book(request, await self._open(request, key), kind)
 
     async def import_file(self, request: WebRequest) -> bytes:
-        form, data = request.form_with_file("file")
+        form, file = request.form_with_file("file")
+        upload = await TextUpload.read(self._context, form, file, contact_readings)
         book = await self._open(request, form.text("book", DEFAULT))
+        if upload.needs_question:
+            return upload.ask(self._context, request, "/contacts/books")
         ledger = FileLedger()
         try:
-            await import_contacts(book, data, ledger)
+            await import_contacts(book, upload.data, ledger, upload.codec)
         except BadImport as error:
             return await self.show(request, sentence(error))
         except QuotaExceeded as error:

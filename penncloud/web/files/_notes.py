@@ -28,10 +28,12 @@ from penncloud.services.files.tree.entries import (
     clean_name,
     if_exists,
 )
+from penncloud.services.formats.readings import chosen_codec
 from penncloud.services.previews.renderer import CannotRender
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.encodings import UNKNOWN_ENCODING, Encoding
 from penncloud.web.core.endpoints import Body, Refusal
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
@@ -174,6 +176,7 @@ class NewText(Body, frozen=True):
     text: str
     etag: str = ""
     as_utf8: bool = False
+    encoding: Encoding = ""
 
 
 class SavedText(msgspec.Struct):
@@ -187,11 +190,11 @@ class SavedText(msgspec.Struct):
     etag: str
 
 
-@api.route("GET", "/text", *_REFUSALS, Refusal(403, "not_allowed", Denied))
-async def get_text(call: Call, path: _Path) -> TextFile:
+@api.route("GET", "/text", *_REFUSALS, Refusal(403, "not_allowed", Denied), UNKNOWN_ENCODING)
+async def get_text(call: Call, path: _Path, encoding: Encoding = "") -> TextFile:
     """Return the text of a file. If its share hides downloads, you need the right to change it."""
     notes = _notes_of(call)
-    note = await notes.open(*await notes.locate(path))
+    note = await notes.open(*await notes.locate(path), chosen_codec(encoding))
     entry, content = note.entry, note.content
     if not entry.can_download and not entry.can_change:
         raise Denied("download")
@@ -205,13 +208,21 @@ async def get_text(call: Call, path: _Path) -> TextFile:
     Refusal(403, "read_only", ReadOnly),
     Refusal(409, "not_in_charset", NotInCharset),
     Refusal(409, "cannot_save", FilesError),
+    UNKNOWN_ENCODING,
     max_body_bytes=lambda _: _MAX_BODY_BYTES,
 )
 async def save_text(call: Call, body: NewText) -> SavedText:
     """Create or change a text file. It keeps its charset, byte order mark and line ends."""
     notes = _notes_of(call)
     folder_id, name = await notes.locate(body.path)
-    saved = await notes.save(folder_id, name, body.text, body.etag, as_utf8=body.as_utf8)
+    saved = await notes.save(
+        folder_id,
+        name,
+        body.text,
+        body.etag,
+        as_utf8=body.as_utf8,
+        codec=chosen_codec(body.encoding),
+    )
     folder_path = f"/{body.path.strip('/')}".rpartition("/")[0]
     return SavedText(saved.outcome, f"{folder_path}/{saved.entry.name}", saved.entry.etag)
 

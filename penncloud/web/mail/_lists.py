@@ -34,6 +34,7 @@ from penncloud.web.core.application import (
 )
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
+from penncloud.web.core.encodings import TextUpload
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
@@ -201,9 +202,14 @@ class _ManagerPages(Pages):
 
     async def add(self, request: WebRequest, name: str) -> bytes:
         form, file = request.form_with_file("file")
+        upload = await TextUpload.read(self._context, form, file)
         managed = await self._open(request, name)
+        if upload.needs_question:
+            return upload.ask(self._context, request, f"/account/groups/{name}/list")
         try:
-            added = await managed.add(file or form.text("addresses", "").encode())
+            added = await managed.add(
+                upload.data or form.text("addresses", "").encode(), upload.codec
+            )
         except (NotATable, TooManySubscribers) as error:
             return await self.show(request, name, sentence(error))
         return await self.show(request, name, added=added)

@@ -34,7 +34,7 @@ from penncloud.web.core.forms import Form
 
 CHOICES: Final = ("google", "microsoft", "imap", "dav", "takeout", "pst")
 # Only these are sent back in a refused form. The others can have secrets.
-PUBLIC_FIELDS: Final = ("place", "tenant", "client_id", "master", "login", "labels")
+PUBLIC_FIELDS: Final = ("place", "tenant", "client_id", "master", "login", "labels", "encoding")
 SECRET_FIELDS: Final = {
     "secret": tr("Password or client secret"),
     "old_password": tr("Password on the source server"),

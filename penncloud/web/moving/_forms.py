@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 from attrs import define, field
 
@@ -11,9 +12,15 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.formats.csv_tables import decode_table
+from penncloud.services.formats.readings import CODECS, Reading, readings_of
 from penncloud.services.formats.sources import SourceError, TryLater
 from penncloud.services.mail.imports.logins import Login, PendingConsent
-from penncloud.services.moving.plans.people_lists import MovePerson, read_people, unused_columns
+from penncloud.services.moving.plans.people_lists import (
+    MovePerson,
+    people_readings,
+    read_people,
+    unused_columns,
+)
 from penncloud.services.moving.plans.systems import (
     BadMove,
     BadPeople,
@@ -30,6 +37,8 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.moving import _fields
 from penncloud.web.moving._fields import BadField, refusals_at, required
 from penncloud.web.moving._frame import MovePages
+
+_ENCODINGS: Final = [Reading(each, "") for each in CODECS]
 
 
 @define
@@ -92,7 +101,7 @@ class FormPages(MovePages):
             name = "place"
         elif isinstance(error, BadPeople) and shown.has_list:
             name = "people"
-        return self._page(request, "form", error, shown=shown, refused=name)
+        return self._page(request, "form", error, shown=shown, refused=name, encodings=_ENCODINGS)
 
     async def _shown(self, request: WebRequest, move_id: str) -> _Shown:
         user = request.login.name if self._is_own else ""
@@ -118,7 +127,7 @@ class FormPages(MovePages):
 
     async def _read_people(self, shown: _Shown, form: Form, file: bytes) -> list[MovePerson]:
         if shown.has_list:
-            return await self._read_list(shown, form.text("people", ""), file)
+            return await self._read_list(shown, form, file)
         if not shown.user:
             return []
         if self._is_own and shown.choice in ("takeout", "pst"):
@@ -130,14 +139,15 @@ class FormPages(MovePages):
             password = required(form, "old_password")
         return [MovePerson(shown.user, login, password)]
 
-    async def _read_list(self, shown: _Shown, pasted: str, file: bytes) -> list[MovePerson]:
+    async def _read_list(self, shown: _Shown, form: Form, file: bytes) -> list[MovePerson]:
+        pasted = form.text("people", "")
         in_thread = self._context.environment.run_in_thread
         with refusals_at("people"):
             people: list[MovePerson] = await in_thread(read_people, pasted)
             shown.unused_columns = await in_thread(unused_columns, pasted)
         if file:
             with refusals_at("file"):
-                text = await in_thread(decode_table, file)
+                text = await in_thread(_decode_list, file, form.text("encoding", ""))
                 uploaded = await in_thread(read_people, text)
                 shown.unused_columns += await in_thread(unused_columns, text)
             # Without scripts, a refused form lists the people of its file, which is then chosen again.
@@ -178,3 +188,21 @@ def _decision(
             return shown.base.takes_typed("connection", typed, stored, has_secret=has_secret)
 
     return is_taken
+
+
+def _decode_list(file: bytes, codec: str) -> str:
+    """Return the text of a file of people. Raises BadMove, NotATable.
+
+    The form itself has the choice of the encoding, because another page would have to repeat its secrets.
+    """
+    if codec in CODECS and readings_of(file):
+        return decode_table(file, codec)
+    if readings := people_readings(file):
+        raise BadMove(
+            tr(
+                "the file is not in Unicode; choose its encoding. {charset} gives “{words}”",
+                charset=readings[0].charset,
+                words=readings[0].example,
+            )
+        )
+    return decode_table(file)

@@ -5,6 +5,7 @@ import { showNotice } from "../core/notice.js";
 import { binding } from "./binding.js";
 import { cursors, selectionOf } from "./cursors.js";
 import { createEditor } from "./editor/editor.js";
+import { askForEncoding } from "./encoding.js";
 import { connectFileActions } from "./file-actions.js";
 import { mentions, showOwnMention } from "./mentions.js";
 import { showNotices } from "./notices.js";
@@ -50,6 +51,7 @@ function open() {
 
 shared.addEventListener("status", open, { once: true });
 showNotices(shared);
+askForEncoding(opened, () => opened.then(({ view }) => view.focus()));
 askForName(() => shared.reconnect());
 if (!isGuest) {
   connectFileActions();

@@ -5,6 +5,7 @@ import { Drafts } from "../core/drafts.js";
 import { postJson } from "../core/http.js";
 import { tr } from "../core/i18n.js";
 import { showNotice } from "../core/notice.js";
+import { askForEncoding } from "../documents/encoding.js";
 import { connectFileActions } from "../documents/file-actions.js";
 import { sentence, showState } from "../documents/notices.js";
 import { showPeople } from "../documents/people.js";
@@ -227,6 +228,7 @@ addEventListener("keydown", (event) => {
     }
   }
 }, { capture: true });
+askForEncoding(opened, focusGrid);
 if (!isGuest) {
   connectFileActions();
   session.on("status", () => (root.querySelector("[data-versions]").search = new URLSearchParams({ folder: root.dataset.folder, name: root.dataset.name })));

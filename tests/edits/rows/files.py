@@ -62,6 +62,7 @@ ROWS = [
         "adds a file or a version, and what it replaces stays in the history",
         f"/file/upload /files/tus /files/tus/<upload_id> /file/restore-version {_DOCUMENT}/history/restore",
     ),
+    NoEdit("chooses how the file is read, and leaves its bytes", f"{_DOCUMENT}/encoding"),
     NoEdit(
         "deletes",
         "/file/delete-version /file/storage/delete-versions /file/trash/delete /file/trash/empty"

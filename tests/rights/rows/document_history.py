@@ -19,6 +19,7 @@ ROWS = [
     does(f"GET {_HISTORY}", READ),
     sees(f"GET {_HISTORY}/state?segment=$segment&number=0", READ),
     changes(f"POST {_HISTORY}/restore", EDIT),
+    does('POST /file/document/$history_of/encoding {"encoding": "cp850"}', EDIT),
     does(f"GET {_HISTORY}(|/state)?segment=$segment&link=$my_link", NOBODY),
 ]
 SECTIONS = [Section("history", _FOLDERS, "files", ROWS)]

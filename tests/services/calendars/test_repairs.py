@@ -85,7 +85,7 @@ class RepairTests(CalendarCase):
             ("SUMMARY:a\n b\n\nLOCATION:c\2d", "LOCATION:cd", "Line 9: control characters"),
             ("SUMMARY:a\nb c", "SUMMARY:a\\nb c", "Line 7: a line that is not a property"),
             ("SUMMARY:a\nSUMMARY:b", "SUMMARY:a", "Line 7: only the first SUMMARY"),
-            ("SUMMARY:Café", "SUMMARY:Café", "Line 6: .*cp1252"),
+            ("SUMMARY:Café", "SUMMARY:Café", "read as Windows-1252: “Café”"),
             ("BEGIN:VALARM\nEND:VALRM", "END:VALARM", "Line 7: this is read as END:VALARM"),
         ):
             content, (found,) = self.load(ics(component(TEN_PM, lines)).decode().encode("cp1252"))

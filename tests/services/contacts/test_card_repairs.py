@@ -27,7 +27,6 @@ class RepairTests(SynchronousTestCase):
             (card("FN:B", " TEL:555"), "Line 9: a line that begins with a space continues"),
             (card("FN:B", "NOTE:a", "b c"), "Line 10: a line that is not a property"),
             (card("FN:B\2"), "Line 8: control characters"),
-            (card("FN:Café").decode().encode("cp1252"), "Line 8: text that is not UTF-8"),
             (card("FN;CHARSET=UTF-8;QUOTED-PRINTABLE:B=C3"), "Line 8: some characters are damaged"),
             (card("FN:B", "UID:1"), "Line 6: a contact with a duplicate UID"),
             (card(), "Line 6: a card has no name"),

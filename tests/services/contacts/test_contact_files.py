@@ -183,7 +183,7 @@ class TableTests(TestCase):
             groups=("A", "B"),
         )
         for text in (english, german):
-            self.assertEqual(read(text.encode("cp1252"))[0], [expected])
+            self.assertEqual(read(text.encode("cp1252")), ([expected], []))
 
     def test_colleagues_in_exchange_get_their_mail_addresses(self):
         found, _ = read(

@@ -17,10 +17,9 @@ def people(source):
 
 class BothReadersTests(SynchronousTestCase):
     def test_a_detected_encoding_is_named_with_some_words(self):
-        for reader in (read, people):
-            [found], [note] = reader("Name,Email\nJürgen Müller,a@x.org".encode("cp1252"))
-            self.assertEqual(found.full_name, "Jürgen Müller")
-            self.assertIn("read as Windows-1252: “Jürgen Müller”", note)
+        [found], [note] = people("Name,Email\nJürgen Müller,a@x.org".encode("cp1252"))
+        self.assertEqual(found.full_name, "Jürgen Müller")
+        self.assertIn("read as Windows-1252: “Jürgen Müller”", note)
 
     def test_damage_is_named_with_its_line(self):
         for row, said in (

@@ -71,6 +71,7 @@ class AdmissionTests(FrontendCase):
                 "/file/document/<document_id>/comments/people",
                 "/file/document/<document_id>/comments/resolve",
                 "/file/document/<document_id>/comments/write",
+                "/file/document/<document_id>/encoding",
                 "/file/document/<document_id>/history",
                 "/file/document/<document_id>/history/restore",
                 "/file/document/<document_id>/history/state",

@@ -45,11 +45,20 @@ class CharsetTests(NotesCase):
     async def test_each_view_tells_its_doubt_and_offers_other_readings(self):
         await self.home.create_file(ROOT, "a.csv", "Aldona Petraitytė".encode("cp1257"))
         viewer = "/files/a.csv?preview=1"
-        for page in (await self.page(viewer), await self.editor(), await self.editor("&plain=1")):
+        self.assertRegex(await self.editor(), f"(?s){DOUBT}.*Windows-1257: Petraitytė<")
+        for page in (await self.page(viewer), await self.editor("&plain=1")):
             self.assertRegex(page, f"(?s){DOUBT}.*&charset=cp1257[^<]*<bdi>Petraitytė<")
         self.assertIn("Aldona Petraitytė</th>", await self.page(f"{viewer}&charset=cp1257"))
         chosen = await self.editor("&plain=1&charset=cp1257")
         self.assertRegex(chosen, "(?s)data-converts.*Aldona Petraitytė</textarea>")
+
+    async def test_the_api_reads_and_saves_in_a_given_encoding(self):
+        entry = await self.home.create_file(ROOT, "a.txt", GERMAN.encode("mac-roman"))
+        found = await self.ada.call("GET", "/text?path=/a.txt&encoding=macintosh")
+        self.assertEqual((found["text"], found["charset"]), (GERMAN, "MAC-ROMAN"))
+        body = {"path": "/a.txt", "text": "Süd", "etag": entry.etag, "encoding": found["charset"]}
+        await self.ada.call("PUT", "/text", body)
+        self.assertEqual(await self.content("/a.txt"), "Süd".encode("mac-roman"))
 
     async def test_unicode_has_no_warning_and_no_other_reading(self):
         await self.home.create_file(ROOT, "a.csv", GERMAN.encode())

@@ -9,7 +9,14 @@ from __future__ import annotations
 import hashlib
 import re
 from array import array
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterable,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Container,
+)
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
 from typing import Final
@@ -19,7 +26,6 @@ from attrs import define, field
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Number, message_of, tr
 from penncloud.platform.scheduling.long_work import chunks, paced
-from penncloud.platform.text.decoding import decode, find_codec
 from penncloud.services.calendars.ical.components import (
     MAX_LINES,
     TOO_MANY_LINES,
@@ -54,7 +60,9 @@ from penncloud.services.calendars.ical.value_repairs import (
 from penncloud.services.calendars.ical.zone_definitions import used_zones, zone_definition
 from penncloud.services.calendars.ical.zones import Zones
 from penncloud.services.collections.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge
+from penncloud.services.formats.content_lines import in_utf8_if_wide, undeclared_text
 from penncloud.services.formats.import_notes import ImportNotes
+from penncloud.services.formats.readings import CODECS, readings_of
 from penncloud.services.formats.times import day_message
 from penncloud.services.formats.zone_names import find_named_zone
 
@@ -63,6 +71,7 @@ MAX_FILE_OBJECTS: Final = 200_000
 _PARTS: Final = tuple(each.encode() for each in (*KINDS, "VTIMEZONE", "VFREEBUSY", "VAVAILABILITY"))
 _BOUNDARY: Final = re.compile(rb"(?:\xef\xbb\xbf)?(BEGIN|END):\s*([A-Z]+)\s*", re.IGNORECASE)
 _IDENTITY: Final = re.compile(rb"(?:UID|TZID)[;:]", re.IGNORECASE)
+_TITLE: Final = re.compile(rb"(?:X-WR-CALNAME|NAME)[;:]", re.IGNORECASE)
 _MAX_OTHER_HEADERS: Final = 30
 _SINGLE_NAMES: Final = ("DTSTART", "DTEND", "DUE", "SUMMARY", "LOCATION")
 _COLOR: Final = "X-APPLE-CALENDAR-COLOR"
@@ -96,6 +105,7 @@ class CalendarFile:
         self._codec = codec
         self.notes = ImportNotes()
         self.line = 0  # where the object begins that `objects` has yielded last
+        self._title_lines: list[bytes] = []
         self._source_count = 0
         self._first = self._source = _Source()
         self._groups: dict[tuple[int, bytes], tuple[_Source, list[RawComponent]]] = {}
@@ -106,22 +116,24 @@ class CalendarFile:
 
     @classmethod
     async def read(
-        cls, environment: Environment, data: bytes, *, is_joined: bool = False
+        cls, environment: Environment, data: bytes, codec: str = "", *, is_joined: bool = False
     ) -> CalendarFile:
         """Parse the bytes of an iCalendar file. Raises BadObject if it is not a calendar at all.
 
+        `codec` is for text that is not UTF-8 and names no charset. By default, a note names a detected one.
         `is_joined`: each VCALENDAR is an object of a server, and so no part or version of another.
         """
         if len(data) > MAX_FILE_BYTES:
             raise ObjectTooLarge(
                 tr("it is larger than {limit} MB", limit=MAX_FILE_BYTES // 1000000)
             )
-        if b"\0" in data[:100] and b"BEGIN:" not in data[:100]:  # UTF-16
-            data = decode(data).text.encode()
-        sample = re.search(rb"[\x80-\xff]", data[:MAX_OBJECT_BYTES])
-        start = max(0, sample.start() - 100) if sample else 0
-        codec = find_codec(data[start : start + 64_000], is_cut=True) if sample else ""
-        file = cls(environment, codec, is_joined=is_joined)
+        data = in_utf8_if_wide(data, codec)
+        readings = await environment.run_in_thread(
+            lambda: readings_of(undeclared_text(data), codec)
+        )
+        file = cls(environment, readings[0].codec if readings else "", is_joined=is_joined)
+        if readings and not codec:
+            file.notes.add(0, readings[0].note)
         async for lines in paced(environment, chunks(unfolded(data, file.notes))):
             for number, line in lines:
                 file._add(number, line)
@@ -139,6 +151,12 @@ class CalendarFile:
         return (self._first.header.text("X-WR-CALNAME") or self._first.header.text("NAME")).strip()
 
     @property
+    def other_titles(self) -> list[str]:
+        """The titles that an import with another encoding has read."""
+        lines = (decode_line(line, codec) for line in self._title_lines for codec in CODECS)
+        return [found.text for found in map(parse_line, lines) if found] if self._codec else []
+
+    @property
     def description(self) -> str:
         return self._first.header.text("X-WR-CALDESC")[:2000]
 
@@ -148,11 +166,14 @@ class CalendarFile:
         return match[0].lower() if match else ""
 
     async def objects(
-        self, find_stored: Callable[[str], Awaitable[CalendarObject | None]] | None = None
+        self,
+        find_stored: Callable[[str], Awaitable[CalendarObject | None]] | None = None,
+        find_known: Callable[[list[str]], Awaitable[Container[str]]] | None = None,
     ) -> AsyncIterator[CalendarObject | Unreadable]:
         """Yield each object, validated and with a unique UID. The same file always gives the same UIDs.
 
         Of different events with one UID, the first keeps it, unless `find_stored` returns another one for it.
+        `find_known` tells which UIDs are stored. An object gets the one that another encoding has given it.
         """
         async for source, groups in self._namesakes():
             if isinstance(groups, Unreadable):
@@ -165,6 +186,9 @@ class CalendarFile:
             async for parts in paced(self._environment, groups):
                 if parts is not holder:
                     _set_uid(parts, _content_uid(parts[0].component.properties))
+                if find_known and self._codec and (uids := _uids_by_encoding(parts[0])):
+                    known = await find_known(uids)
+                    _set_uid(parts, next((each for each in uids if each in known), uids[0]))
                 yield self._checked(source, parts)
 
     async def objects_as_given(self) -> AsyncIterator[tuple[CalendarObject, str] | Unreadable]:
@@ -244,6 +268,8 @@ class CalendarFile:
             self._has_lost_part |= kind in _PARTS
         elif not word:
             self._add_header(number, self._decode(line[:10_000]))
+            if self._source is self._first and _TITLE.match(line):
+                self._title_lines[1:] = [line[:10_000]]
 
     def _add_header(self, number: int, line: str) -> None:
         found, header = parse_line(line), self._source.header
@@ -310,7 +336,7 @@ class CalendarFile:
             repair_values(component, zone, part.note)
             if zone:
                 component.properties = [_in_zone(each, zone) for each in component.properties]
-            standardize(component)
+            standardize(component, self._codec)
         # Known zones get a short definition of ours. That of the file can list a century of changes.
         names = [x for x in used_zones(components) if x in source.zones and not find_named_zone(x)]
         if sum(len(source.zones[name].text) for name in names) > MAX_OBJECT_BYTES:
@@ -461,9 +487,23 @@ def _content_uid(lines: list[Property]) -> str:
     return hashlib.sha256(Component("", kept).encode()).hexdigest()[:32]
 
 
+def _uids_by_encoding(part: FileComponent) -> list[str]:
+    """Return a component's UID, then those that it gets in other encodings; [] if there are none."""
+    raw, uid = part.raw, part.component.text("UID")
+    is_given = any(_IDENTITY.match(line) and uid.encode() in line for line in raw.text.split(b"\n"))
+    if is_given or raw.text.isascii():
+        return []
+    uids = [uid]
+    for codec in CODECS:
+        with suppress(BadCalendarData):
+            other = FileComponent(raw, codec, ImportNotes()).component
+            uids.append(_content_uid(other.properties) if uid.isascii() else other.text("UID"))
+    return list(dict.fromkeys(uids))
+
+
 def _set_uid(parts: list[FileComponent], uid: str) -> None:
     for each in parts:
-        each.component.set(Property("UID", uid))
+        each.component.set(text_property("UID", uid))
 
 
 def _likeness(component: Component, stored: CalendarObject | None) -> int:

@@ -11,6 +11,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.text.decoding import is_utf8
 from penncloud.services.calendars.ical.components import (
     CONTROLS,
     Component,
@@ -25,7 +26,7 @@ from penncloud.services.formats.content_lines import (
     FOLDED_BYTES,
     INDENTED,
     LOST_CHARACTERS,
-    guessed_charset,
+    declared_codec,
     unindented,
 )
 from penncloud.services.formats.import_notes import ImportNotes
@@ -51,6 +52,7 @@ class FileComponent:
     """A component that knows its line numbers in a file. Building it raises BadCalendarData."""
 
     def __init__(self, raw: RawComponent, codec: str, notes: ImportNotes) -> None:
+        self.raw = raw
         self.line = raw.numbers[0]
         self._notes = notes
         self._lines = _repaired(_decoded_lines(raw, codec, notes), notes)
@@ -89,29 +91,24 @@ def unfolded(data: bytes, notes: ImportNotes) -> Iterator[tuple[int, bytes]]:
 
 
 def decode_line(line: bytes, codec: str) -> str:
-    """Decode a line and drop its control characters. `codec` is the charset of its file, or ""."""
+    """Decode a line and drop its control characters. `codec` is that of its file's undeclared text."""
     return clean_lines(line.decode(_codec_of(line, codec), "replace"))
 
 
-def _codec_of(data: bytes, codec: str) -> str:
+def _codec_of(line: bytes, codec: str) -> str:
     try:
-        data.decode()
+        line.decode()
     except UnicodeDecodeError:
-        if not codec.startswith("utf-8"):
-            return codec or "cp1252"
-        if data.decode(errors="ignore").isascii():  # Single lines come from an older program.
-            return "cp1252"
+        return declared_codec(line) or codec or "utf-8"
     return "utf-8"
 
 
 def _decoded_lines(raw: RawComponent, codec: str, notes: ImportNotes) -> Iterator[tuple[int, str]]:
     # A short line in an old charset can be valid UTF-8 by chance, so the whole component decides.
-    common = "" if codec.startswith("utf-8") else _codec_of(raw.text, codec)
+    is_old = bool(codec) and codec != "cp1252" and not is_utf8(raw.text)
     for number, line in zip(raw.numbers, raw.text.split(b"\n"), strict=True):
-        used = common or _codec_of(line, codec)
+        used = (declared_codec(line) or codec) if is_old else _codec_of(line, codec)
         text = line.decode(used, "replace")
-        if used != "utf-8" and not line.isascii():
-            notes.add(number, guessed_charset(used))
         if "\ufffd" in text:
             notes.add(number, LOST_CHARACTERS)
         if CONTROLS.search(text):

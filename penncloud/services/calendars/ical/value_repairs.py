@@ -15,6 +15,7 @@ from datetime import UTC, datetime, time, timedelta, tzinfo
 from typing import Final, TypeAlias
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.text.decoding import is_utf8
 from penncloud.services.calendars.ical.components import (
     BadCalendarData,
     Component,
@@ -173,8 +174,11 @@ def repair_end(component: Component, zones: Zones, title: str, note: Note) -> No
         component.remove("DTEND")
 
 
-def standardize(component: Component) -> None:
-    """Rewrite a component's nonstandard lines to conform to RFC 5545. Unreadable lines stay as they are."""
+def standardize(component: Component, codec: str = "") -> None:
+    """Rewrite a component's nonstandard lines to conform to RFC 5545. Unreadable lines stay as they are.
+
+    `codec` is that of quoted-printable text that is not UTF-8 and names no charset.
+    """
     start_at = next((at for at, x in enumerate(component.properties) if x.name == "DTSTART"), None)
     for index, line in enumerate(component.properties):
         with suppress(BadCalendarData):
@@ -184,7 +188,7 @@ def standardize(component: Component) -> None:
                 start = None if start_at is None else component.properties[start_at]
                 component.properties[index] = _rule(line, start)
             elif line.parameter("ENCODING").upper() == "QUOTED-PRINTABLE":
-                component.properties[index] = _unquoted(line)
+                component.properties[index] = _unquoted(line, codec)
 
 
 def _times(line: Property) -> Property:
@@ -211,7 +215,8 @@ def _rule(line: Property, start: Property | None) -> Property:
     return line._replace(value=rule_text(parts))
 
 
-def _unquoted(line: Property) -> Property:
-    text = decode_bytes(binascii.a2b_qp(line.text.encode()), line.parameter("CHARSET"))
+def _unquoted(line: Property, codec: str) -> Property:
+    data = binascii.a2b_qp(line.text.encode())
+    text = decode_bytes(data, line.parameter("CHARSET") or ("" if is_utf8(data) else codec))
     plain = text_property(line.name, text)._replace(parameters=line.parameters)
     return plain.with_parameters(encoding="", charset="")

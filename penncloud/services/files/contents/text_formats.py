@@ -70,6 +70,10 @@ class StoredText:
         return _with_line_feeds(self.raw)
 
     @property
+    def data(self) -> bytes:
+        return self.mark + self.raw.encode(self.codec)
+
+    @property
     def charset(self) -> str:
         return charset_name(self.codec)
 
@@ -80,15 +84,13 @@ class StoredText:
         """
         if self.codec.startswith("utf-"):
             return self, []
-        data = self.raw.encode(self.codec)
-        chosen = self.decode(data, codec) if codec in CODECS else self
-        return chosen, readings_of(data, chosen.codec)
+        chosen = self.decode(self.data, codec) if codec in CODECS else self
+        return chosen, readings_of(self.data, chosen.codec)
 
     def continuing(self, earlier: str, codec: str) -> StoredText:
         """Return the text in the file's previous charset, if that keeps more of the `earlier` words."""
-        data = self.mark + self.raw.encode(self.codec)
         with suppress(NotEditable):
-            return self.decode(data, continued_codec(data, earlier, codec))
+            return self.decode(self.data, continued_codec(self.data, earlier, codec))
         return self
 
     def in_utf8(self) -> StoredText:

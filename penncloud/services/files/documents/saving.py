@@ -81,12 +81,13 @@ EMPTIED_S: Final = 5.0
 _MAX_FILE_BYTES: Final = 8 * MAX_NOTE_BYTES
 
 
-async def read_text(tree: Tree[Read], file: Entry) -> StoredText:
+async def read_text(tree: Tree[Read], file: Entry, codec: str = "") -> StoredText:
     """Read a file's content as the text for a document. Raises NotEditable."""
     if file.is_folder:
         raise NotEditable(tr("“{name}” is a folder", name=file.name))
     check_size(file.size)
-    stored = await tree.environment.run_in_thread(StoredText.decode, await read_content(tree, file))
+    content = await read_content(tree, file)
+    stored = await tree.environment.run_in_thread(StoredText.decode, content, codec)
     check_size(len(stored.text.encode()))
     return stored
 
@@ -160,6 +161,17 @@ class Saver:
             else:
                 await self._merge_file(tree, file)
 
+    async def reread(self, codec: str) -> None:
+        """Change the text to that of the file in another encoding. Raises NotEditable, Conflict."""
+        head = self._cut.head
+        tree = self._trees.tree(head.owner)
+        _, file = await tree.find_id(head.file_id)
+        if file.etag != head.etag or self._cut.unsaved:
+            raise NotEditable(tr("this file has changes that are not saved yet; try again later"))
+        if not head.codec.startswith("utf-"):
+            stored = await read_text(tree, file, codec)
+            await self._merge_text(tree, file, await self._snapshot(), stored)
+
     async def _notify(self, file: Entry, document_id: str) -> None:
         """Notify the people whom the unsaved edits mention.
 
@@ -231,7 +243,7 @@ class Saver:
 
     async def _merge_file(self, tree: Tree[Read], file: Entry) -> None:
         cut, text = self._cut, await self._snapshot()
-        head, base = replace(cut.head, etag=file.etag, stretch_began=0.0), str(text)
+        head, base = cut.head, str(text)
         # Our own content must not be read in a guessed charset, or be refused for its size.
         is_candidate = not cut.head.etag and file.size <= _MAX_FILE_BYTES
         if is_candidate and decode_content(head, await read_content(tree, file)).text == base:
@@ -244,9 +256,22 @@ class Saver:
                 await tree.find_id(file.id)  # In the trash, the edits wait for their file.
                 await self._save_copy(file)
             raise
-        if head.position and stored.codec != head.codec:
+        if stored.codec != head.codec:
             stored = await tree.environment.run_in_thread(stored.continuing, base, head.codec)
-        head = replace(head, codec=stored.codec, byte_order_mark=stored.mark)
+        await self._merge_text(tree, file, text, stored)
+
+    async def _merge_text(
+        self, tree: Tree[Read], file: Entry, text: SharedText, stored: StoredText
+    ) -> None:
+        """Change the snapshot's `text` to the one that is `stored` in the file."""
+        cut, base = self._cut, str(text)
+        head = replace(
+            cut.head,
+            etag=file.etag,
+            stretch_began=0.0,
+            codec=stored.codec,
+            byte_order_mark=stored.mark,
+        )
         if stored.text == base:
             await cut.row.mutate(cut.replace_head(head))
             return

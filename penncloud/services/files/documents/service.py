@@ -81,13 +81,23 @@ class Documents:
             row=self.row(document_id),
         )
 
-    async def check_charset(self, document: Document[Read]) -> list[Reading]:
+    async def readings(self, document: Document[Read]) -> list[Reading]:
         """Return the readings of a document's file, or [] if it is Unicode."""
         head, file = await document.row.get(HEAD), document.file
         if head is None or head.codec.startswith("utf-") or head.etag != file.etag:
             return []
         content = await read_content(self.trees.tree(head.owner), file)
         return await self.trees.environment.run_in_thread(readings_of, content, head.codec)
+
+    @retry_on_conflict
+    async def choose_codec(self, document: Document[Edit], codec: str) -> None:
+        """Read a document's file again in another encoding, unless it is Unicode. Its bytes stay."""
+        head = await document.row.get(HEAD)
+        if head is None or head.codec.startswith("utf-") or head.codec == codec:
+            return
+        cut = (await self.save(document.id)).cut()
+        await Saver(self.trees, cut).reread(codec)
+        await self.save(document.id)
 
     async def threads(
         self, document: Document[Read], since: int = 0, reader: Author | None = None

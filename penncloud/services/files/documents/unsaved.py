@@ -66,6 +66,10 @@ async def _content(tree: Tree[Read], file: Entry, replica: Replica) -> bytes:
         if await tree.row.get(MARKS[file.id]) != mark.value:
             raise Conflict(0, None)
         stored = await read_text(tree, file)
+        if stored.codec != head.codec:
+            stored = await environment.run_in_thread(
+                stored.continuing, str(replica.text), head.codec
+            )
         await _merge(environment, replica, mark.value.position if mark.value else 0, stored.text)
     _, content = await environment.run_in_thread(encode_text, stored, str(replica.text))
     return content

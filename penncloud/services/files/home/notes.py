@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, Literal
 
@@ -76,31 +77,40 @@ class Notes:
         name = name if has_extension or not name else f"{name}.md"
         return await self._home.create_file(folder_id, name, b"")
 
-    async def open(self, folder_id: str, name: str) -> Note:
+    async def open(self, folder_id: str, name: str, codec: str = "") -> Note:
         entry = await self._home.find(folder_id, name)
         if entry is None:
             raise NoSuchEntry(tr("“{name}” does not exist", name=name))
         if entry.hides_view:
             raise Denied("download")
         entry = await with_edits(self._home, entry)
-        return Note(entry, await self._decode(entry))
+        return Note(entry, await self._decode(entry, codec))
 
     async def save(
-        self, folder_id: str, name: str, text: str, etag: str, *, as_utf8: bool = False
+        self,
+        folder_id: str,
+        name: str,
+        text: str,
+        etag: str,
+        *,
+        as_utf8: bool = False,
+        codec: str = "",
     ) -> SavedNote:
         """Save a text that is based on the content `etag`, or "" for a new file. A retry is harmless.
+
+        `codec` is that of the existing file.
 
         Raises NotInCharset, unless `as_utf8` allows to change the charset.
         """
         for _ in range(_ATTEMPTS - 1):
             # The file was written, or only renamed, after it was read.
             with suppress(Changed, NameTaken):
-                return await self._save(folder_id, name, text, etag, as_utf8)
+                return await self._save(folder_id, name, text, etag, as_utf8, codec=codec)
             self._home.own.forget()
-        return await self._save(folder_id, name, text, etag, as_utf8)
+        return await self._save(folder_id, name, text, etag, as_utf8, codec=codec)
 
     async def _save(
-        self, folder_id: str, name: str, text: str, etag: str, as_utf8: bool
+        self, folder_id: str, name: str, text: str, etag: str, as_utf8: bool, *, codec: str
     ) -> SavedNote:
         home = self._home
         entry, old = await home.find(folder_id, name), StoredText()
@@ -110,7 +120,7 @@ class Notes:
             raise ReadOnly
         is_unchanged = entry is not None and entry.etag == etag
         try:
-            old = old if entry is None else await self._decode(entry)
+            old = old if entry is None else await self._decode(entry, codec)
         except NotEditable:
             if is_unchanged or not etag:
                 raise
@@ -140,11 +150,12 @@ class Notes:
             copy = await home.create_file(folder_id, copy_name, content, keep_both=True)
         return SavedNote(copy, "conflict")
 
-    async def _decode(self, entry: Entry) -> StoredText:
+    async def _decode(self, entry: Entry, codec: str) -> StoredText:
         if entry.is_folder:
             raise NotEditable(tr("“{name}” is a folder", name=entry.name))
         check_size(entry.size)
-        return await self._environment.run_in_thread(StoredText.decode, await self._read(entry))
+        content = await self._read(entry)
+        return await self._environment.run_in_thread(StoredText.decode, content, codec)
 
     async def _has_content(self, entry: Entry, content: bytes) -> bool:
         is_candidate = not entry.is_folder and entry.size == len(content)
@@ -168,15 +179,32 @@ class NoteAdministration:
         return note
 
     async def save(
-        self, user: str, path: str, text: str, etag: str | None, *, as_utf8: bool, actor: str
+        self,
+        user: str,
+        path: str,
+        text: str,
+        etag: str | None,
+        *,
+        as_utf8: bool,
+        actor: str,
+        choose_codec: Callable[[bytes], str] = lambda _: "",
     ) -> SavedNote:
-        """Save a text file like `Notes.save`. Without `etag`, the text replaces the current content."""
+        """Save a text file like `Notes.save`. Without `etag`, the text replaces the current content.
+
+        `choose_codec` gets that content, and returns its codec or "".
+        """
         notes = await self._notes(user)
         place = await notes.locate(path)
-        if etag is None:
+        try:
             present = await if_exists(notes.open(*place))
+        except NotEditable:
+            if etag is None:
+                raise
+            present = None  # The text is saved as a copy.
+        if etag is None:
             etag = present.entry.etag if present else ""
-        saved = await notes.save(*place, text, etag, as_utf8=as_utf8)
+        codec = choose_codec(present.content.data) if present else ""
+        saved = await notes.save(*place, text, etag, as_utf8=as_utf8, codec=codec)
         await self._audit.record(actor, "save text file", user)
         return saved
 

@@ -34,6 +34,7 @@ from penncloud.services.sheets.model import (
     MAX_COLUMNS,
     MAX_ROWS,
     Content,
+    Dialect,
     Part,
     Range,
     SetCells,
@@ -112,15 +113,26 @@ class Cells(Generic[Checked]):
     _sheets: Sheets
     _document: Document[Checked]
 
-    async def read(self, place: Place) -> Result:
-        """Return the calculated values of a range as JSON, row by row."""
+    async def read(self, place: Place, codec: str = "") -> Result:
+        """Return the calculated values of a range as JSON, row by row.
+
+        `codec` replaces that of a CSV file that is not Unicode.
+        """
         if not self._document.file.can_download and not self._document.can_edit:
             raise Denied("download")
         log, tree, file = await self._sheets.current(self._document)
         content, operations = await read_file(tree, file), joined(log.unsaved)
+        kind = log.head.format
+        if codec and isinstance(kind, Dialect) and not kind.codec.startswith("utf-"):
+            kind = Dialect(kind.separator, codec)
         return await self._sheets.spreadsheets.values(
-            self._document.author, log.head.format, content, operations, *place
+            self._document.author, kind, content, operations, *place
         )
+
+    async def choose_codec(self: Cells[Edit], codec: str) -> None:
+        """Set the encoding of a CSV file that is not Unicode, for all editors. "" changes nothing."""
+        if codec:
+            await self._sheets.choose_codec(self._document, codec)
 
     async def write(
         self: Cells[Edit], place: Place, rows: Rows, *, appends: bool, request_id: str = ""

@@ -22,6 +22,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import message_of, speaking, tr, translate, trc
+from penncloud.platform.text.decoding import decode, find_codec
 from penncloud.services.base.records import Slot
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.contents.text_formats import NotEditable
@@ -60,6 +61,7 @@ from penncloud.services.files.tree.entries import Changed, Entry, NameTaken, num
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.locked_files import FileLocked, check_unlocked
 from penncloud.services.files.writing.uploads import Uploads
+from penncloud.services.formats.readings import continued_codec
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.previews.renderer import RenderingFailed
 from penncloud.services.sheets.model import (
@@ -123,10 +125,10 @@ class Workbooks:
         return self._outlines.get(file.id, file.etag) or (await self.read(tree, file, kind)).sheets
 
     async def examine(
-        self, tree: Tree[Read], file: Entry, kind: Kind
+        self, tree: Tree[Read], file: Entry, kind: Kind, codec: str = ""
     ) -> tuple[Format, tuple[Extent, ...]]:
         """Return the format and sheet sizes of a file that was written elsewhere. Raises NotEditable."""
-        sheets = (await self.read(tree, file, format_of(kind, file.name))).sheets
+        sheets = (await self.read(tree, file, format_of(kind, file.name, codec))).sheets
         return format_of(kind, file.name, sheets[0].codec), extents_of(sheets)
 
     async def read(
@@ -339,7 +341,8 @@ class Saver:
             if (digest, kind) == (log.head.digest, log.head.kind):
                 extents = extents_of(await self._workbooks.outlines(tree, file, known))
             else:
-                known, extents = await self._workbooks.examine(tree, file, kind)
+                codec = await self._continued_codec(content)
+                known, extents = await self._workbooks.examine(tree, file, kind, codec)
         except NotEditable:
             if not has_edits:
                 raise
@@ -362,6 +365,34 @@ class Saver:
                 await self._keep_edits(base)
                 return
         await log.append([_RELOAD], log.replace_head(replace(head, stretch_began=0.0)))
+
+    async def _continued_codec(self, content: bytes) -> str:
+        """Return the codec for the new content of a CSV file that was not Unicode, or ""."""
+        known, in_thread = self._log.head.format, self._tree.environment.run_in_thread
+        if not isinstance(known, Dialect) or known.codec.startswith("utf-"):
+            return ""
+        detected = await in_thread(find_codec, content)
+        if detected == known.codec or detected.startswith("utf-"):
+            return detected
+        base = await self._find_base()
+        # Without the old content, its words cannot be compared, and the old codec is the best guess.
+        earlier = await in_thread(decode, content if base is None else base, known.codec)
+        return await in_thread(continued_codec, content, earlier.text, known.codec)
+
+    async def reread(self, codec: str) -> bool:
+        """Read a CSV file that is not Unicode in another encoding. Return whether the log has grown.
+
+        Raises NotEditable, Conflict.
+        """
+        log, known = self._log, self._log.head.format
+        if not isinstance(known, Dialect) or known.codec.startswith("utf-") or known.codec == codec:
+            return False
+        if self._file.etag != log.head.etag or not log.is_saved:
+            raise NotEditable(tr("this file has changes that are not saved yet; try again later"))
+        known, extents = await self._workbooks.examine(self._tree, self._file, log.head.kind, codec)
+        head = replace(log.head, format=known, extents=extents)
+        await log.append([_RELOAD], log.replace_head(head))
+        return True
 
     async def _find_base(self) -> bytes | None:
         """Return the content on which the unsaved changes were made, if it still exists."""

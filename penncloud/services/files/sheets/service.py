@@ -13,7 +13,7 @@ from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.concurrency import KeyedLock, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.base.records import Row
-from penncloud.services.base.rights import Manage, Read
+from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents.access import Document, Visitor
 from penncloud.services.files.documents.following import follow
@@ -47,7 +47,8 @@ from penncloud.services.files.tree.cells import new_id
 from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.sheets.model import Kind, SheetOutline
+from penncloud.services.formats.readings import Reading, readings_of
+from penncloud.services.sheets.model import Dialect, Kind, SheetOutline
 from penncloud.services.sheets.protocol import Result
 from penncloud.services.sheets.spreadsheets import (
     CannotOpen,
@@ -69,6 +70,10 @@ def _kind(file: Entry) -> Kind:
     if kind is None:
         raise NotEditable(tr("“{name}” is not an xlsx or CSV file", name=file.name))
     return kind
+
+
+def _codec_in(head: SheetHead) -> str:
+    return head.format.codec if isinstance(head.format, Dialect) else ""
 
 
 class Sheets:
@@ -119,6 +124,43 @@ class Sheets:
         log, result = await self.workbook(document)
         return log, log.position, result.sheets
 
+    async def readings(self, document: Document[Read]) -> list[Reading]:
+        """Return the readings of a CSV file, or [] if it is Unicode or cannot be opened."""
+        head, in_thread = await document.row.get(SHEET), self._environment.run_in_thread
+        codec = _codec_in(head) if head and head.etag == document.file.etag else ""
+        if codec.startswith("utf-"):
+            return []
+        with suppress(NotEditable):
+            content = await read_file(self.trees.tree(document.address.owner), document.file)
+            if not codec and await in_thread(readings_of, content):
+                codec = _codec_in((await self.current(document))[0].head)
+            return await in_thread(readings_of, content, codec) if codec else []
+        return []
+
+    async def choose_codec(
+        self, document: Document[Edit], codec: str, *, is_text: bool = False
+    ) -> None:
+        """Read a file that is not Unicode in another encoding. Its bytes stay.
+
+        `is_text`: the user is in the editor of texts. The other editor follows, if it can open the file.
+        """
+        if is_text:
+            await self._documents.choose_codec(document, codec)
+            if await document.row.get(SHEET):
+                with suppress(NotEditable):
+                    await self._choose_codec(document.id, codec)
+        else:
+            await self._ensure(self._documents.row(document.id))
+            await self._choose_codec(document.id, codec)
+            with suppress(NotEditable):
+                await self._documents.choose_codec(document, codec)
+
+    @retry_on_conflict
+    async def _choose_codec(self, document_id: str, codec: str) -> None:
+        saver = await Saver.read(self.trees, self._workbooks, await self.save(document_id))
+        if await saver.reread(codec):
+            await self.save(document_id)
+
     async def check_growth(self, log: Log, entries: Sequence[LogEntry]) -> None:
         """Check that new log entries do not make the file too large. Raises BadChange, Conflict.
 
@@ -164,7 +206,9 @@ class Sheets:
             return
         tree = self.trees.tree(slot.value.owner)
         _, file = await tree.find_id(slot.value.file_id)
-        known, extents = await self._workbooks.examine(tree, file, _kind(file))
+        # The user may have chosen the encoding in the editor of texts.
+        codec = slot.value.codec if slot.value.etag == file.etag else ""
+        known, extents = await self._workbooks.examine(tree, file, _kind(file), codec)
         digest = await digest_of(tree, await read_file(tree, file))
         mark = await tree.row.get(MARKS[file.id])
         tip = Tip(mark.sheet.position if mark and mark.sheet else 0, new_id(self._environment))

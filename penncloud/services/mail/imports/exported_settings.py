@@ -64,8 +64,11 @@ class SourceWithSettings(Protocol):
 
 def read_settings(data: bytes) -> Settings:
     """Parse the contents of an exported `settings.json`. Raises Unreadable."""
+    decoded = decode(data)
+    if not decoded.codec.startswith("utf-"):  # No export is, and JSON must be (RFC 8259, 8.1).
+        raise Unreadable(tr("it is not in Unicode; save it as UTF-8"))
     try:
-        return decode_input(decode(data).text, Settings)
+        return decode_input(decoded.text, Settings)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         problem = tr(
             "it is damaged, or is not mail/settings.json of an export ({detail})",

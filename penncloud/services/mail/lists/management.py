@@ -156,10 +156,10 @@ class ManagedList:
     def export(self) -> AsyncGenerator[bytes, None]:
         return export_subscribers(self._list.row)
 
-    async def add(self, file: bytes) -> AddedSubscribers:
+    async def add(self, file: bytes, codec: str = "") -> AddedSubscribers:
         """Subscribe the addresses in a file without mailing them. Raises NotATable, TooManySubscribers."""
         environment = self._list.common.environment
-        found = await environment.run_in_thread(read_members, file)
+        found = await environment.run_in_thread(read_members, file, codec)
         if not (found.subscribers or found.problems):
             raise NotATable(tr("no email address was found"))
         if len(found.subscribers) > MAX_SUBSCRIBERS:

@@ -105,11 +105,11 @@ def checked_address(text: str) -> str:
         raise _not_an_address(text) from error
 
 
-def read_members(data: bytes) -> MemberFile:
+def read_members(data: bytes, codec: str = "") -> MemberFile:
     """Parse a table or a plain list of subscribers' addresses. Raises NotATable."""
     if len(data) > MAX_FILE_BYTES:
         raise NotATable(tr("the file is larger than 4 MB; split it"))
-    text = decode_table(data)
+    text = decode_table(data, codec)
     found = MemberFile()
     if table := find_table(text, _rate_as_headings):
         _read_table(table, found)

@@ -13,7 +13,8 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.i18n import tr
-from penncloud.services.formats.csv_tables import Row, read_rows
+from penncloud.services.formats.csv_tables import Row, decode_table, read_rows
+from penncloud.services.formats.readings import Reading, readings_of
 from penncloud.services.moving.plans.systems import BadMove
 
 MAX_PEOPLE: Final = 2000
@@ -67,6 +68,21 @@ def read_people(text: str) -> list[MovePerson]:
     if header is not None:
         return _below(header, rows)
     return [each for row in rows for each in _without_headings(row, is_alone=len(rows) == 1)]
+
+
+def people_readings(data: bytes) -> list[Reading]:
+    """Return the readings of a file of people, without its passwords. Raises BadMove, NotATable.
+
+    It is [] if the encoding does not matter. That of a password is never guessed.
+    """
+    if not (readings := readings_of(data)):
+        return []
+    text = decode_table(data, "latin-1")  # It keeps the bytes.
+    people = read_people(text)
+    if not all(each.password.isascii() for each in people):
+        raise BadMove(tr("a password is not in Unicode; choose the encoding of the file"))
+    words = [*unused_columns(text), *(f"{each.user} {each.login}" for each in people)]
+    return readings_of(" ".join(words).encode("latin-1"), readings[0].codec)
 
 
 def unused_columns(text: str) -> list[str]:

@@ -6,6 +6,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.files.documents._cells import mount_cells
 from penncloud.web.files.documents._comments import CommentRoutes
+from penncloud.web.files.documents._encoding import mount_encoding
 from penncloud.web.files.documents._history import DocumentHistory
 from penncloud.web.files.documents._neighbours import DocumentAssetRoutes
 from penncloud.web.files.documents._page import (
@@ -32,5 +33,6 @@ def mount_documents(app: Application, context: WebContext) -> None:
     DocumentHistory(context).mount(app)
     DocumentAssetRoutes(context).mount(app)
     CommentRoutes(context).mount(app)
+    mount_encoding(app, context)
     with context.gates.of("spreadsheets"):
         mount_cells(app, context)

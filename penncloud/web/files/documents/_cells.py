@@ -19,11 +19,13 @@ from penncloud.services.files.sheets.cells import BadRange, Cells, NoSpace, Plac
 from penncloud.services.files.sheets.changes import BadChange
 from penncloud.services.files.tree.entries import Denied, ReadOnly
 from penncloud.services.files.writing.locked_files import FileLocked
+from penncloud.services.formats.readings import chosen_codec
 from penncloud.services.sheets.model import Value
 from penncloud.services.sheets.spreadsheets import CannotOpen, NoSuchSheet
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.encodings import UNKNOWN_ENCODING, Encoding
 from penncloud.web.core.endpoints import Body, IdempotencyKey, Refusal
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._api import NO_SUCH_FILE
@@ -35,6 +37,7 @@ api = Endpoints("files")
 _MAX_BODY_BYTES: Final = 500_000
 _READING: Final = (
     NO_SUCH_FILE,
+    UNKNOWN_ENCODING,
     Refusal(400, "bad_range", (BadRange, NoSuchSheet)),
     Refusal(403, "not_allowed", Denied),
     Refusal(409, "not_editable", (NotEditable, CannotOpen, BeingMoved)),
@@ -69,19 +72,24 @@ class WrittenCells(msgspec.Struct):
 
 
 @api.route("GET", "/cells", *_READING)
-async def get_cells(call: Call, path: _Path, range: _Range = "") -> CellValues:
+async def get_cells(
+    call: Call, path: _Path, range: _Range = "", encoding: Encoding = ""
+) -> CellValues:
     """Return the calculated values of a range of an xlsx or CSV file, by default of its first sheet."""
-    result = await (await _open(call, path, Read)).read(Place.parse(range))
+    result = await (await _open(call, path, Read)).read(Place.parse(range), chosen_codec(encoding))
     values = msgspec.Raw(result.data)  # Decoding many would block the server.
     return CellValues(cast("list[list[Value]]", values), result.uncertain)
 
 
 @api.route("PUT", "/cells", *_WRITING, max_body_bytes=lambda _: _MAX_BODY_BYTES)
-async def set_cells(call: Call, path: _Path, range: _Range, body: CellValues) -> WrittenCells:
+async def set_cells(
+    call: Call, path: _Path, range: _Range, body: CellValues, encoding: Encoding = ""
+) -> WrittenCells:
     """Set values, beginning at the first cell of a range."""
     cells = await _open(call, path, Edit)
     if not range.strip():
         raise BadRange("the range is empty")
+    await cells.choose_codec(chosen_codec(encoding))
     return WrittenCells(await cells.write(Place.parse(range), body.values, appends=False))
 
 
@@ -94,9 +102,12 @@ async def append_rows(
     body: CellValues,
     range: _Range = "",
     idempotency_key: IdempotencyKey = "",
+    *,
+    encoding: Encoding = "",
 ) -> WrittenCells:
     """Append rows below the last value of a sheet or above its totals, only once for each Idempotency-Key."""
     cells, key = await _open(call, path, Edit), call.uid(idempotency_key)
+    await cells.choose_codec(chosen_codec(encoding))
     written = await cells.write(Place.parse(range), body.values, appends=True, request_id=key)
     return WrittenCells(written)
 

@@ -18,6 +18,7 @@ from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.shares.links import OpenLink
 from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import Entry
+from penncloud.services.formats.readings import Reading
 from penncloud.services.identity.profiles import BadProfile, check_full_name
 from penncloud.services.sheets.model import Kind
 from penncloud.services.sheets.spreadsheets import kind_of
@@ -116,6 +117,16 @@ async def guest_editor(
     )
 
 
+async def _readings(
+    cloud: Cloud, document: Document[Read], sheet_kind: Kind | None
+) -> list[Reading]:
+    if sheet_kind is None:
+        return await cloud.documents.readings(document)
+    return (
+        await cloud.feature(FilesFeature).sheets.readings(document) if sheet_kind == "csv" else []
+    )
+
+
 async def _page(
     context: WebContext,
     request: WebRequest,
@@ -137,7 +148,7 @@ async def _page(
         document=document,
         can_edit=document.can_edit,
         is_markdown=is_markdown(document.file.name),
-        readings=() if sheet_kind else await context.cloud.documents.check_charset(document),
+        readings=await _readings(context.cloud, document, sheet_kind),
         falls_back_to_viewer=bool(request.query.text("open", "")),
         nonce=nonce,
         max_bytes=MAX_NOTE_BYTES,
