@@ -19,6 +19,7 @@ from penncloud.services.chat.posting.typists import TYPING_ROWS
 from penncloud.services.identity.group_changes import AccessStamp
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.profiles import Persons
+from penncloud.web.chat._general_topic import GeneralTopic
 from penncloud.web.chat._rendering import WatchedPeople, rendered
 from penncloud.web.chat._statuses import StatusFeed
 from penncloud.web.core.application import Application, json_response
@@ -190,6 +191,7 @@ def mount(app: Application, context: WebContext) -> None:
     )
     chat = context.cloud.chat
     context.events.add("channels", _ListTopic(chat.unread, StatusFeed(chat.statuses)), guests=True)
+    context.events.add("chat", GeneralTopic(context.table))
     routes = _Routes(context)
     app.route("/chat/c/<channel>/changes", errors={NoSuchChannel: 404}, guests=True)(routes.changes)
     app.route(

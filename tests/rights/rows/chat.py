@@ -204,6 +204,7 @@ OPEN_TO_USERS = [
     does("GET /chat/status", USERS),
     does("POST /chat/status (text=Away|clear=1)", USERS),
     does("LIVE channels:statuses", USERS),
+    hears("chat", USERS, WRITE),
 ]
 TRASH = [
     sees("GET /trash?part=chat", READ),

@@ -205,6 +205,17 @@ class EventStreamTests(FrontendCase):
         )
         self.assertEqual(texts_of(await reader.next()), ["second"])
 
+    async def test_a_script_follows_general_as_json(self) -> None:
+        browser = self.frontend.browser()
+        await browser.sign_up("anna")
+        cloud = self.frontend.context.cloud
+        first = await say(cloud, "berta", "first", "id-first")
+        await say(cloud, "berta", "second", "id-second")
+        reader = await self.open(browser, f"topics=chat&since=chat%3D{first.id}")
+        event = await reader.next()
+        self.assertEqual((event.name, event.data["after"]), ("chat", first.id))
+        self.assertEqual([each["text"] for each in event.data["messages"]], ["second"])
+
     async def test_streams_of_a_session_are_bounded(self) -> None:
         """More streams than a browser opens are refused, and a closed one makes room."""
         browser = self.frontend.browser()
