@@ -19,7 +19,6 @@ from typing import Any, Final
 
 from attrs import frozen
 from twisted.names import dns
-from twisted.names.common import ResolverBase
 
 from bench.clouds import create_certificate
 from bench.day import history, partner
@@ -158,7 +157,7 @@ def _dkim_record(servers: Servers, kept: Path) -> dns.RRHeader:
 
 
 async def _save_dkim_record(path: Path, cloud: Cloud) -> int:
-    keys = cloud.mail.dkim_keys(DnsClient(ResolverBase()), cloud.cluster.domain)
+    keys = cloud.mail.dkim_keys(DnsClient(None), cloud.cluster.domain)
     key = (await keys.all())[-1]
     path.write_text(f"{key.dns_name}\n{key.dns_record}\n", "ascii")
     return 0

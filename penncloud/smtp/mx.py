@@ -13,6 +13,7 @@ from twisted.names import dns
 from penncloud.platform.addresses import is_public
 from penncloud.platform.config import Smtp
 from penncloud.platform.dns.lookups import DnsClient, LookupFailed, NoSuchName
+from penncloud.platform.dns.resolver import RecordType
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.formats.addresses import BadAddress, ascii_domain
@@ -53,9 +54,7 @@ class MailRouter(MXCalculator):
         if domain.startswith("["):
             return [self._parse_literal(domain)]
         name = dns_name(domain)
-        records = await self._query(name, dns.MX)
-        servers = [(each.preference, str(each.name).rstrip(".").lower()) for each in records]
-        usable = self._usable(servers, name)
+        usable = self._usable(await self._query(name, "MX"), name)
         left = [dns.Record_MX(rank, host.encode()) for rank, host in enumerate(usable)]
         hosts = []
         # Twisted chooses one server, but all of them have to be tried (RFC 5321, 5.1).
@@ -118,10 +117,9 @@ class MailRouter(MXCalculator):
         return found
 
     async def _look_up(self, host: str) -> list[str]:
-        ipv4 = await self._query(host, dns.A)
-        found = [answer.dottedQuad() for answer in ipv4]
+        found = await self._query(host, "A")
         try:
-            ipv6 = await self._query(host, dns.AAAA)
+            ipv6 = await self._query(host, "AAAA")
         except NoRoute:
             # Some name servers fail, or deny that the name exists, when asked for AAAA (RFC 4074).
             if not found:
@@ -129,17 +127,17 @@ class MailRouter(MXCalculator):
             ipv6 = []
         # A machine that has only IPv6 needs some of these, however many others there are.
         del found[MAX_ADDRESSES - min(len(ipv6), MAX_ADDRESSES // 2) :]
-        found += [str(ip_address(answer.address)) for answer in ipv6]
+        found += ipv6
         if not found:
             raise NoRoute("5.1.2", f"{host} has no address")
-        return found[:MAX_ADDRESSES]
+        return [str(each) for each in found[:MAX_ADDRESSES]]
 
     def _is_allowed(self, address: str) -> bool:
         return is_public(address) or any(
             ip_address(address) in network for network in self._private_networks
         )
 
-    async def _query(self, name: str, record_type: int) -> list[Any]:
+    async def _query(self, name: str, record_type: RecordType) -> list[Any]:
         """Return the records of this type. Raises NoRoute."""
         try:
             return await self._dns.lookup(name, record_type)

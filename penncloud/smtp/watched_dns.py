@@ -7,6 +7,7 @@ from typing import Any, Final
 from prometheus_client import CollectorRegistry, Gauge
 
 from penncloud.platform.dns.lookups import DnsClient, LookupFailed, NoSuchName, is_valid_name
+from penncloud.platform.dns.resolver import RecordType
 
 _MAX_DOMAINS: Final = 100
 
@@ -26,7 +27,7 @@ class WatchedDns(DnsClient):
             registry=registry,
         ).set_function(lambda: len(self._failing))
 
-    async def lookup(self, name: str, record_type: int) -> list[Any]:
+    async def lookup(self, name: str, record_type: RecordType) -> list[Any]:
         try:
             records = await super().lookup(name, record_type)
         except NoSuchName:

@@ -6,7 +6,6 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
 from twisted.internet.defer import CancelledError, DeferredList
-from twisted.names.dns import A
 
 from penncloud.platform.dns import lookups, name_servers, resolver
 from penncloud.platform.dns.lookups import LookupFailed, NoSuchName, configured_resolver
@@ -94,6 +93,7 @@ class RecordTests(NameServerCase):
             "x.org MX 20 B.x.org.",
             "x.org MX 10 a.x.org.",
             "null.org MX 0 .",
+            "x.org NS NS1.x.org.",
             r'x.org TXT "one " "two\255"',
             "_imaps._tcp.x.org SRV 0 1 993 a.x.org.",
             r"1.2.0.192.in-addr.arpa PTR caf\233.x.org.",
@@ -102,16 +102,17 @@ class RecordTests(NameServerCase):
         self.assertEqual(await self.dns.ipv6_addresses("x.org"), [IPv6Address("2001:db8::1")])
         self.assertEqual(await self.dns.mail_servers("x.org"), [(10, "a.x.org"), (20, "b.x.org")])
         self.assertEqual(await self.dns.mail_servers("null.org"), [(0, "")])
+        self.assertEqual(await self.dns.name_servers("x.org"), ["ns1.x.org"])
         self.assertEqual(await self.dns.texts("x.org"), ["one two\udcff"])
         self.assertEqual(await self.dns.services("_imaps._tcp.x.org"), [("a.x.org", 993)])
         self.assertEqual(await self.dns.names("192.0.2.1"), [r"caf\233.x.org"])
 
     async def test_missing_name_differs_from_missing_records(self):
         self.first.lines = ["x.org TXT text"]
-        self.assertEqual(await self.dns.lookup("x.org", A), [])
+        self.assertEqual(await self.dns.lookup("x.org", "A"), [])
         for name in ("y.org", "a b\\.org", "a..org", "ü.org"):
             with self.assertRaises(NoSuchName):
-                await self.dns.lookup(name, A)
+                await self.dns.lookup(name, "A")
 
     async def test_name_of_an_address_has_to_resolve_to_it(self):
         self.first.lines += [

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+from ipaddress import ip_address
 from typing import Any
 
 from twisted.internet.defer import Deferred, fail, succeed
@@ -16,7 +17,7 @@ class Zone(ResolverBase):
 
     "TIMEOUT" instead of a record or value makes lookups fail. Records of type SPF are also TXT records,
     unless the name has its own. `asked` has the names that were looked up. While `is_silent`,
-    none is answered.
+    none is answered. It serves both a `DnsClient` and Twisted's name server.
     """
 
     def __init__(self, data: dict[str, list[Any]]) -> None:
@@ -33,6 +34,10 @@ class Zone(ResolverBase):
             if not any(kind == "TXT" for kind, _ in pairs):
                 pairs += [("TXT", value) for kind, value in pairs if kind == "SPF"]
             self.records[name.lower()] = pairs
+
+    async def find(self, name: str, record_type: str) -> list[Any]:
+        answers, _, _ = await self._lookup(name.encode(), dns.IN, dns.REV_TYPES[record_type], None)
+        return [_value(record_type, each.payload) for each in answers]
 
     def _lookup(self, name: bytes, cls: int, kind: int, timeout: Any) -> Deferred[Any]:
         text = name.decode().lower().rstrip(".")
@@ -56,6 +61,25 @@ class Zone(ResolverBase):
         if not has_type and any(each == "TIMEOUT" for each, _ in self.records[text]):
             return fail(DNSServerError())
         return succeed((answers, [], []))
+
+
+def _value(kind: str, record: Any) -> Any:
+    """Return a record as the real resolver does."""
+    match kind:
+        case "TXT":
+            return b"".join(record.data).decode("ascii", "surrogateescape")
+        case "A" | "AAAA":
+            return ip_address(record.address)
+        case "MX":
+            return record.preference, _host(record.name)
+        case "SRV":
+            return _host(record.target), record.port
+        case _:
+            return _host(record.name)
+
+
+def _host(name: dns.Name) -> str:
+    return str(name).rstrip(".").lower()
 
 
 def _record(kind: str, value: Any) -> Any:

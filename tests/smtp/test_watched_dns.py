@@ -17,7 +17,7 @@ class ResolverTests(TestCase):
         self.registry, self.problem = CollectorRegistry(), DNSServerError
         self.dns = WatchedDns(self, self.registry)
 
-    async def lookupText(self, name):
+    async def find(self, name, record_type):
         raise self.problem()
 
     async def findings_after(self, *names):

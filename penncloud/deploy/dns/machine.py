@@ -13,7 +13,6 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 from twisted.internet.abstract import isIPAddress
-from twisted.names.common import ResolverBase
 
 from penncloud.deploy import serving
 from penncloud.deploy.cloud_access import CloudAccess, as_administrator
@@ -152,7 +151,7 @@ class Machine:
         records = []
         for domain in site.domains:
             if domain not in self._keys:
-                no_dns = DnsClient(ResolverBase())
+                no_dns = DnsClient(None)
                 self._keys[domain] = DkimKeys(self._table, self.environment, no_dns, domain)
             keys = [
                 x for x in (await self._keys[domain].all())[-2:] if _SELECTOR.fullmatch(x.selector)

@@ -10,13 +10,12 @@ from typing import Any, Final
 from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.interfaces import IResolutionReceiver
-from twisted.names import dns
 from twisted.names.error import DNSNameError, DNSServerError, DomainError
 from zope.interface import implementer
 
 from penncloud.platform.addresses import normal_host, parse_ip
 from penncloud.platform.config import parse_address
-from penncloud.platform.dns.resolver import Resolver
+from penncloud.platform.dns.resolver import RecordType, Resolver
 from penncloud.platform.errors import PennCloudError
 
 MAX_NAME_CHARS: Final = 253
@@ -33,17 +32,6 @@ _MAX_NAMES: Final = 10
 _MAX_SERVERS: Final = 3
 # The C library waits 5 s for a silent name server, for each search domain.
 _HOST_TIMEOUT_S: Final = 60.0
-
-# Methods of IResolver.
-_METHODS: Final = {
-    dns.A: "lookupAddress",
-    dns.AAAA: "lookupIPV6Address",
-    dns.MX: "lookupMailExchange",
-    dns.NS: "lookupNameservers",
-    dns.PTR: "lookupPointer",
-    dns.SRV: "lookupService",
-    dns.TXT: "lookupText",
-}
 
 
 class LookupFailed(PennCloudError):
@@ -128,7 +116,7 @@ class _AddressReceiver:
 
 
 class DnsClient:
-    """Looks up records with an IResolver of Twisted, which can be replaced.
+    """Looks up records with a `Resolver`, which can be replaced. It is None if nothing is looked up.
 
     `lookup` raises NoSuchName; the other methods return an empty list then. All of them raise LookupFailed.
     """
@@ -136,20 +124,19 @@ class DnsClient:
     def __init__(self, resolver: Any) -> None:
         self.resolver = resolver
 
-    async def lookup(self, name: str, record_type: int) -> list[Any]:
-        """Return the records of this type."""
+    async def lookup(self, name: str, record_type: RecordType) -> list[Any]:
+        """Return the contents of the records of this type, as the methods below describe them."""
         if not is_valid_name(name):
             raise NoSuchName(f"{name} is not a valid name")
         try:
-            look_up = getattr(self.resolver, _METHODS[record_type])
-            answers, _, _ = await look_up(name)
+            values: list[Any] = await self.resolver.find(name, record_type)
         except DNSNameError as error:
             raise NoSuchName(f"{name} does not exist") from error
         except DomainError as error:
             raise LookupFailed(f"DNS lookup of {name} failed") from error
-        return [answer.payload for answer in answers if answer.type == record_type]
+        return values
 
-    async def _find(self, name: str, record_type: int) -> list[Any]:
+    async def _find(self, name: str, record_type: RecordType) -> list[Any]:
         try:
             return await self.lookup(name, record_type)
         except NoSuchName:
@@ -158,38 +145,35 @@ class DnsClient:
     async def exists(self, name: str) -> bool:
         """Return whether a name has records of any type, or names below it (RFC 8020)."""
         try:
-            await self.lookup(name, dns.A)
+            await self.lookup(name, "A")
         except NoSuchName:
             return False
         return True
 
     async def texts(self, name: str) -> list[str]:
         """Return the TXT records. Bytes that are not ASCII become surrogates."""
-        records = await self._find(name, dns.TXT)
-        return [b"".join(record.data).decode("ascii", "surrogateescape") for record in records]
+        return await self._find(name, "TXT")
 
     async def ipv4_addresses(self, name: str) -> list[IPv4Address]:
-        return [IPv4Address(record.dottedQuad()) for record in await self._find(name, dns.A)]
+        return await self._find(name, "A")
 
     async def ipv6_addresses(self, name: str) -> list[IPv6Address]:
-        return [IPv6Address(record.address) for record in await self._find(name, dns.AAAA)]
+        return await self._find(name, "AAAA")
 
     async def mail_servers(self, name: str) -> list[tuple[int, str]]:
         """Return preference and host name of the MX records, the preferred first."""
-        records = await self._find(name, dns.MX)
-        return sorted((record.preference, _host(record.name)) for record in records)
+        return sorted(await self._find(name, "MX"))
 
     async def name_servers(self, zone: str) -> list[str]:
-        return [_host(record.name) for record in await self._find(zone, dns.NS)]
+        return await self._find(zone, "NS")
 
     async def services(self, name: str) -> list[tuple[str, int]]:
         """Return host name and port of the SRV records."""
-        return [(_host(each.target), each.port) for each in await self._find(name, dns.SRV)]
+        return await self._find(name, "SRV")
 
     async def names(self, address: str) -> list[str]:
         """Return the names of an IP address (PTR records)."""
-        records = await self._find(ip_address(address).reverse_pointer, dns.PTR)
-        return [_host(record.name) for record in records]
+        return await self._find(ip_address(address).reverse_pointer, "PTR")
 
     async def confirmed_name(self, address: str) -> str:
         """Return a name of an IP address that resolves to this address (RFC 8601, 3), or ""."""
@@ -215,7 +199,3 @@ def is_valid_name(name: str) -> bool:
         and len(name) <= MAX_NAME_CHARS
         and all(0 < len(label) <= MAX_LABEL_CHARS for label in name.split("."))
     )
-
-
-def _host(name: dns.Name) -> str:
-    return str(name).rstrip(".").lower()

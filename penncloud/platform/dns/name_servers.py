@@ -10,6 +10,7 @@ import copy
 import math
 import socket
 from collections.abc import Sequence
+from ipaddress import ip_address
 from typing import Any, Final
 
 import dns.asyncresolver
@@ -28,7 +29,6 @@ from twisted.internet.endpoints import TCP4ClientEndpoint, TCP6ClientEndpoint, c
 from twisted.internet.error import CannotListenError, ConnectError, ConnectingCancelledError
 from twisted.internet.protocol import DatagramProtocol, connectionDone
 from twisted.internet.task import deferLater
-from twisted.names import dns as records
 from twisted.names.error import DNSServerError
 from twisted.protocols.basic import Int16StringReceiver
 from twisted.python.failure import Failure
@@ -47,9 +47,9 @@ _RECORD_BYTES: Final = 300
 
 @frozen
 class Answer:
-    """The result of a query. `payloads` are `twisted.names` records, or None if the name does not exist."""
+    """The result of a query. `values` are the records' contents, or None if the name does not exist."""
 
-    payloads: tuple[Any, ...] | None
+    values: tuple[Any, ...] | None
     ttl_s: int
     size_bytes: int
 
@@ -62,7 +62,7 @@ class NameServers:
         self._silent_until: dict[Address, float] = {}
 
     async def ask(
-        self, addresses: Sequence[Address], name: bytes, record_type: int, deadline: float
+        self, addresses: Sequence[Address], name: bytes, record_type: str, deadline: float
     ) -> Answer:
         """Return the answer by `deadline`, which is a time of the reactor. Raises DNSServerError."""
         now = self._reactor.seconds()
@@ -76,7 +76,7 @@ class NameServers:
             # dnspython's timeouts and cache use the system's clock, so ours replace them.
             found = await resolver.resolve(
                 dns.name.Name([*name.split(b"."), b""]),
-                dns.rdatatype.RdataType(record_type),
+                record_type,
                 raise_on_no_answer=False,
                 lifetime=math.inf,
                 backend=_Timers(self._reactor, deadline),
@@ -283,33 +283,27 @@ def _answer(response: dns.message.QueryMessage) -> Answer:
     has_ttl = found or any(each.rdtype == dns.rdatatype.SOA for each in response.authority)
     exists = response.rcode() != dns.rcode.NXDOMAIN
     return Answer(
-        tuple(_payload(each) for each in found) if exists else None,
+        tuple(_value(each) for each in found) if exists else None,
         chain.minimum_ttl if has_ttl else 0,
         sum(_RECORD_BYTES + len(each.to_text()) for each in found),
     )
 
 
-def _payload(record: Any) -> Any:
-    """Convert a record for `twisted.names`. Unusual bytes in host names are escaped as in zone files."""
+def _value(record: Any) -> Any:
+    """Return a record's content in the form in which the methods of `DnsClient` return it."""
     match record.rdtype:
-        case dns.rdatatype.A:
-            return records.Record_A(record.address)
-        case dns.rdatatype.AAAA:
-            return records.Record_AAAA(record.address)
+        case dns.rdatatype.A | dns.rdatatype.AAAA:
+            return ip_address(record.address)
         case dns.rdatatype.MX:
-            return records.Record_MX(record.preference, _host(record.exchange))
-        case dns.rdatatype.NS:
-            return records.Record_NS(_host(record.target))
-        case dns.rdatatype.PTR:
-            return records.Record_PTR(_host(record.target))
+            return record.preference, _host(record.exchange)
         case dns.rdatatype.SRV:
-            target = _host(record.target)
-            return records.Record_SRV(record.priority, record.weight, record.port, target)
+            return _host(record.target), record.port
         case dns.rdatatype.TXT:
-            return records.Record_TXT(b"".join(record.strings))
+            return b"".join(record.strings).decode("ascii", "surrogateescape")
         case _:
-            return records.UnknownRecord(record.to_wire())
+            return _host(record.target)
 
 
-def _host(name: dns.name.Name) -> bytes:
-    return name.to_text().removesuffix(".").encode()
+def _host(name: dns.name.Name) -> str:
+    """Return a host name in lower case. Unusual bytes are escaped as in zone files."""
+    return name.to_text().rstrip(".").lower()

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from twisted.internet.defer import Deferred, DeferredSemaphore, TimeoutError
 from twisted.internet.task import deferLater
-from twisted.names import dns
-from twisted.names.common import ResolverBase
 from twisted.names.error import DNSNameError, DNSServerError
 from twisted.python.failure import Failure
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.twisted_internals import LookupHook
 
 if TYPE_CHECKING:
     from penncloud.platform.dns.name_servers import Address, Answer, NameServers
@@ -32,11 +29,12 @@ MAX_NEGATIVE_TTL_S: Final = 60
 # Memory of an answer, without its records.
 _ANSWER_BYTES: Final = 300
 
-_Question = tuple[bytes, int]
+RecordType = Literal["A", "AAAA", "MX", "NS", "PTR", "SRV", "TXT"]
+_Question = tuple[bytes, RecordType]
 
 
-class Resolver(LookupHook, ResolverBase):
-    """Implements Twisted's IResolver. Names are complete: no search domains or hosts file apply.
+class Resolver:
+    """Looks up records. Names are complete: no search domains or hosts file apply.
 
     Lookups fail with DNSNameError or DNSServerError. Equal lookups share their queries, and cancelling one
     does not affect the others. `find_servers` is called for each query, so the name servers can change.
@@ -51,7 +49,6 @@ class Resolver(LookupHook, ResolverBase):
         max_active: int = MAX_ACTIVE_LOOKUPS,
         max_waiting: int = MAX_WAITING_LOOKUPS,
     ) -> None:
-        super().__init__()
         self._reactor = reactor
         self._find_servers = find_servers
         self._cache: Cache[_Question, tuple[float, Answer]] = Cache(
@@ -68,17 +65,14 @@ class Resolver(LookupHook, ResolverBase):
 
         return NameServers(self._reactor)
 
-    def look_up(self, name: bytes, cls: int, type: int, timeout: Any) -> Deferred[Any]:
-        return Deferred.fromCoroutine(self._sections(name, type))
-
-    async def _sections(self, name: bytes, record_type: int) -> tuple[list[Any], ...]:
-        question = name.lower().removesuffix(b"."), record_type
+    async def find(self, name: str, record_type: RecordType) -> list[Any]:
+        question = name.encode().lower().removesuffix(b"."), record_type
         expiry, answer = self._cache.get(question) or (0.0, None)
         if answer is None or expiry <= self._reactor.seconds():
             answer = await self._share(question)
-        if answer.payloads is None:
+        if answer.values is None:
             raise DNSNameError(name)
-        return [dns.RRHeader(name, record_type, payload=each) for each in answer.payloads], [], []
+        return list(answer.values)
 
     def _share(self, question: _Question) -> Deferred[Answer]:
         result: Deferred[Answer] = Deferred()
@@ -106,7 +100,7 @@ class Resolver(LookupHook, ResolverBase):
             # Later, because many lookups that fail at once would otherwise nest their calls.
             await deferLater(self._reactor, 0)
             self._turns.release()
-        if ttl_s := min(answer.ttl_s, MAX_TTL_S if answer.payloads else MAX_NEGATIVE_TTL_S):
+        if ttl_s := min(answer.ttl_s, MAX_TTL_S if answer.values else MAX_NEGATIVE_TTL_S):
             entry = self._reactor.seconds() + ttl_s, answer
             self._cache.put(question, entry, size_bytes=_ANSWER_BYTES + answer.size_bytes)
         return answer

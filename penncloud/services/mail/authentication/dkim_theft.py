@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 from attrs import frozen
-from twisted.names.common import ResolverBase
 
 from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.i18n import tr
@@ -38,7 +37,7 @@ class DkimSecrets:
         ]
 
     def _keys(self, domain: str) -> DkimKeys:
-        dns = self._common.outside.dns or DnsClient(ResolverBase())
+        dns = self._common.outside.dns or DnsClient(None)
         return DkimKeys(self._common.table, self._common.environment, dns, domain)
 
     async def _stored(self) -> AsyncIterator[StoredSecret]:
