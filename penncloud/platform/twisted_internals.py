@@ -172,15 +172,6 @@ class SmtpClientState:
     sender = _alias("_from")
 
 
-class LookupHook:
-    """Mixin that exposes the private `_lookup` hook of Twisted's `ResolverBase` as `look_up`.
-
-    The resolver's methods then call `look_up(name, cls, type, timeout)`.
-    """
-
-    _lookup = _alias("look_up")
-
-
 # -- TLS --------------------------------------------------------------------------------------------
 
 
