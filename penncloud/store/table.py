@@ -123,7 +123,6 @@ __all__ = [
     "check_scan",
     "delete_all",
     "prefix_stop",
-    "scan_after",
     "scan_all",
 ]
 
@@ -359,46 +358,19 @@ def prefix_stop(prefix: bytes) -> bytes:
     return trimmed[:-1] + bytes((trimmed[-1] + 1,)) if trimmed else b""
 
 
-async def scan_all(
-    table: Table,
-    row: bytes,
-    prefix: bytes = b"",
-    *,
-    start: bytes = b"",
-    stop: bytes = b"",
-    max_value: int | None = None,
-) -> AsyncIterator[Cell]:
-    """Yield all cells of a row whose column begins with `prefix`, if given only from `start` up to `stop`.
+async def scan_all(table: Table, row: bytes, prefix: bytes = b"") -> AsyncIterator[Cell]:
+    """Yield all cells of a row whose column begins with `prefix`.
 
-    The cells are read in pages, between which the row may change. Values are truncated to `max_value` bytes.
+    The cells are read in pages, between which the row may change.
     """
-    start, stop = start or prefix, stop or prefix_stop(prefix)
+    start, stop = prefix, prefix_stop(prefix)
     while True:
-        page = await table.scan(row, start, stop, limit=PAGE_CELLS, max_value=max_value)
+        page = await table.scan(row, start, stop, limit=PAGE_CELLS)
         for cell in page.cells:
             yield cell
         if not page.more:
             return
         start = after(page.cells[-1].col)
-
-
-async def scan_after(
-    table: Table, row: bytes, col: bytes, limit: int, prefix: bytes = b""
-) -> list[Cell]:
-    """Return the first `limit` cells with a prefix that follow a column. Fewer mean that there are no more.
-
-    `col` can be too long for a column, as a user may send it.
-    """
-    cells: list[Cell] = []
-    start = max(prefix, after(col[: MAX_COL_BYTES - 1]))
-    while len(cells) < limit:
-        count = min(limit - len(cells), MAX_SCAN_CELLS)
-        page = await table.scan(row, start, prefix_stop(prefix), limit=count)
-        cells += page.cells
-        if not page.more:
-            break
-        start = after(cells[-1].col)
-    return cells
 
 
 async def delete_all(table: Table, row: bytes, start: bytes, stop: bytes) -> None:

@@ -25,7 +25,7 @@ _RAW = (
     "cli/diagnosis/lsm.py",
 )
 _IMPORTS = {"Cell", "Page", "Range", "after", "appended_column", "prefix_stop"}
-_IMPORTS |= {"scan_all", "scan_after", "delete_all"}
+_IMPORTS |= {"scan_all", "delete_all"}
 # These can be named as types.
 _OPERATIONS = {"AddToCell", "AppendCell", "DeleteCell", "IfValue", "IfVersion", "PutCell", "Column"}
 _METHODS = {name for name in vars(Table) if not name.startswith("_")} - {"poll_watches"}

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import AsyncGenerator, Callable, Mapping
-from contextlib import aclosing
 from functools import partial
 from typing import Any, Final, TypeVar
 from urllib.parse import quote, urlencode
@@ -30,7 +29,7 @@ from twisted.web.client import (
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.http.request_url import request_url
-from penncloud.platform.scheduling.awaiting import cancellable, next_or_none
+from penncloud.platform.scheduling.awaiting import cancellable
 from penncloud.rpc.backoff import Backoff
 from penncloud.store.client import bucket_url, s3_responses
 from penncloud.store.client.s3_responses import (
@@ -118,11 +117,6 @@ class Bucket:
         """Delete an object. A missing object is not an error."""
         read = partial(self._check, allow_missing=True)
         await self._request("DELETE", key, read, deadline_s=deadline_s)
-
-    async def list_page(self, prefix: str, after: str) -> tuple[list[StoredObject], bool]:
-        """Return the first page of `list_objects`, and whether there are more."""
-        async with aclosing(self.list_objects(prefix, after)) as pages:
-            return await next_or_none(pages) or [], await next_or_none(pages) is not None
 
     async def list_objects(
         self, prefix: str, after: str = ""

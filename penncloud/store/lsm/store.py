@@ -39,7 +39,7 @@ from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.table_writer import TableWriter
 from penncloud.store.lsm.tablet import TabletStore
 from penncloud.store.lsm.values import ValueFiles
-from penncloud.store.lsm.wal import WriteAheadLog
+from penncloud.store.lsm.wal import WriteAheadLog, close_quietly
 
 ROOT: Final = "lsm"
 MANIFEST: Final = f"{ROOT}/MANIFEST"
@@ -347,7 +347,7 @@ class Store:
             self.discard(meta_path(number))
             raise
         finally:
-            _close(file)
+            close_quietly(file)
         return number
 
     # -- tablets ------------------------------------------------------------------------------
@@ -430,10 +430,10 @@ async def build_table(
         await file.sync()
         await store.disk.sync_dir(TABLES)
     except BaseException:
-        _close(file)
+        close_quietly(file)
         store.discard(path)
         raise
-    _close(file)
+    close_quietly(file)
     if properties is None:
         store.discard(path)
         return None
@@ -456,7 +456,3 @@ async def _write_cells(
             pacer.restart()
         elif pacer.due():
             await pacer.rest()
-
-
-def _close(file: AppendFile) -> None:
-    file.close().addErrback(lambda failure: failure.trap(DiskError))

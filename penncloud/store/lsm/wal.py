@@ -209,13 +209,13 @@ class WriteAheadLog:
             return
         except (DiskError, FileExistsError):
             if file is not None:
-                _close_quietly(file)
+                close_quietly(file)
             self._remove_file(number)
             if not self._closed:
                 self._retry_timer = self._clock.callLater(_RETRY_S, self._start_spare)
             return
         if self._closed:
-            _close_quietly(file)
+            close_quietly(file)
         else:
             self._spare = file
 
@@ -368,7 +368,7 @@ class WriteAheadLog:
         self._segments.append(self._segments[-1] + 1)
         # The spare segment was synced when it was created, and the old one has just been synced.
         self._synced = self._end()
-        _close_quietly(old)
+        close_quietly(old)
         self._write_queued()
         self._start_spare()
 
@@ -409,17 +409,17 @@ class WriteAheadLog:
         spare, self._spare = self._spare, None
         if spare is not None:
             self._remove_file(self._segments[-1] + 1)
-            _close_quietly(spare)
+            close_quietly(spare)
         try:
             await self._sync()
             self._append([b"M", self._make_note()])
         except DiskError:
-            _close_quietly(self._active)
+            close_quietly(self._active)
             raise
         await self._active.close()
 
 
-def _close_quietly(file: AppendFile) -> None:
+def close_quietly(file: AppendFile) -> None:
     """Close a file that is not needed. `Disk` itself reports a failed disk."""
     file.close().addErrback(lambda failure: failure.trap(DiskError))
 

@@ -20,16 +20,15 @@ _STAMP_BYTES: Final = 120  # besides the name of its row
 class RowStamps:
     """Gives each row of a server a number (stamp) that is replaced whenever the row changes."""
 
-    def __init__(self, first: int = 1, max_bytes: int = MAX_STAMPS_BYTES) -> None:
+    def __init__(self, first: int = 1) -> None:
         self._numbers = count(first)
-        self._max_bytes = max_bytes
         self._stamps: dict[bytes, int] = {}
         self._size_bytes = 0
 
     def of(self, row: bytes) -> int:
         stamp = self._stamps.get(row)
         if stamp is None:
-            if self._size_bytes >= self._max_bytes:
+            if self._size_bytes >= MAX_STAMPS_BYTES:
                 self.clear()
             stamp = self._stamps[row] = next(self._numbers)
             self._size_bytes += len(row) + _STAMP_BYTES

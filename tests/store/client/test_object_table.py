@@ -103,7 +103,8 @@ class ObjectTableTests(TestCase):
         self.assertEqual(b"".join([part async for part in self.blobs.read(ref)]), content)
         self.assertEqual(list(self.rows.rows()), [b"files/ann", BACKUP_ROW])
         [objects] = [page async for page in self.bucket.list_objects("blob/")]
-        self.assertEqual(await self.bucket.list_page("blob/", objects[0].key), (objects[1:], False))
+        later = [page async for page in self.bucket.list_objects("blob/", objects[0].key)]
+        self.assertEqual(later, [objects[1:]])
         self.assertEqual([each.size for each in objects], [CHUNK_BYTES, CHUNK_BYTES, 100])
 
         await self.blobs.delete_now(ref)

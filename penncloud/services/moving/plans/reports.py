@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final, Literal
 
 import msgspec
@@ -14,6 +14,7 @@ from penncloud.services.base.records import name_of
 from penncloud.services.formats.check_results import CheckResult
 from penncloud.services.formats.ledger import Kind
 from penncloud.services.formats.sources import Verdict
+from penncloud.services.formats.times import utc_time
 from penncloud.services.moving.plans.rows import Move, Mover, MoveTally, Outcome, Stage, shown_text
 
 # An item takes about as long as so many bytes.
@@ -163,7 +164,7 @@ class ListedResult(msgspec.Struct, frozen=True):
 def last_check(mover: Mover) -> MoveCheck | None:
     if mover.check is None:
         return None
-    time, counts = _time(mover.check.time), mover.check.result
+    time, counts = utc_time(mover.check.time), mover.check.result
     if problem := shown_text(mover.check.problem):
         return MoveCheck(
             time=time,
@@ -201,8 +202,8 @@ def summary(move: Move) -> MoveSummary:
         place=move.place,
         maker=name_of(move.maker),
         stage=move.stage,
-        created=_time(move.created),
-        ends=_time(move.ends),
+        created=utc_time(move.created),
+        ends=utc_time(move.ends),
     )
 
 
@@ -227,8 +228,8 @@ def progress(move: Move, mover: Mover, free_bytes: int, *, is_at_old_server: boo
         needed_bytes=needed_bytes(mover),
         lacking_bytes=max(0, needed_bytes(mover) - free_bytes),
         problem=shown_text(mover.problem) if state in ("paused", "failed") else "",
-        copied=None if mover.copied is None else _time(mover.copied),
-        next_run=_time(due) if due and not move.has_ended else None,
+        copied=None if mover.copied is None else utc_time(mover.copied),
+        next_run=utc_time(due) if due and not move.has_ended else None,
         gets_mail_at_old_server=is_at_old_server,
         check=last_check(mover),
         awaits_check=mover.awaits_check(move),
@@ -290,10 +291,6 @@ def some_names(names: Sequence[str]) -> str:
     if len(shown) < len(names):
         shown.append("…")
     return ", ".join(shown)
-
-
-def _time(unix_s: float) -> datetime:
-    return datetime.fromtimestamp(int(unix_s), UTC)
 
 
 def _state(move: Move, mover: Mover) -> State:
