@@ -29,7 +29,7 @@ Encoding = Annotated[
         examples=["windows-1252"],
     ),
 ]
-UNKNOWN_ENCODING: Final = Refusal(400, "unknown_encoding", UnknownEncoding)
+UNKNOWN_ENCODING: Final = Refusal(409, "unknown_encoding", UnknownEncoding)
 
 # The question holds such a file as Base64. The user has to select a larger one again.
 MAX_RESENT_BYTES: Final = MAX_TEXT_BYTES // 2

@@ -89,7 +89,7 @@ class ApiTests(EncodingCase):
         for path, (_, text, result) in zip(paths, IMPORTS, strict=False):
             file = text.encode("cp850")
             refusal = await self.admin.refusal("POST", f"{path}?encoding=dos", file)
-            self.assertEqual(refusal, (400, "unknown_encoding"))
+            self.assertEqual(refusal, (409, "unknown_encoding"))
             await self.admin.call("POST", f"{path}?encoding=cp850", file)
             self.assertIn(NAME, await self.shown(result))
         body = {"file": base64.b64encode(TABLE.encode("cp850")).decode(), "encoding": "IBM850"}
