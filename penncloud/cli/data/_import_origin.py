@@ -82,7 +82,7 @@ class _Output(ImportProgress):
         super().count(kind, step)
         if self._is_terminal:
             tally = self.tallies[kind]
-            self.show_bar(f"{_noun(kind)}: {tally.here:,}, {size_text(tally.size)}", self._part())
+            self.show(f"{_noun(kind)}: {tally.here:,}, {size_text(tally.size)}", self._part())
 
     def print_counts(self) -> None:
         if self.unlisted_notes:

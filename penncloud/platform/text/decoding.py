@@ -73,8 +73,8 @@ def detect_charset(data: bytes, *, is_cut: bool = False) -> str:
     end = start + _SAMPLE_BYTES
     detector = chardetng_py.EncodingDetector()
     detector.feed(data[start:end], last=not is_cut and end >= len(data))
-    charset = detector.guess(tld=None, allow_utf8=_JIS_ESCAPE in data).lower()
-    return charset.replace("cp874", "windows-874")  # The library has renamed this one for Python.
+    guess: str = detector.guess(tld=None, allow_utf8=_JIS_ESCAPE in data).lower()
+    return guess.replace("cp874", "windows-874")  # The library has renamed this one for Python.
 
 
 def byte_order_mark(data: bytes) -> bytes:

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from klein import Klein
 from klein.resource import KleinResource
-from twisted.python.failure import Failure
 from werkzeug.routing import Map
 
 # Routes are grouped by at most so many fixed segments at the beginning of their URL.
@@ -20,9 +19,9 @@ _PREFIX_SEGMENTS: Final = 4
 
 
 class Router(KleinResource):
-    """The resource of all routes. `on_error` responds if a route, or the search for it, fails."""
+    """The resource of all routes. `on_error(request, failure)` responds if a route, or the search for it, fails."""
 
-    def __init__(self, on_error: Callable[[Any, Failure], Any]) -> None:
+    def __init__(self, on_error: Callable[..., Any]) -> None:
         self._klein = Klein()
         super().__init__(self._klein)
         self._klein.handle_errors(Exception)(on_error)

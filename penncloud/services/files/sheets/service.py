@@ -132,8 +132,10 @@ class Sheets:
             return []
         with suppress(NotEditable):
             content = await read_file(self.trees.tree(document.address.owner), document.file)
-            if not codec and await in_thread(readings_of, content):
-                codec = _codec_in((await self.current(document))[0].head)
+            if not codec:
+                readings = await in_thread(readings_of, content)
+                if readings:
+                    codec = _codec_in((await self.current(document))[0].head)
             return await in_thread(readings_of, content, codec) if codec else []
         return []
 
