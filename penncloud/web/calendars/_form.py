@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.edits import EditConflict
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.editing import RoomTaken, dropped_overrides, planned_times
 from penncloud.services.calendars.feature import CalendarsFeature
@@ -35,7 +34,7 @@ from penncloud.web.calendars._attendees import (
     with_attendees,
 )
 from penncloud.web.calendars._event import Opened, open_event, read_scope
-from penncloud.web.calendars._merging import conflict_text, merge_event
+from penncloud.web.calendars._merging import merge_event
 from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done
 from penncloud.web.calendars._room_states import free_rooms, with_refusals
@@ -229,10 +228,6 @@ class EventForm(Pages):
             typed = replace(present, **confirmed)
             opened = present
             return await self._update(request, event, typed, present)
-        except EditConflict as conflict:
-            typed = replace(present, **mine)
-            message = conflict_text(conflict, present)
-            return await self._page(request, typed, present, event, message, status=409)
         except ObjectChanged as error:
             raise Conflict(0, None) from error
         except RoomTaken as error:

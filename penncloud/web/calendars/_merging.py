@@ -1,7 +1,7 @@
 """Merges a submitted event or task form with the changes that others saved since it was opened.
 
 These forms carry their original values (`opened`), from which the merge base is derived. Their `base` field
-has only the author's conflict resolutions. A form without that field cannot show the conflict dialog.
+has only the author's conflict resolutions.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, Final
 from msgspec.structs import asdict, replace
 
 from penncloud.platform.i18n import Listed, tr, translate, trc
-from penncloud.services.base.edits import Base, EditConflict, values_of
+from penncloud.services.base.edits import Base, values_of
 from penncloud.services.base.list_edits import base_with_items, merge_with_items
 from penncloud.services.calendars.ical.fields import Alarm, BadEvent
 from penncloud.services.formats.addresses import NamedAddress
@@ -96,10 +96,6 @@ def event_labels(event: Typed) -> dict[str, Shown]:
     }
 
 
-def has_base(form: Form) -> bool:
-    return "base" in form.fields
-
-
 def _base(form: Form, opened: Mapping[str, object]) -> Base:
     return Base.parse(f"{base_with_items(opened)} {read_base(form)}")
 
@@ -107,10 +103,7 @@ def _base(form: Form, opened: Mapping[str, object]) -> Base:
 async def merge_event(
     context: WebContext, form: Form, opened: Typed, changes: Mapping[str, Any], present: Typed
 ) -> Typed:
-    """Apply the author's changes to the current event (`present`).
-
-    Raises ConflictQuestion, or EditConflict if the form has no `base`.
-    """
+    """Apply the author's changes to the current event (`present`). Raises ConflictQuestion."""
     seen = _with_lists(values_of(opened, changes))
     mine = _with_lists(changes)
     theirs = _with_lists(values_of(present, changes))
@@ -121,11 +114,8 @@ async def merge_event(
                 BadEvent
             ):  # An app has stored a bad address. The texts are compared then.
                 people |= await _list_attendees(context, name, seen, mine, theirs)
-    if has_base(form):
-        with ask_on_conflict(event_labels(present), form):
-            merged = merge_with_items(_base(form, seen), mine, theirs)
-    else:
-        merged = merge_with_items(base_with_items(seen), mine, theirs)
+    with ask_on_conflict(event_labels(present), form):
+        merged = merge_with_items(_base(form, seen), mine, theirs)
     for name in PEOPLE_FIELDS:
         if isinstance(merged.get(name), tuple):
             merged[name] = as_typed(people[each] for each in merged[name])
@@ -149,20 +139,6 @@ async def _list_attendees(
         version[name] = sorted(addresses)
         people |= addresses
     return people
-
-
-def conflict_text(conflict: EditConflict, present: Typed) -> str:
-    """Return the edit conflict message for an event form that has no `base` field."""
-    labels, described = event_labels(present), []
-    for each in conflict.fields:
-        shown = labels[each.name]
-        value = translate(shown.text_of(each.stored))[:500]
-        described.append(tr("{field} (now “{value}”)", field=shown.label, value=value))
-    return tr(
-        "While you were editing, somebody else changed {fields}."
-        " Nothing is saved yet. Save again to keep what you have typed.",
-        fields=Listed.of(described),
-    )
 
 
 def merge_task(form: Form, opened: TypedTask, typed: TypedTask, present: TypedTask) -> TypedTask:

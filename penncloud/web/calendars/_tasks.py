@@ -29,7 +29,7 @@ from penncloud.services.calendars.view import Item, ObjectChanged
 from penncloud.services.collections.collections import DEFAULT, BadObject
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import Conflict
-from penncloud.web.calendars._merging import has_base, merge_task
+from penncloud.web.calendars._merging import merge_task
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, TASKS_PATH, done, undo_text
 from penncloud.web.calendars._task_form import TypedTask
@@ -107,7 +107,7 @@ class TaskPages(Pages):
         target = task.view if chosen == key else await self._cloud.calendars.open(user, chosen)
         try:
             target.require(Edit)
-            if has_base(form):
+            if "base" in form.fields:  # The menu of a task sets single fields, and sends none.
                 task.view.require(Edit)
                 present = self._stored(request, task)
                 typed = merge_task(form, opened, typed, present)
@@ -121,8 +121,7 @@ class TaskPages(Pages):
                 saved = Task.of(task.view, item)
                 steps = await move_with_subtasks(self._alarms, saved, task.item, target)
         except (BadObject, NotAllowed, ObjectChanged, QuotaExceeded) as error:
-            # A form without `next` gets the page even from a script.
-            if form.text("next", "") and not request.wants_page:
+            if not request.wants_page:
                 raise WebError(400, sentence(error)) from None
             return await self._page(request, task, typed, opened, sentence(error))
         return _done(request, tr("Task saved"), steps)

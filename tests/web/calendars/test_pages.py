@@ -121,23 +121,6 @@ class FormTests(PagesCase):
         self.assertEqual(await self.shown(), expected)
         self.assertEqual({each["place"] for each in await self.events()}, {"Lab"})
 
-    async def test_a_stale_form_without_a_base_keeps_newer_changes_and_is_shown_again(self):
-        await self.store(*MONDAY, "SUMMARY:Tea")
-        first, second, third = [await self.form() for _ in range(3)]
-        del second.fields["base"], third.fields["base"]
-        await self.save(first, title="Coffee")
-        await self.save(second, place="Lab")
-        self.assertEqual(
-            [(x["title"], x["place"]) for x in await self.events()], [("Coffee", "Lab")]
-        )
-        refused = await self.save(third, title="Juice")
-        self.assertEqual((refused.status, await self.shown()), (409, ["12-04T09:00 Coffee"]))
-        self.assertIn("Title (now “Coffee”)", refused.text)
-        await self.save(Form(refused))
-        self.assertEqual(
-            [(x["title"], x["place"]) for x in await self.events()], [("Juice", "Lab")]
-        )
-
     async def test_the_form_of_a_deleted_event_can_add_it_again(self):
         await self.store(*MONDAY)
         form = await self.form()

@@ -33,17 +33,15 @@ class FieldTests(TaskCase):
         await self.edit(priority="0")
         self.assertNotIn("PRIORITY", await self.data())
 
-    async def test_the_fields_of_the_previous_release_leave_the_new_ones(self):
+    async def test_missing_fields_keep_their_values(self):
         await self.task("PRIORITY:1", *alarm(";VALUE=DATE-TIME:20231120T140000Z"))
         await self.browser.post(TASK, {"opened": (await self.opened())["opened"], "title": "New"})
         self.assertRegex(await self.data(), "(?s)SUMMARY:New.*PRIORITY:1.*VALARM")
 
-    async def test_a_refused_form_of_the_previous_release_gets_the_page(self):
+    async def test_a_refusal_is_a_page_or_json(self):
         await self.task()
-        for fields, kind in (({}, "text/html"), ({"next": LIST}, "application/json")):
-            answer = await self.browser.post(
-                TASK, {"opened": '{"title": "one"}'} | fields, accept=JSON
-            )
+        for kind in ("text/html", JSON):
+            answer = await self.browser.post(TASK, {"opened": '{"title": "one"}'}, accept=kind)
             self.assertEqual(answer.status, 400)
             self.assertIn(kind, answer.header("content-type"))
             self.assertIn("needs a title", answer.text)
