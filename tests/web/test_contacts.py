@@ -30,12 +30,12 @@ class ContactTests(ContactsCase):
         await self.book.put("k.vcf", data)
         self.assertEqual(await self.stored("k.vcf"), data)
 
-    async def test_form_keeps_unknown_properties_and_refuses_a_stale_version(self):
-        stored, _ = await self.book.put("k.vcf", KIM)
+    async def test_form_keeps_unknown_properties_and_needs_a_base(self):
+        await self.book.put("k.vcf", KIM)
         url = f"{BOOK}/cards/k.vcf/edit"
-        self.assertIn(stored.etag, (await self.browser.get(url)).text)
+        page = (await self.browser.get(url)).text
         form = {
-            "etag": stored.etag,
+            "base": re.search('name="base" value="([^"]*)"', page)[1],
             "full_name": "Kim Lee",
             "first_name": "Kim",
             "last_name": "Park",
@@ -45,9 +45,9 @@ class ContactTests(ContactsCase):
         data = await self.stored("k.vcf")
         for line in (b"X-OWN;A=1:kept", b"FN:Kim Park", b"EMAIL:k@example.org", b":1604-02-29"):
             self.assertIn(line + b"\r\n", data)
+        del form["base"]
         answer = await self.browser.post(url, form | {"note": "typed"})
-        self.assertEqual((answer.status, await self.stored("k.vcf")), (409, data))
-        self.assertIn(">typed</textarea>", answer.text)
+        self.assertEqual((answer.status, await self.stored("k.vcf")), (400, data))
 
     async def test_a_form_that_is_sent_again_adds_one_contact(self):
         page = await self.browser.get("/contacts/new")
@@ -152,9 +152,9 @@ class ContactTests(ContactsCase):
         self.assertEqual(found, ["A default", "A other", "B default", "B other"])
 
     async def test_contact_moves_to_another_address_book(self):
-        stored, _ = await self.book.put("k.vcf", KIM)
+        await self.book.put("k.vcf", KIM)
         await self.cloud.address_books.create("ada", "other", title="Other")
-        form = {"etag": stored.etag, "full_name": "Kim Lee", "book": "other"}
+        form = {"base": "", "full_name": "Kim Lee", "book": "other"}
         await self.browser.post(f"{BOOK}/cards/k.vcf/edit", form)
         self.assertEqual(await self.labels("book=default"), [])
         self.assertEqual(await self.labels("book=other"), ["Kim Lee"])

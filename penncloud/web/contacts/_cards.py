@@ -116,10 +116,10 @@ class CardPages(Pages):
 
     async def form(self, request: WebRequest, key: str = "", name: str = "") -> bytes:
         if old := await self._to_edit(request, key, name):
-            return await self._form(request, old, _Typed.of(old, key), old.etag)
+            return await self._form(request, old, _Typed.of(old, key))
         fields = Fields(groups=tuple(filter(None, request.query.all("group"))))
         typed = _Typed(fields, ("", "", ""), request.query.text("book", DEFAULT))
-        return await self._form(request, None, typed, "")
+        return await self._form(request, None, typed)
 
     async def save(self, request: WebRequest, key: str = "", name: str = "") -> bytes:
         form, picture = request.form_with_file("photo")
@@ -132,14 +132,16 @@ class CardPages(Pages):
         problem = tr(
             "While you were editing, this contact was deleted or moved. Save to add it as a new one."
         )
-        return await self._form(request, None, typed, "", NoSuchContact(problem))
+        return await self._form(request, None, typed, NoSuchContact(problem))
 
     async def _save(
         self, request: WebRequest, form: Form, picture: bytes, old: Contact | None
     ) -> bytes:
         user, contacts = request.login.name, self._cloud.contacts
+        if old:
+            form.text("base")  # It is required: without it, the changes of others would be lost.
         key = old.book.key if old else DEFAULT
-        fields, etag = read_fields(form, old.fields if old else Fields()), form.text("etag", "")
+        fields = read_fields(form, old.fields if old else Fields())
         typed = _Typed(fields, typed_birthday(form), form.text("book", key), read_base(form))
         try:
             fields = replace(fields, birthday=read_birthday(form))
@@ -148,24 +150,15 @@ class CardPages(Pages):
                 uid = uid_of(form, typed.key, fields, photo)
                 saved = await contacts.add(user, typed.key, fields, photo or b"", uid)
             else:
-                if typed.base:
-                    with ask_on_conflict(FIELD_LABELS, form, has_file=bool(picture)):
-                        old = await save_merged(
-                            contacts, user, old, typed.base, fields, photo=photo
-                        )
-                else:
-                    old = await contacts.edit(old, etag, fields, photo)
+                with ask_on_conflict(FIELD_LABELS, form, has_file=bool(picture)):
+                    old = await save_merged(contacts, user, old, typed.base, fields, photo=photo)
                 # If the move fails, the form shows what is saved now.
-                typed, etag = _Typed.of(old, typed.key), old.etag
+                typed = _Typed.of(old, typed.key)
                 saved = await contacts.move(user, old, typed.key)
-        except StaleContact as error:
-            assert old is not None
-            old = await contacts.get(user, key, old.name)
-            return await self._form(request, old, typed, old.etag, error)
-        except (BadObject, BadProfile, NoSuchCollection, QuotaExceeded) as error:
+        except (BadObject, BadProfile, NoSuchCollection, QuotaExceeded, StaleContact) as error:
             if isinstance(error, NoSuchCollection) and not typed.base:
                 raise
-            return await self._form(request, old, typed, etag, error)
+            return await self._form(request, old, typed, error)
         return see_other(request, f"{contact_path(saved.book.key, saved.name)}?done=saved")
 
     async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
@@ -204,29 +197,25 @@ class CardPages(Pages):
         request: WebRequest,
         old: Contact | None,
         typed: _Typed,
-        etag: str,
         error: PennCloudError | None = None,
     ) -> bytes:
         places = await self._places(request)
         groups = {group_id(each): each for each in (*places.groups, *typed.fields.groups)}
-        is_stale = isinstance(error, StaleContact)
         return self._context.page(
             request,
             "contacts/form.html",
             sentence(error) if error else "",
-            409 if is_stale or isinstance(error, NoSuchContact) else 400,
+            409 if isinstance(error, NoSuchContact | StaleContact) else 400,
             fields=typed.fields,
             birthday=typed.birthday,
             places=places,
             books=[each for each in places.books if each.can_write],
             key=typed.key,
-            etag=etag,
             base=typed.base,
             nonce=self._context.environment.entropy(16).hex(),
             groups=groups.values(),
             url=contact_path(old.book.key, old.name) if old else "",
             photo=_photo_url(old) if old else "",
-            is_stale=is_stale and not typed.base,
             one_line=one_line,
             no_address=PostalAddress(),
             labels=sorted(map(shown_label, LABELS)),

@@ -11,7 +11,6 @@ from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
-from penncloud.services.base.edits import Base
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
 from penncloud.services.collections.collections import NoSuchCollection
@@ -22,7 +21,6 @@ from penncloud.services.contacts.index import MAX_LABEL_CHARS, group_id
 from penncloud.services.formats.collation import alphabet_tag
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages, WebContext
-from penncloud.web.core.edits import read_base
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
@@ -84,7 +82,6 @@ class ListPages(Pages):
             next_url=f"/contacts?{urlencode(place | {'after': listing.next})}",
             undo_url=f"{contact_path(deleted[1], deleted[0])}/undo" if all(deleted) else "",
             max_label_chars=MAX_LABEL_CHARS,
-            group_base=Base.of({"title": group}),
         )
 
     async def _read(self, user: str, key: str, group: str, text: str, after: str) -> _Page:
@@ -105,7 +102,7 @@ class ListPages(Pages):
         if not title and not is_deletion:
             raise WebError(422, tr("Enter a name for the group."))
         books = await self._cloud.address_books.own(request.login.name)
-        if title and read_base(form):
+        if title:
             await _check_group(books, form.text("group"), title)
         for book in books:
             await rename_group(book, form.text("group"), title)

@@ -28,10 +28,10 @@ addEventListener("click", ({ target }) => {
   }
 });
 
-// A second click on "Save" would send the ETag that the first one outdates. The user can stop the loading, and try again.
+// A second click on "Save" would send the base that the first one outdates. The user can stop the loading, and try again.
 let isSaving = false;
 addEventListener("submit", (event) => {
-  if (event.target.elements.etag) {
+  if (event.target.elements.first_name) {
     if (isSaving) {
       event.preventDefault();
     }

@@ -33,7 +33,7 @@ def build(world):
     world.make(BOOK, f"POST {PAGE}/rename title=$secret")
     fields = '{"full_name": "$word $secret", "groups": ["club", "$secret"], "photo": "$photo"}'
     card = world.make(BOOK, f"POST {API}/contacts {fields}").json
-    world.define(BOOK, card=card["name"], etag=card["etag"])
+    world.define(BOOK, card=card["name"])
 
 
 ROWS = [
@@ -44,7 +44,7 @@ ROWS = [
     sees(f"GET ({PAGE}|{API})/export", HOLD),
     changes("POST /contacts/(books|groups) group=club&title=New", HOLD),
     changes("POST /contacts/(new book=$key&first_name=New|sender address=a@example.org)", HOLD),
-    changes(f"POST {PAGE}/cards/$card/(edit etag=$etag&first_name=New|delete)", HOLD),
+    changes(f"POST {PAGE}/cards/$card/(edit base=&first_name=New|delete)", HOLD),
     changes(f"POST {PAGE}/cards/$card/undo", HOLD, given=f"POST {PAGE}/cards/$card/delete"),
     changes(f"POST {PAGE}/(rename title=New|delete)", HOLD),
     changes(f"POST /contacts/import multipart book=$key&file={CARD}", HOLD),

@@ -124,7 +124,7 @@ class ContactTests(LanguageCase):
             contact = await self.saved(first_name=given, last_name=family)
             self.assertEqual(contact.fields.full_name, name)
         contact = await self.saved(
-            f"{self.url}/edit", etag=contact.etag, full_name="王伟", first_name="芳", last_name="王"
+            f"{self.url}/edit", base="", full_name="王伟", first_name="芳", last_name="王"
         )
         self.assertEqual(contact.fields.full_name, "王芳")
 
