@@ -22,7 +22,7 @@ class ShareEditTests(TestCase):
         self.shares = frontend.context.cloud.files.shares("ada")
 
     async def forms(self, *selectors):
-        return [await OpenForm.load(self.browser, self.path, "expires", x) for x in selectors]
+        return [await OpenForm.load(self.browser, self.path, "base", x) for x in selectors]
 
     async def test_the_role_and_the_limits_do_not_undo_each_other(self):
         role, limits = await self.forms(ROLE, LIMITS)
@@ -30,7 +30,8 @@ class ShareEditTests(TestCase):
         await limits.fill("expires", "2030-01-01").submit()
         [share] = await self.shares.grants()
         self.assertEqual((share.can_edit, str(share.last_day)), (False, "2030-01-01"))
-        await role.fill("role", "edit").fill("expires", "2040-01-01").submit()
+        role.fields["expires"] = ["2040-01-01"]  # The form of the previous release repeats it.
+        await role.fill("role", "edit").submit()
         [share] = await self.shares.grants()
         self.assertEqual((share.can_edit, str(share.last_day)), (True, "2030-01-01"))
 

@@ -145,6 +145,7 @@ class PostgresJourney(Journey):
         link = re.search(r"/s/[\w-]{22}", linda.html)[0]
         fields = {"folder": "root", "name": "Regatta", "do": "change-link", "expires": "2100-01-31"}
         fields["token"] = link.removeprefix("/s/")
+        fields["base"] = re.search(r'(?s)name="token".*?name="base" value="([^"]*)"', linda.html)[1]
         changed = linda.request("POST", "/file/share", [urlencode(fields).encode()], _FORM)
         self.assertIn(b"with a password, until 2100-01-31", changed.body)
         self.assertIn("Shared", linda.go("/files/").partition("Regatta")[2])

@@ -109,8 +109,7 @@ class ShareEdit:
         share = next((x for x in await origin.shares.grants(stored.id) if x.user == name), None)
         if share is None:
             raise NoSuchShare(tr("this share was removed while you were editing it"))
-        # A share has a form for its role and one for the rest. Each repeats a field of the other one, which
-        # only counts in a request without a base.
+        # A share has a form for its role and one for the rest.
         if self._form.text("complete", ""):
             typed = self._typed_share()
             can_edit = share.can_edit

@@ -27,7 +27,7 @@ from penncloud.services.files.shares.links import (
 )
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
 from penncloud.services.files.sharing import VISITORS, NotYours
-from penncloud.services.files.tree.entries import EDITS, Entry, FilesError, Folder, share_of
+from penncloud.services.files.tree.entries import Entry, FilesError, Folder, share_of
 from penncloud.services.files.tree.lookups import find_twins
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.formats.natural_order import natural_key
@@ -128,7 +128,6 @@ class ShareDialog(FilePages):
 
     async def _change(self, request: WebRequest, form: Form) -> None:
         user, sharing = request.login.name, self._cloud.sharing
-        password, can_upload = form.text("password", ""), form.text("access", "") == "upload"
         match form.text("do"):
             case "share":
                 entry = await self._entry(request, form)
@@ -140,9 +139,7 @@ class ShareDialog(FilePages):
                     entry,
                     users,
                     can_edit=form.text("role", "") == "edit",
-                    last_day=parse_day(form.text("expires"))
-                    if _has_field(form, "expires")
-                    else UNSET,
+                    last_day=parse_day(form.text("expires", "")) or UNSET,
                     options=_options(form),
                     zone=time_zone(request),
                 )
@@ -154,19 +151,9 @@ class ShareDialog(FilePages):
                     user,
                     await self._entry(request, form),
                     last_day=parse_day(form.text("expires", "")),
-                    password=password,
+                    password=form.text("password", ""),
                     options=_options(form),
-                    can_upload=can_upload,
-                    zone=time_zone(request),
-                )
-            case "change-link":
-                await sharing.change_link(
-                    user,
-                    form.text("token"),
-                    last_day=parse_day(form.text("expires", "")),
-                    password=password if password or form.text("remove_password", "") else UNSET,
-                    options=_options(form),
-                    can_upload=can_upload,
+                    can_upload=form.text("access", "") == "upload",
                     zone=time_zone(request),
                 )
             case "delete-link":
@@ -250,19 +237,12 @@ class ShareDialog(FilePages):
         }
 
 
-def _has_field(form: Form, name: str) -> bool:
-    """Return whether a form sets a field. An empty field counts only in a form marked `complete`."""
-    return bool(form.text("complete", "") or form.text(name, ""))
-
-
 def _options(form: Form) -> Options:
+    """Return the options of a new share or link. An empty field keeps that of an existing share."""
     return Options(
-        hides_download=bool(form.text("hide_download", ""))
-        if _has_field(form, "hide_download")
-        else UNSET,
-        note=form.text("note", "") if _has_field(form, "note") else UNSET,
+        hides_download=True if form.text("hide_download", "") else UNSET,
+        note=form.text("note", "") or UNSET,
         label=form.text("label") if "label" in form.fields else UNSET,
-        edits=[use for use in EDITS if use in form.all("edits")] if form.all("edits") else UNSET,
         can_add=form.text("access", "") in ("add", "add-edit"),
         can_edit=form.text("access", "") in ("edit", "add-edit"),
         can_edit_xlsx=bool(form.text("edit_xlsx", "")),

@@ -1,6 +1,7 @@
 """The setting that lets the visitors of a link edit texts."""
 
 import json
+import re
 
 from penncloud.services.files.documents.access import Guest
 from penncloud.services.files.feature import FilesFeature
@@ -62,6 +63,7 @@ class EditLinkTests(TermsCase):
         self.assertNotIn('value="edit" selected', (await pages.get(dialog)).text)
         self.assertNotIn("data-grid", (await guest.get(f"/s/{link['id']}")).text)
         form = {"folder": "root", "name": "b.xlsx", "do": "change-link", "token": link["id"]}
+        form["base"] = re.search('name="base" value="([^"]*)"', (await pages.get(dialog)).text)[1]
         await pages.post("/file/share", form | {"access": "edit", "edit_xlsx": "yes"})
         self.assertIn("also xlsx files", (await pages.get(dialog)).text)
         self.assertIn("data-grid", (await guest.get(f"/s/{link['id']}")).text)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 import zipfile
 from urllib.parse import urlencode
 
@@ -140,25 +141,30 @@ class LinkTests(SharingCase):
         await browser.get(link)
         return await browser.post(f"{link}/unlock", {"csrf": browser.csrf, "password": password})
 
+    async def change_link(self, **fields: str) -> Answer:
+        dialog = await self.browser.get(f"/file/share?folder={ROOT}&name=photos")
+        base = re.search('name="base" value="([^"]*)"', dialog.text)[1]
+        return await self.share("change-link", base=base, **fields)
+
     async def test_change(self) -> None:
         """A new password applies also to visitors who know the old one. An empty field keeps it."""
         link = await self.create_link(password="secret")
         await self.unlock(self.visitor, link, "secret")
         token = link.removeprefix("/s/")
-        changed = await self.share("change-link", token=token, expires="2100-01-31")
+        changed = await self.change_link(token=token, expires="2100-01-31")
         self.assertEqual(changed.status, 303)
         dialog = await self.browser.get(changed.header("location"))
         self.assertIn("with a password, until 2100-01-31", " ".join(dialog.text.split()))
         self.assertIn("sea.png", (await self.visitor.get(link)).text)
-        await self.share("change-link", token=token, password="new")
+        await self.change_link(token=token, password="new")
         self.assertIn("Enter the password", (await self.visitor.get(link)).text)
         self.assertEqual((await self.unlock(self.visitor, link, "new")).status, 303)
-        await self.share("change-link", token=token, remove_password="yes")
+        await self.change_link(token=token, remove_password="yes")
         self.assertIn("sea.png", (await self.bob.get(link)).text)
-        refused = await self.share("change-link", token=token, expires="2020-01-31")
+        refused = await self.change_link(token=token, expires="2020-01-31")
         self.assertIn("2020-01-31 is in the past", refused.text)
         self.assertEqual((await self.visitor.get(link)).status, 200)
-        self.assertEqual((await self.share("change-link", token="x" * 22)).status, 409)
+        self.assertEqual((await self.change_link(token="x" * 22)).status, 409)
 
     async def test_upload(self) -> None:
         """Visitors can add files, but see nothing."""
