@@ -77,8 +77,10 @@ def main():
             os.mkdir(Path(folder, "own"))
             os.chdir(Path(folder, "own"))
         # The real decoder runs, and the calls are tried when it has its result.
-        sys.argv[1:], sys.stdout = [how, path], io.TextIOWrapper(Result())
-        render_child.main()
+        sys.stdout = io.TextIOWrapper(Result())
+        render_child.prepare(how)
+        render_child.limit_resources(how)
+        render_child.render_input(how, path)
     try_all()
 
 

@@ -6,8 +6,6 @@ one of the codes below, or is ended by a signal other than SIGKILL.
 Files can exploit errors in the libraries that decode them. So the process has little memory and CPU
 time, and is confined before it decodes. For a text it can still read modules, because each charset and
 programming language has its own. LibreOffice can read its installation, and has a directory to write to.
-
-Without the fork server, it runs as `render_child KIND PATH`.
 """
 
 from __future__ import annotations
@@ -74,13 +72,6 @@ def is_notebook(name: str) -> bool:
 def max_text_bytes(name: str) -> int:
     """Return how many bytes of a file with this name or URL are read to show it as text."""
     return MAX_NOTEBOOK_BYTES if is_notebook(name) else MAX_TEXT_BYTES
-
-
-def main() -> None:
-    kind, path = sys.argv[1:]
-    prepare(kind)
-    limit_resources(kind)
-    render_input(kind, path)
 
 
 @cache
@@ -252,7 +243,3 @@ def module_directories() -> list[str]:
     checkout = package.parent if (package.parent / "scripts" / "up").exists() else None
     directories = (package, *map(Path, sys.path))
     return [str(each) for each in directories if each != checkout and os.path.isdir(each)]
-
-
-if __name__ == "__main__":
-    main()
