@@ -46,7 +46,6 @@ TRACED_ROLES: Final = ("storage", "coordinator")
 
 _TRACED: Final = "is traced"
 _UNREACHABLE: Final = "cannot be reached"
-_TOO_OLD: Final = "runs a release without the trace"
 _EVERYTHING: Final = TraceFilter()
 
 
@@ -238,7 +237,7 @@ class _Stream:
             sent_at = self._now()
             read = await connection.call(call, TraceRead, CALL_TIMEOUT_S)
         except CallFailed as error:
-            self.state = _TOO_OLD if error.code == "BAD_MESSAGE" else f"refuses: {error.text}"
+            self.state = f"refuses: {error.text}"
             if error.code == "FORBIDDEN":
                 self._on_refused(error)
         except RpcError:

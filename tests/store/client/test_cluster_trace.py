@@ -7,7 +7,7 @@ from collections import Counter
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.placement.tablets import row_hash
-from penncloud.store.trace import ABANDONED_S, WRITE_KINDS, Tracer
+from penncloud.store.trace import ABANDONED_S, WRITE_KINDS
 from tests.store.traced_cluster import TracedCluster
 
 WHOLE_WRITE = {"PREP": 2, "ACK": 2, "COMMIT": 3}
@@ -148,16 +148,6 @@ class FailureTests(SynchronousTestCase):
         other.kill(power=False)
         cloud.run(5)
         self.assertEqual(cloud.found("MISSED", peer=""), [])
-
-    def test_server_of_an_earlier_release(self):
-        serve = Tracer.serve
-        self.patch(Tracer, "serve", lambda *_: None)
-        cloud = TracedCluster()
-        cloud.trace()
-        cloud.wait_for("NOTE", detail="storage-2 runs a release without the trace")
-        self.patch(Tracer, "serve", serve)
-        cloud.hosts["storage-2"].restart()
-        cloud.wait_for("NOTE", detail="storage-2 is traced")
 
     def test_server_that_hangs_delays_no_other(self):
         cloud = TracedCluster(coordinators=3)
