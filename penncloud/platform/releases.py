@@ -1,4 +1,4 @@
-"""Releases: their dates, the build that this process runs, and the libraries that it is tested with."""
+"""The release that this process runs: its date, its build, and the libraries that it is tested with."""
 
 from __future__ import annotations
 
@@ -18,17 +18,8 @@ from penncloud.platform.resources import version
 # Written by scripts/lock.
 LOCK: Final = Path(__file__).parents[1] / "constraints.txt"
 
-# As in CHANGELOG.md.
-DATES: Final = {
-    "0.1.0": "2026-11-23",
-    "0.2.0": "2026-12-17",
-    "0.3.0": "2026-12-25",
-    "0.4.0": "2026-12-27",
-    "0.5.0": "2026-12-29",
-    "0.6.0": "2027-01-01",
-    "0.7.0": "2027-01-03",
-    "0.8.0": "2027-01-04",
-}
+# As in CHANGELOG.md. A development version counts from the latest release.
+RELEASE_DATE: Final = "2027-01-04"
 # `penncloud upgrade` writes this file into a virtual environment when that is complete.
 BUILD_FILE: Final = "penncloud-build"
 _DAY_S: Final = 86400
@@ -94,15 +85,6 @@ class Release(msgspec.Struct, frozen=True):
         )
 
 
-def date_of(number: str) -> float:
-    """Return the Unix time at which a version was released, or 0.
-
-    A development version counts from the latest release.
-    """
-    day = max(DATES.values()) if ".dev" in number else DATES.get(number)
-    return datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp() if day else 0.0
-
-
 def build_of(installation: Path) -> str:
     try:
         return (installation / BUILD_FILE).read_text("ascii", "replace").strip()
@@ -111,4 +93,5 @@ def build_of(installation: Path) -> str:
 
 
 def own_release() -> Release:
-    return Release(version(), build_of(Path(sys.prefix)), date_of(version()))
+    date = datetime.fromisoformat(RELEASE_DATE).replace(tzinfo=UTC).timestamp()
+    return Release(version(), build_of(Path(sys.prefix)), date)

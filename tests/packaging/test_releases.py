@@ -1,5 +1,6 @@
 """Earlier releases come from the history, and the repository marks what is generated."""
 
+import re
 import sys
 import tarfile
 import zipfile
@@ -8,7 +9,6 @@ from pathlib import Path
 from packaging.version import Version
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.releases import DATES
 from penncloud.platform.resources import version
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from tests.documentation.generated import PAGES
@@ -38,7 +38,8 @@ def members(path):
 class TableTests(SynchronousTestCase):
     def test_it_has_all_earlier_releases_and_the_last_one_is_the_previous(self):
         own = Version(version()).release[:2]
-        earlier = {x for x in (Version(each).release[:2] for each in DATES) if x < own}
+        listed = re.findall(r"(?m)^## \[(.+)\] - ", (ROOT / "CHANGELOG.md").read_text())
+        earlier = {x for x in (Version(each).release[:2] for each in listed) if x < own}
         self.assertLessEqual(earlier, {each.number for each in RELEASES.values()})
         self.assertEqual(PREVIOUS.number, max(earlier))
 

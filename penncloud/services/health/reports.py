@@ -17,7 +17,7 @@ from zope.interface import implementer
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.releases import Release, date_of
+from penncloud.platform.releases import Release
 from penncloud.rpc.endpoints import address_text, internal_endpoint
 from penncloud.services.base.concurrency import gather
 from penncloud.store.client.directory import NodeInfo
@@ -154,8 +154,7 @@ def machine_releases(
 
 
 def _release(report: ServerReport) -> Release:
-    date = report.highest(_METRIC) or date_of(report.version)
-    return Release(report.version, report.info(_METRIC).get("build", ""), date)
+    return Release(report.version, report.info(_METRIC).get("build", ""), report.highest(_METRIC))
 
 
 async def read_releases(environment: Environment, nodes: Sequence[NodeInfo]) -> dict[str, Release]:
