@@ -141,7 +141,7 @@ class Observer:
 
         try:
             await update_record(self.cloud, TURN_RECORD, take)
-        except CallFailed:  # The database has no table for records yet.
+        except CallFailed:  # With PostgreSQL, a host that is configured by hand has no records.
             self._report("Upgrade no other machine meanwhile: this cloud cannot check that.")
         try:
             yield
