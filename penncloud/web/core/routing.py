@@ -19,7 +19,7 @@ _PREFIX_SEGMENTS: Final = 4
 
 
 class Router(KleinResource):
-    """The resource of all routes. `on_error(request, failure)` responds if a route, or the search for it, fails."""
+    """The resource of all routes. `on_error(request, failure)` responds if a route or its search fails."""
 
     def __init__(self, on_error: Callable[..., Any]) -> None:
         self._klein = Klein()
