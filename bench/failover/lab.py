@@ -63,6 +63,7 @@ _UNBOUND = f"""server:
     local-zone: 10.in-addr.arpa. transparent
 """
 _ZONES = {
+    "test": "",  # The search for a DMARC policy goes up to the top-level domain.
     DOMAIN: "",
     "other.test": '@ MX 10 ns\n@ TXT "v=spf1 mx -all"',
     "0.77.10.in-addr.arpa": f"1 PTR ns.other.test.\n* PTR {NAME}.",
