@@ -9,7 +9,11 @@ from html import unescape
 from urllib.parse import quote, urlencode
 from xml.etree import ElementTree
 
+import msgspec
+
 from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.mail.settings.filters import MailFilter
+from penncloud.services.mail.settings.legacy import exported_filter
 from tests.compatibility.api_survey import survey_api
 from tests.compatibility.campus_data import Campus
 from tests.compatibility.cloud import App, digest
@@ -82,6 +86,8 @@ def differences(old, new, path=""):
     """Yield where `new` lacks or changes something. Objects with "id" or of the API may get more keys."""
     if path == " > chat":
         old, new = _in_whole_seconds(old), _in_whole_seconds(new)
+    if path.endswith(" > settings") and not path.startswith(" > api"):
+        old, new = _with_old_filters(old), _with_old_filters(new)
     if isinstance(old, dict) and isinstance(new, dict):
         if path.endswith(" > shares") and not path.startswith(" > api"):
             old, new = _with_short_ids(old), _with_short_ids(new)
@@ -94,6 +100,17 @@ def differences(old, new, path=""):
             yield from differences(*pair, f"{path} > {index}")
     elif old != new:
         yield f"{path}: {old!r} is now {new!r}"
+
+
+def _with_old_filters(values):
+    """Give the filters in the forms of the mail settings the keys that they have up to 0.8."""
+
+    def old_form(rule):
+        if "conditions" in rule:
+            rule = exported_filter(msgspec.convert(rule, MailFilter))
+        return json.dumps(rule, sort_keys=True)
+
+    return sorted(old_form(json.loads(x)) if x.startswith("{") else x for x in values)
 
 
 def _with_short_ids(shares):

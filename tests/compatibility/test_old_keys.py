@@ -95,6 +95,12 @@ class ManualFileTests(Case):
         self.assertEqual(document["http"], {"smtp_standby": True})
         self.assertEqual(self.convert(http={"mail_config": ""})["http"], {"smtp_standby": False})
 
+    def test_a_wrong_value_with_a_clear_meaning_is_corrected(self):
+        wrong = {"other_domains": ["c.test", "a.test, b.test"], "acme_email": "“a@b.test”\xa0"}
+        meant = {"other_domains": ["c.test", "a.test", "b.test"], "acme_email": "a@b.test"}
+        self.assertEqual(self.convert(cluster=wrong), {"cluster": meant})
+        self.assertIn("not one domain", self.problem(cluster={"domain": "a.test, b.test"}))
+
     def test_a_key_without_effect_is_removed(self):
         document = self.convert(
             cluster={"secret_file": "secret", "tls_dir": "tls"},

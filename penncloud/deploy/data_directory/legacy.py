@@ -1,7 +1,7 @@
-"""Converts the configuration files of earlier releases: their encodings, old keys and generated values.
+"""Converts the configuration files of earlier releases: their encodings, old keys and old values.
 
 `penncloud up` and `penncloud install` do this, because every upgrade runs one of them before it starts the
-new servers. Release 0.8 reads the same settings from a converted file, so a rollback needs no conversion.
+new servers. Release 0.8 reads a converted file, too, so a rollback needs no conversion.
 Functions raise ConfigurationError.
 """
 
@@ -29,7 +29,7 @@ from penncloud.deploy.data_directory.configuration import (
     write_generated,
 )
 from penncloud.deploy.data_directory.layout import Layout
-from penncloud.platform.config import check_sections, parse_sections, read_sections
+from penncloud.platform.config import check_sections, parse_sections, read_sections, wrong_value
 from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.legacy import OLD_KEYS
@@ -44,6 +44,7 @@ _MOVED_KEYS: Final[dict[str, Any]] = {
     "smtp.max_message_bytes": int | str,
     "smtp.standby": bool,
 }
+_PASTED: Final = "“”„‘’«» \t\xa0"
 _NO_TLS_WARNING: Final = (
     "Warning: without TLS, other users of this machine can connect to the servers, because secret_file is"
     " no longer used: start with `--tls on`"
@@ -154,8 +155,10 @@ def plan_conversion(place: Layout | Path) -> Conversion:
     where = place.etc if isinstance(place, Layout) else place
     new_values = _new_values(merged, where)
     extended = {x.path: _extend(x, new_values, is_generated=is_generated) for x in files}
+    corrections = [line for each in extended.values() for line in _correct_values(each)]
     changes = [f"{x.path}: convert from {x.encoding} to UTF-8" for x in files if x.encoding]
     changes += [f"{where}: {_describe(name, new_values)}" for name in _old_keys(merged)]
+    changes += [f"{where}: {line}" for line in dict.fromkeys(corrections)]
     cluster = merged.get("cluster", {})
     if cluster.get("secret_file") and not cluster.get("tls_dir"):
         if not is_generated:
@@ -297,6 +300,30 @@ def _without(proxies: list[str], hosts: Iterable[object], place: str) -> list[st
 def _exclude(network: Any, address: IPv4Network | IPv6Network) -> Iterable[Any]:
     is_inside = address.version == network.version and address.subnet_of(network)
     return network.address_exclude(address) if is_inside else [network]
+
+
+# -- wrong values ------------------------------------------------------------------------------------
+
+
+def _correct_values(document: Document) -> list[str]:
+    """Correct the values that 0.8 only warned about, if their meaning is clear. Describe the changes."""
+    changes = []
+    for name, values in document.items():
+        for key, value in values.items():
+            if wrong_value(key, value) and not wrong_value(key, meant := _meant(value)):
+                values[key] = meant
+                changes.append(f"correct {name}.{key} to {msgspec.json.encode(meant).decode()}")
+    return changes
+
+
+def _meant(value: Any) -> Any:
+    """Return a value without pasted quotes and spaces. An item of a list can stand for several."""
+    if isinstance(value, str):
+        return value.strip(_PASTED)
+    if isinstance(value, list) and all(isinstance(each, str) for each in value):
+        items = re.split(r"[\s,;]+", " ".join(value))
+        return list(filter(None, map(_meant, items)))
+    return value
 
 
 # -- generated values --------------------------------------------------------------------------------
