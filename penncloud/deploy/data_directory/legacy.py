@@ -44,7 +44,7 @@ _MOVED_KEYS: Final[dict[str, Any]] = {
     "smtp.max_message_bytes": int | str,
     "smtp.standby": bool,
 }
-_PASTED: Final = "“”„‘’«» \t\xa0"
+_PASTED: Final = "“”„\u2018\u2019«» \t\xa0"
 _NO_TLS_WARNING: Final = (
     "Warning: without TLS, other users of this machine can connect to the servers, because secret_file is"
     " no longer used: start with `--tls on`"
