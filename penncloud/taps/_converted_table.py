@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from functools import partial
 from typing import Any, Final, cast
 
@@ -29,15 +28,13 @@ def converted(environment: Environment, cluster: Cluster, table: StoreTable) -> 
     """Return a table that has no data in an old format. Its first request starts the conversion."""
 
     async def convert() -> None:
-        # With a damaged version, administrators still need the console.
-        with suppress(StorageFailed):
-            if await is_converted(table):
-                return
-            cloud = Cloud(table, environment, cluster)
-            try:
-                await convert_old_data(cloud.features)
-            finally:
-                await cloud.stop()
+        if await is_converted(table):
+            return
+        cloud = Cloud(table, environment, cluster)
+        try:
+            await convert_old_data(cloud.features)
+        finally:
+            await cloud.stop()
 
     return cast(StoreTable, WaitingTable(environment.reactor, table, convert))
 
@@ -45,8 +42,9 @@ def converted(environment: Environment, cluster: Cluster, table: StoreTable) -> 
 class WaitingTable:
     """A table whose requests wait, within their deadlines, until `prepare` has succeeded once.
 
-    They get its error if it fails, and the next request calls it again. Afterwards, the methods are those of
-    `table`, so that they cost nothing more.
+    If it fails, the next request calls it again. Those that wait get its error, except StorageFailed: with a
+    damaged store, administrators still need the console. After its success, the methods are those of `table`,
+    so that they cost nothing more.
     """
 
     def __init__(
@@ -57,7 +55,7 @@ class WaitingTable:
         self._prepare = prepare
         self._is_preparing = False
         self._is_prepared = False
-        self._waiting: list[Deferred[None]] = []
+        self._waiting: dict[Deferred[None], None] = {}  # in the order of their arrival
         for name in _REQUESTS:
             setattr(self, name, partial(self._request, name))
 
@@ -70,8 +68,8 @@ class WaitingTable:
         return await getattr(self._table, name)(*arguments, **options)
 
     async def _wait(self, deadline_s: float) -> None:
-        ready: Deferred[None] = Deferred(self._waiting.remove)
-        self._waiting.append(ready)
+        ready: Deferred[None] = Deferred(lambda each: self._waiting.pop(each, None))
+        self._waiting[ready] = None
         ready.addTimeout(deadline_s, self._reactor)
         if not self._is_preparing:
             self._is_preparing = True
@@ -84,7 +82,10 @@ class WaitingTable:
             ) from None
 
     async def _run(self) -> None:
-        await self._prepare()
+        try:
+            await self._prepare()
+        except StorageFailed:
+            return
         self._is_prepared = True
         for name in _REQUESTS:
             setattr(self, name, getattr(self._table, name))

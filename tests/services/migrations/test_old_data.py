@@ -1,13 +1,13 @@
 """The conversion of old data before its first use, whatever the converters do."""
 
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import CancelledError, Deferred
 
 from penncloud.platform.config import Cluster
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
-from penncloud.services.base.migrations import DataTooNew, DataVersion
+from penncloud.services.base.migrations import MIGRATIONS_ROW, DataTooNew, DataVersion
 from penncloud.services.migrations.converter import Converter
 from penncloud.services.migrations.old_data import OLD_DATA, OldData, is_converted
-from penncloud.store.table import Unavailable
+from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.taps._converted_table import WaitingTable, converted
 from tests.services.base.jobs_case import CloudCase
 
@@ -138,3 +138,22 @@ class WaitingTableTests(CloudCase):
         self.assertFalse(self.do(is_converted(self.table)))
         self.do(table.get(b"row", b"col"))
         self.assertTrue(self.do(is_converted(self.table)))
+
+    def test_a_failed_store_is_served_and_converted_when_it_works_again(self):
+        def fail(_row):
+            raise StorageFailed("DISK", "a disk has failed")
+
+        table = converted(self.environment, Cluster(), self.table)
+        self.table.is_row_unavailable = lambda row: row == MIGRATIONS_ROW.row() and fail(row)
+        self.assertIsNone(self.do(table.get(b"row", b"col")))
+        self.table.is_row_unavailable = lambda _: False
+        self.do(table.get(b"row", b"col"))
+        self.assertTrue(self.do(is_converted(self.table)))
+
+    def test_a_request_that_has_waited_can_cancel_another(self):
+        self.outcomes["prepare"] = [preparing := Deferred()]
+        first, second = self.put(), self.put()
+        first.addCallback(lambda _: second.cancel())
+        preparing.callback(None)
+        self.successResultOf(first)
+        self.failureResultOf(second, CancelledError)
