@@ -80,11 +80,20 @@ class OldData:
             position = await self._advance(owners)
 
     async def convert_copy(self, owner: str) -> None:
-        """Convert only what a restore of one owner reads, in a temporary copy of a backup."""
-        if not await is_converted(self._common.table):
-            version = (await self._common.migrations.check()).complete
+        """Convert only what a restore of one owner reads, in a temporary copy of a backup.
+
+        If some of the owner's data is damaged, this converts the rest, and then raises the error.
+        """
+        if await is_converted(self._common.table):
+            return
+        version = (await self._common.migrations.check()).complete
+        try:
             await self._convert(_CLOUD, version)
-            await self._convert(owner, version)
+        except (CancelledError, Unavailable):
+            raise
+        except Exception as error:  # noqa: BLE001 - a damaged item of others must not stop the restore
+            _log.warn("cannot convert all old data of the backup: {error}", error=str(error))
+        await self._convert(owner, version)
 
     async def repeat(self, owner: str) -> None:
         """Run the `OLD_DATA` job. The stored version has meanwhile passed this owner's data."""

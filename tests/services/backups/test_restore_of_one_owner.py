@@ -20,12 +20,15 @@ from penncloud.services.base.restoration import Restoration
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.tree.entries import ROOT, Item
+from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.accounts import NoSuchAccount, ProviderLink
+from penncloud.services.identity.rows import DELETION_ROW, DELETIONS
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.references import mailbox_reference
 from penncloud.services.mail.message.summary import summarize
+from penncloud.services.migrations.files_shares import GRANT_LIMITS
 from tests.harness.unknown_fields import UNKNOWN, add_unknown_fields
 from tests.services.backups.case import MemorySnapshot
 from tests.services.leaving_world import LARGE, LeavingWorld
@@ -127,6 +130,22 @@ class RestoreTests(SynchronousTestCase):
         self.assertIn(self.label, self.wait(self.mailbox.labels()))
         self.assertEqual({row: world.table.rows()[row] for row in others}, others)
         self.assertEqual(self.restore(), [])
+
+    def restore_with_damaged(self, row, column):
+        """Restore from a backup that is not converted yet, and has a damaged cell."""
+        self.wait(self.world.table.put(row, column.name, b"damaged"))
+        self.back_up()
+        self.wait(self.world.table.delete(row, column.name))
+        self.wait(self.lose_everything())
+        return self.restore()
+
+    def test_damaged_data_of_others_does_not_matter(self):
+        self.assertEqual(len(self.restore_with_damaged(DELETION_ROW.row(), DELETIONS["gone"])), 5)
+
+    def test_a_failed_conversion_is_reported_and_the_rest_is_restored(self):
+        items = self.restore_with_damaged(FILE_ROWS.row("leavy"), GRANT_LIMITS["item"])
+        self.assertEqual(len(items), 6)
+        self.assertEqual(sum("earlier release" in each for each in items), 1)
 
     def test_folder_below_the_trash_counts_as_deleted(self):
         mail = self.wait(self.mail())
@@ -262,7 +281,7 @@ class RestoreTests(SynchronousTestCase):
         self.assertRaisesRegex(NoSuchAccount, "create it first", self.restore)
 
     def test_backups_of_releases(self):
-        for release, count in (("0.1", 36), ("0.2", 36), ("0.3", 43)):
+        for release, count in (("0.1", 36), ("0.2", 36), ("0.3", 44)):
             directory = Path(self.mktemp())
             with tarfile.open(RELEASES / f"{release}.tar.xz") as archive:
                 archive.extractall(directory, [each for each in archive if "backup/" in each.name])
@@ -276,4 +295,4 @@ class RestoreTests(SynchronousTestCase):
             self.assertLessEqual({"INBOX: Grüße", "Sent: Lunch?", "Work/notes.txt"}, set(restored))
             again = self.restore("alice", into_new_owner=True)
             self.assertEqual((len(restored), again), (count, []))
-        self.assertLessEqual({"filters", "signature"}, set(restored))
+        self.assertLessEqual({"filters", "profile", "signature"}, set(restored))

@@ -13,6 +13,7 @@ from contextlib import closing, contextmanager
 from typing import Final
 
 import msgspec
+from twisted.internet.defer import CancelledError
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.storage.layers import SavedCell
@@ -67,7 +68,7 @@ async def restore_parts(
     `parts` is keyed by the names of the features. `into_new_owner` allows giving the data to another user or
     group with the same name.
     """
-    await convert_old_data(saved.features, owner)
+    unconverted = await _convert(saved, owner)
     await _check_owner(cloud, saved, owner)
     if not into_new_owner:
         await _check_same_person(cloud, saved, owner)
@@ -78,6 +79,9 @@ async def restore_parts(
         feature, old = features[name]
         restoration.actor = actor
         restoration.is_new_owner = is_new_owner
+        if unconverted:
+            restoration.add("some data in the format of an earlier release", unconverted)
+            unconverted = ""
         try:
             await feature.restore(old, restoration)
         except QuotaExceeded as error:
@@ -94,6 +98,17 @@ async def not_restored(
         if only is None or feature.name in only:
             names += await feature.not_restored(old, owner)
     return list(dict.fromkeys(names))
+
+
+async def _convert(saved: Common, owner: str) -> str:
+    """Convert an owner's old data in a backup. Return why a part of it cannot be converted, or ""."""
+    try:
+        await convert_old_data(saved.features, owner)
+    except CancelledError:
+        raise
+    except Exception as error:  # noqa: BLE001 - the other data is restored
+        return str(error) or type(error).__name__
+    return ""
 
 
 async def _check_owner(cloud: Common, saved: Common, owner: str) -> None:
