@@ -241,12 +241,15 @@ class RewriteTests(MixedCase):
         new.send("ann", 201, "MKCOL", f"{FILES}/ann/docs")
         new.send("ann", 201, "PUT", f"{FILES}/ann/docs/a.txt", "secret")
         limits = {"path": "/docs", "expireDate": "2099-01-01", "hideDownload": "true"}
-        share = new.shares("POST", shareType=0, shareWith="bob", **limits)
+        new.shares("POST", shareType=0, shareWith="bob", **limits)
         link = new.shares("POST", shareType=3, **limits)
-        self.assertEqual(len(old.shares("GET")), 2)
+        # The previous release knows only its own, longer IDs.
+        share_id, link_id = (
+            x["id"] for x in sorted(old.shares("GET"), key=lambda x: x["share_type"])
+        )
         self.assertIn(b"a.txt", old.pages("bob").get("/files/docs/"))
-        old.shares("PUT", f"/{share['id']}", permissions=1)
-        old.shares("PUT", f"/{link['id']}", expireDate="2099-01-02")
+        old.shares("PUT", f"/{share_id}", permissions=1)
+        old.shares("PUT", f"/{link_id}", expireDate="2099-01-02")
         found = [(x["expiration"][:10], x["hide_download"]) for x in new.shares("GET")]
         self.assertEqual(sorted(found), [("2099-01-01", 1), ("2099-01-02", 1)])
         new.send("bob", 403, "GET", f"{FILES}/bob/docs/a.txt")
