@@ -13,7 +13,9 @@ class TypedArgumentsTests(CommandCase):
     def setUp(self):
         super().setUp()
         self.config = Path(self.mktemp())
-        self.config.write_text('[cluster]\ndomain = "a.test"\nother_domains = ["b.test"]', "utf-16")
+        self.config.write_text(
+            '[cluster]\ndomain = "a.test"\nother_domains = ["b.test"]', "utf-8-sig"
+        )
         for name in ("Ada@A.test", "grace", " linus "):
             self.patch(sys, "stdin", io.StringIO("correct horse\n"))
             self.command("user", "add", name)

@@ -201,5 +201,7 @@ class SeveralHostsTests(UpgradeTestCase):
         self.assertIn("other hosts", self.upgrade(second, "--rollback --timeout 1", code=1))
         for host in (first, third):
             host.compose("up", "--detach")
+        # A container that has started without the others restarts, which ends the commands in it.
+        second.wait_for_status("survives the loss of any")
         self.assertTrue(all(map(self.runs_previous, hosts)))
         self.assert_files(third, "upgraded")

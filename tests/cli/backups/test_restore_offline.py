@@ -65,6 +65,11 @@ class ComparisonTests(OfflineCase):
         found = self.values_of("storage-1")
         del found[BACKUP_ROW, STATE.name]  # The command records the backup.
         expected = self.restored_by_mutations(Repository(directory), "example.org")
+        for cells in (
+            found,
+            expected,
+        ):  # It has versions of the store, if old accounts are converted.
+            cells.pop((b"people", b"recent"), None)
         differing = [x for x in found | expected if found.get(x) != expected.get(x)]
         self.assertEqual([(x, found.get(x), expected.get(x)) for x in differing], [])
 

@@ -15,6 +15,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run
 from penncloud.services import cloud
+from penncloud.services.base.declarations import convert_old_data
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.identity.accounts import find_account
 from tests.harness.memory_connector import MemoryConnector
@@ -29,6 +30,7 @@ class Terminal(io.StringIO):
 class LeavingCommandTests(SynchronousTestCase):
     def setUp(self):
         self.world = world = LeavingWorld()
+        world.run(convert_old_data(world.cloud.features))  # as its first server does
         world.run(world.fill())
         self.connector = MemoryConnector(world.cloud, finish=world.run)
         self.servers = self.connector.directory

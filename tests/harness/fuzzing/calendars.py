@@ -5,7 +5,7 @@ from itertools import count, islice
 from types import SimpleNamespace
 
 from attrs import evolve
-from twisted.internet.defer import Deferred, succeed
+from twisted.internet.defer import Deferred, maybeDeferred, succeed
 from twisted.python.failure import Failure
 
 from penncloud.services.calendars.ical.calendar_files import CalendarFile
@@ -38,6 +38,7 @@ _MAY_2026 = 1_777_593_600, 1_780_272_000
 _PACED = evolve(
     environment(SimpleNamespace(seconds=count().__next__)),
     give_way=lambda: succeed(LIMIT.give_way()),
+    run_in_thread=maybeDeferred,
 )
 
 
