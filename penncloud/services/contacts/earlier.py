@@ -41,7 +41,7 @@ _CARDS_PER_READ: Final = 100
 
 
 class NewCard(NamedTuple):
-    """A card of a file that has no UID, with the one that follows from its fields."""
+    """An imported card that has no UID, and the UID that is derived from its fields."""
 
     uid: str
     fingerprints: Collection[int]

@@ -101,7 +101,7 @@ async def _sum_sizes(tree: Tree[Read]) -> tuple[int, list[tuple[Column[int], int
             subfolders[entry.folder].append((entry.folder, entry.id, entry.name))
         else:
             sizes[entry.folder] += entry.size
-    # Every folder comes after the one that contains it.
+    # Every folder comes after its parent.
     found = subfolders[ROOT]
     for _, folder_id, _ in found:
         found += subfolders[folder_id]

@@ -37,7 +37,7 @@ _log = Logger()
 
 
 class Position(Stored, frozen=True):
-    """How far the old data is converted: that of the cloud, and of the owners up to `last_owner`."""
+    """The progress of the conversion. The cloud's own data and the owners up to `last_owner` are done."""
 
     last_owner: str = ""
     is_done: bool = False

@@ -31,7 +31,7 @@ Encoding = Annotated[
 ]
 UNKNOWN_ENCODING: Final = Refusal(409, "unknown_encoding", UnknownEncoding)
 
-# The question holds such a file as Base64. The user has to select a larger one again.
+# The page with the question holds such a file as Base64. Larger files must be selected again.
 MAX_RESENT_BYTES: Final = MAX_TEXT_BYTES // 2
 _OWN_FIELDS: Final = ("csrf", "encoding", "resent_file")
 

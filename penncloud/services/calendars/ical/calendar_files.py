@@ -488,7 +488,7 @@ def _content_uid(lines: list[Property]) -> str:
 
 
 def _uids_by_encoding(part: FileComponent) -> list[str]:
-    """Return a component's UID, then those that it gets in other encodings; [] if there are none."""
+    """Return a component's UID, followed by its UIDs in other encodings; [] if there are none."""
     raw, uid = part.raw, part.component.text("UID")
     is_given = any(_IDENTITY.match(line) and uid.encode() in line for line in raw.text.split(b"\n"))
     if is_given or raw.text.isascii():

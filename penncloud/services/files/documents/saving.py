@@ -263,7 +263,7 @@ class Saver:
     async def _merge_text(
         self, tree: Tree[Read], file: Entry, text: SharedText, stored: StoredText
     ) -> None:
-        """Change the snapshot's `text` to the one that is `stored` in the file."""
+        """Replace the snapshot's `text` with the `stored` text of the file."""
         cut, base = self._cut, str(text)
         head = replace(
             cut.head,
