@@ -137,7 +137,7 @@ class Common(IdentityServices):
             quotas=self.quotas,
             audit=self.audit,
             people=self.people,
-            ways_in=self.ways_in,
+            credential_issuer=self.credential_issuer,
             revocations=self.revocations,
             kept=RowCache("user_details", self.table, MAX_KEPT_BYTES, self.environment.now),
         )

@@ -128,7 +128,7 @@ def _lifetime():
         yield Step(f"wait {days} days").finish(servers)
     for name, start in ((OWNER, Deletions.start), ("lab", Deletions.start_group)):
         servers = Servers(world().present)
-        servers.wait(start(servers.cloud.deletions, name, heir=EDITOR, actor=ADMIN))
+        servers.wait(start(servers.cloud.deletions, name, new_owner=EDITOR, actor=ADMIN))
         yield Step(f"delete {name}").finish(servers)
 
 

@@ -88,9 +88,9 @@ class StoredNameTests(SynchronousTestCase):
             "store an Identity, or remove the name in the feature's `delete`",
         )
 
-    def delete(self, servers, start, name, heir=""):
+    def delete(self, servers, start, name, new_owner=""):
         deletions = servers.cloud.deletions
-        servers.wait(start(name, heir, actor="admin", erase_now=True))
+        servers.wait(start(name, new_owner, actor="admin", erase_now=True))
         servers.wait(deletions.complete(name))
         servers.wait(deletions.release(name, actor="admin"))
 

@@ -8,7 +8,7 @@ from tests.journeys.document_case import DocumentJourney
 
 class DeletionJourney(DocumentJourney):
     def test_the_heir_gets_the_files(self):
-        leaver, heir = self.new_user("lev.leaves"), self.new_user("hedda.stays")
+        leaver, new_owner = self.new_user("lev.leaves"), self.new_user("hedda.stays")
         self.call(leaver, "PUT", "/dav/Minutes.txt", b"Agreed")
         admin = self.administrator()
         page = admin.page
@@ -26,7 +26,9 @@ class DeletionJourney(DocumentJourney):
             return "new owner: hedda.stays" in page.request.get(page.url).text()
 
         wait_for(page, is_deleted, "the deletion")
-        self.assertEqual(self.call(heir, "GET", "/dav/lev.leaves/Minutes.txt").body(), b"Agreed")
+        self.assertEqual(
+            self.call(new_owner, "GET", "/dav/lev.leaves/Minutes.txt").body(), b"Agreed"
+        )
         leaver.page.goto(self.cluster.url + "files/")
         expect(leaver.page.get_by_role("button", name="Log in", exact=True)).to_be_visible()
         page.reload()

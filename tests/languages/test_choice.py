@@ -184,7 +184,7 @@ class RecipientTests(ChoiceCase):
             requests.append(StreamRequest(session, "notifications"))
             with speaking(locale):
                 Deferred.fromCoroutine(events.serve(requests[-1]))
-        await self.cloud.ways_in.announce("ada", tr("New passkey"), "/account")
+        await self.cloud.credential_issuer.announce("ada", tr("New passkey"), "/account")
         states = [json.loads(each.sent[-1].rpartition(b"data: ")[2]) for each in requests]
         self.assertEqual([each["alerts"][0]["title"][0] for each in states], ["N", MARK])
 

@@ -78,11 +78,11 @@ def try_as_successor_of_members() -> Iterator[str]:
 
 def try_as_successor_of_owner() -> Iterator[str]:
     servers = _servers()
-    login = _replace_user(servers, OWNER, heir=COLLEAGUE)
+    login = _replace_user(servers, OWNER, new_owner=COLLEAGUE)
     attempts = [
         _SuccessorOfHolder(thing, row, OWNER, login=login)
         for thing, row in _rows()
-        # Public links pass to the heir.
+        # Public links pass to the new owner.
         if OWNER in thing.roles(row.may) and row.may != VISIT and _shows_secret(row)
     ]
     return try_attempts(servers.snapshot(), attempts)
@@ -128,8 +128,10 @@ def _servers() -> Servers:
     return servers
 
 
-def _replace_user(servers: Servers, name: str, heir: str = "") -> Login:
-    _delete(servers, name, f"DELETE /api/v1/users/{name}" + (heir and f"?transfer_to={heir}"))
+def _replace_user(servers: Servers, name: str, new_owner: str = "") -> Login:
+    _delete(
+        servers, name, f"DELETE /api/v1/users/{name}" + (new_owner and f"?transfer_to={new_owner}")
+    )
     world().send(ADMIN, f"POST /admin/add-user name={name}&password=$password", servers=servers)
     return _log_in(servers, name)
 
@@ -150,5 +152,5 @@ def _delete(servers: Servers, name: str, request: str) -> None:
         world().send(ADMIN, f"POST /api/v1/deletions/{name}/erase", servers=servers)
         servers.wait(deletions.complete(name))
         world().send(ADMIN, f"POST /api/v1/deletions/{name}/release", servers=servers)
-    if "transfer_to" in request:  # The heir has got the address.
+    if "transfer_to" in request:  # The new owner has got the address.
         world().send(ADMIN, f"DELETE /api/v1/aliases/{name}", servers=servers)

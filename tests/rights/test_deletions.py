@@ -55,10 +55,10 @@ class DeletionCase(SynchronousTestCase):
         self.servers.clock.pump([0.5] * 2 * seconds)
         self.wait(runner.stop())
 
-    def delete(self, name, heir="", *, erase_now=True):
+    def delete(self, name, new_owner="", *, erase_now=True):
         deletions = self.cloud.deletions
         start = deletions.start_group if name == "lab" else deletions.start
-        self.wait(start(name, heir, actor=ADMIN, erase_now=erase_now))
+        self.wait(start(name, new_owner, actor=ADMIN, erase_now=erase_now))
 
     def deletion(self, name):
         return self.wait(self.cloud.deletions.get(name))
@@ -96,9 +96,9 @@ class FinishingTests(DeletionCase):
         self.wait(scheduling.answer(view, item.name, "ACCEPTED"))
         self.assertEqual(self.mailed_methods(), [b"REPLY", b"REQUEST"])
 
-    def check_finishes(self, heir):
+    def check_finishes(self, new_owner):
         self.meet_outsider()
-        self.delete(OWNER, heir)
+        self.delete(OWNER, new_owner)
         self.serve()
         self.assert_finished(OWNER)
         self.assertEqual(self.deletion(OWNER).skipped, ())
@@ -225,12 +225,12 @@ class TransferredMeetingTests(DeletionCase):
 
 
 class CanceledMeetingTests(DeletionCase):
-    def check_cancellation(self, organizer, heir, *others, erase_now=False):
+    def check_cancellation(self, organizer, new_owner, *others, erase_now=False):
         self.organize(organizer, "review", OWNER, *others)
-        self.delete(OWNER, heir, erase_now=erase_now)
+        self.delete(OWNER, new_owner, erase_now=erase_now)
         self.wait(self.cloud.deletions.complete(OWNER))
         self.send(organizer, f"DELETE /calendars/{organizer}/default/review.ics")
-        self.assertEqual(self.active_copies(heir, "review"), [])
+        self.assertEqual(self.active_copies(new_owner, "review"), [])
 
     def test_of_a_colleague(self):
         self.check_cancellation(STRANGER, COLLEAGUE)

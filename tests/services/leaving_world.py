@@ -126,7 +126,9 @@ class LeavingWorld:
         await cloud.mail.aliases.put("both", ["leavy", "other"])
         await cloud.invitations.create("leavy", "a friend")
         self.session = await cloud.sessions.start(await cloud.accounts.get("leavy"))
-        logins = AppLogins(self.table, self.environment, cloud.authenticator.tokens, cloud.ways_in)
+        logins = AppLogins(
+            self.table, self.environment, cloud.authenticator.tokens, cloud.credential_issuer
+        )
         login = await logins.start("Phone")
         await logins.grant(login.page_token, "leavy", SYSTEM)
         _, self.app_password = await logins.poll(login.poll_token)
@@ -180,8 +182,8 @@ class LeavingWorld:
     async def export(self, name):
         return b"".join([piece async for piece in self.cloud.exports.zip(name, actor="admin")])
 
-    async def delete(self, name, heir=""):
-        await self.cloud.deletions.start(name, heir, actor="admin", erase_now=True)
+    async def delete(self, name, new_owner=""):
+        await self.cloud.deletions.start(name, new_owner, actor="admin", erase_now=True)
         await self.cloud.deletions.complete(name)
 
     async def audited(self):
@@ -197,7 +199,7 @@ class Notes(Feature):
     problem = ""
     gate = None
 
-    async def check_transfer(self, owner, heir):
+    async def check_transfer(self, owner, new_owner):
         if self.gate is not None:
             await self.gate
         if self.problem:
@@ -214,9 +216,9 @@ class KeptCase(SynchronousTestCase):
         self.deletions = self.cloud.deletions
         self.do(self.world.fill())
 
-    def delete(self, name, heir="", *, is_group=False):
+    def delete(self, name, new_owner="", *, is_group=False):
         start = self.deletions.start_group if is_group else self.deletions.start
-        self.do(start(name, heir, actor="admin"))
+        self.do(start(name, new_owner, actor="admin"))
         self.do(self.deletions.complete(name))
 
     def wait(self, days):

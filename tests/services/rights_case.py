@@ -37,8 +37,8 @@ class RightsCase(TestCase):
         self.world.offset_s += 2
         return account
 
-    async def delete_user(self, name, heir):
-        await self.cloud.deletions.start(name, heir, actor="admin", erase_now=True)
+    async def delete_user(self, name, new_owner):
+        await self.cloud.deletions.start(name, new_owner, actor="admin", erase_now=True)
         ended = []
         Deferred.fromCoroutine(self.cloud.deletions.complete(name)).addBoth(ended.append)
         while not ended:

@@ -41,13 +41,13 @@ GROUPS = ("lab", "board", "office")
 ALIASES = ("treasurer", "info", "help", "postmaster")
 ACTIONS = (
     Action("delete", "ann"),
-    Action("delete", "ann", heir="heir"),
+    Action("delete", "ann", new_owner="heir"),
     Action("disable", "ann"),
     Action("disable", "ann", mail="keep"),
     Action("disable", "ann", mail="forward", forward_to="board"),
     Action("disable", "ann", mail="forward", forward_to="a@outside.test"),
     Action("delete", "lab", is_group=True),
-    Action("delete", "lab", is_group=True, heir="heir"),
+    Action("delete", "lab", is_group=True, new_owner="heir"),
     Action.removal("lab", ["ann", "bob"]),
 )
 # The kinds whose consequences `usable` checks.
@@ -247,7 +247,7 @@ class RandomWorld(LeavingWorld):
         cloud = self.cloud
         if action.verb == "delete":
             start = cloud.deletions.start_group if action.is_group else cloud.deletions.start
-            await start(action.name, action.heir, actor="admin", erase_now=True)
+            await start(action.name, action.new_owner, actor="admin", erase_now=True)
             await cloud.deletions.complete(action.name)
         elif action.verb == "disable":
             await cloud.mail.disabled_users.disable("admin", action)
@@ -417,7 +417,7 @@ class RefusalTests(SynchronousTestCase):
         world.run(world.add_users())
         for action, error in (
             (Action("delete", "admin"), DeletionRefused),
-            (Action("delete", "leavy", heir="nobody"), DeletionRefused),
+            (Action("delete", "leavy", new_owner="nobody"), DeletionRefused),
             (Action("disable", "admin"), OwnAccount),
             (Action("disable", "leavy", mail="forward", forward_to="leavy"), BadForward),
             (Action("disable", "leavy", mail="forward", forward_to="nobody"), BadForward),

@@ -76,7 +76,7 @@ class OwnerTests(RightsCase):
 class WayInTests(RightsCase):
     async def test_request_without_a_login_adds_no_way_in(self):
         for requester in (None, "", Session("bob")):
-            adding = self.cloud.ways_in.add(
+            adding = self.cloud.credential_issuer.add(
                 self.cloud.authenticator.app_passwords, "bob", NewAppPassword("Phone"), requester
             )
             await self.refuses(AccessChanged, adding)

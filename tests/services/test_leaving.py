@@ -388,14 +388,16 @@ class RefusalTests(LeavingCase):
     def test_bad_heirs_change_nothing(self):
         self.do(self.cloud.accounts.set_quota("heir", len(LARGE)))
         version = self.world.table.version
-        for heir, reason in (
+        for new_owner, reason in (
             ("nobody", "no account nobody"),
             ("leavy", "its own data"),
             ("team", "has no team folder"),
             ("heir@example.com", "not an address in a domain"),
             ("heir", "Raise the quota of heir"),
         ):
-            self.assertIn(reason, self.fails(DeletionRefused, self.world.delete("leavy", heir)))
+            self.assertIn(
+                reason, self.fails(DeletionRefused, self.world.delete("leavy", new_owner))
+            )
         self.fails(NoSuchAccount, self.world.delete("team"))
         self.assertEqual(self.world.table.version, version)
 

@@ -26,7 +26,7 @@ class TeamFolderTests(KeptCase):
 
     def refusal(self):
         refusal = self.fails(DeletionRefused, self.deletions.start("leavy", "team", actor="admin"))
-        preview = self.cloud.previews.of(Action("delete", "leavy", heir="team"), actor="admin")
+        preview = self.cloud.previews.of(Action("delete", "leavy", new_owner="team"), actor="admin")
         self.assertEqual(self.fails(DeletionRefused, preview), refusal)
         self.assertFalse(self.do(self.cloud.accounts.get("leavy")).is_leaving)
         return refusal

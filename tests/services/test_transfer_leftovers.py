@@ -28,7 +28,7 @@ class LinkTests(KeptCase):
         self.do(self.cloud.files.open_link(token))
 
     def test_new_owner_resumes_a_link(self):
-        preview = self.cloud.previews.of(Action("delete", "leavy", heir="heir"), actor="admin")
+        preview = self.cloud.previews.of(Action("delete", "leavy", new_owner="heir"), actor="admin")
         self.assertIn("is paused until heir resumes it", str(self.do(preview)))
         self.delete("leavy", "heir")
         self.check_paused_until_resumed_by("heir")
@@ -74,10 +74,10 @@ class MailTests(KeptCase):
             self.do(add(world, "leavy", folder, letter(f"gone {number}")))
         self.do(self.cloud.accounts.set_quota("heir", size))
         self.delete("leavy", "heir")
-        of_heir, of_leaver = (b"".join(self.exported(x).values()) for x in ("heir", "leavy"))
-        self.assertIn(b"Only mine", of_heir)
+        of_new_owner, of_leaver = (b"".join(self.exported(x).values()) for x in ("heir", "leavy"))
+        self.assertIn(b"Only mine", of_new_owner)
         for number in range(4):
-            self.assertNotIn(b"gone %d" % number, of_heir)
+            self.assertNotIn(b"gone %d" % number, of_new_owner)
             self.assertIn(b"gone %d" % number, of_leaver)
 
 

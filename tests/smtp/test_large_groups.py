@@ -149,13 +149,13 @@ class LargeGroupTests(ForwardingCase):
         self.assertFalse(await self.world.mail.mailbox(FIRST).row.is_in_use())
         self.assertEqual(await self.holders(), MEMBERS[1:])
 
-    async def delete(self, user, heir=""):
-        await self.cloud.deletions.start(user, heir, actor="admin", erase_now=True)
+    async def delete(self, user, new_owner=""):
+        await self.cloud.deletions.start(user, new_owner, actor="admin", erase_now=True)
         await self.cloud.deletions.complete(user)
 
     async def test_mail_of_a_deleted_member_goes_to_the_heir_and_not_to_a_namesake(self):
         await self.receive("staff")
-        await self.delete(FIRST, heir="bob")
+        await self.delete(FIRST, new_owner="bob")
         await self.delete(SECOND)
         await self.cloud.deletions.release(SECOND, actor="admin")
         await self.cloud.accounts.create_invited(SECOND, "new@far.org")

@@ -313,7 +313,7 @@ class MovingTests(ContactsCase):
         pieces = [piece async for piece in self.cloud.exports.zip("ada", actor="admin")]
         self.assertEqual(ZipFile(BytesIO(b"".join(pieces))).read("contacts/Contacts.vcf"), KIM)
         await self.cloud.feature(ContactsFeature).hand_over("ada", "grace")
-        await self.cloud.deletions.start("ada", heir="grace", actor="admin", erase_now=True)
+        await self.cloud.deletions.start("ada", new_owner="grace", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ada")
         books = await self.cloud.address_books.own("grace")
         self.assertEqual(

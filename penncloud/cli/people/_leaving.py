@@ -231,16 +231,16 @@ def _delete(arguments: argparse.Namespace, typed: str, *, is_group: bool) -> int
         raise ConfigurationError("--dry-run cannot be combined with --cancel")
     if arguments.cancel and arguments.erase_now:
         raise ConfigurationError("--erase-now cannot be combined with --cancel")
-    typed_heir = ""
+    typed_new_owner = ""
     if arguments.transfer_to is not None:
-        typed_heir = get_user_name(arguments, arguments.transfer_to)
-        if not typed_heir:
+        typed_new_owner = get_user_name(arguments, arguments.transfer_to)
+        if not typed_new_owner:
             # Probably an unset variable in a script. Do not delete the data without an export.
             raise ConfigurationError("--transfer-to needs the name of a user or group")
 
     async def run(cloud: Cloud) -> None:
         name = typed if is_group else cloud.renamed.key(typed)
-        heir = cloud.renamed.key(typed_heir)
+        new_owner = cloud.renamed.key(typed_new_owner)
         deletions, inheritance = cloud.deletions, cloud.deletions.inheritance()
         if arguments.cancel:
             is_closed = await deletions.cancel(name, actor=actor())
@@ -252,11 +252,11 @@ def _delete(arguments: argparse.Namespace, typed: str, *, is_group: bool) -> int
                     file=sys.stderr,
                 )
             return
-        action = Action("delete", name, is_group=is_group, heir=heir)
+        action = Action("delete", name, is_group=is_group, new_owner=new_owner)
         if not await show_preview(cloud, action, arguments):
             return
         erase_now = arguments.erase_now
-        if is_group and not heir and not arguments.yes:
+        if is_group and not new_owner and not arguments.yes:
             try:
                 await deletions.delete_group(name, actor=actor())
             except GroupInUse:
@@ -267,14 +267,14 @@ def _delete(arguments: argparse.Namespace, typed: str, *, is_group: bool) -> int
             else:
                 return
         if not arguments.yes:
-            _confirm(typed, typed_heir, inheritance, erase_now=erase_now)
+            _confirm(typed, typed_new_owner, inheritance, erase_now=erase_now)
         start = deletions.start_group if is_group else deletions.start
-        await start(name, heir, actor=actor(), erase_now=arguments.erase_now)
+        await start(name, new_owner, actor=actor(), erase_now=arguments.erase_now)
         command = "group" if is_group else "user"
         await _complete(cloud, name, command)
         print(f"Deleted {typed}.")
-        if heir:
-            print(f"Given to {typed_heir}: {_listed(inheritance.given)}")
+        if new_owner:
+            print(f"Given to {typed_new_owner}: {_listed(inheritance.given)}")
             print(f"Deleted: {_listed(inheritance.deleted)}")
         if (deletion := await deletions.get(name)) and deletion.is_kept:
             print(_choices(deletion, typed, command), file=sys.stderr)
@@ -303,7 +303,9 @@ def _erase(arguments: argparse.Namespace) -> int:
         if deletion is not None and deletion.finished is None and not arguments.yes:
             inheritance = cloud.deletions.inheritance()
             erased = (
-                inheritance.deleted if deletion.heir else inheritance.given + inheritance.deleted
+                inheritance.deleted
+                if deletion.new_owner
+                else inheritance.given + inheritance.deleted
             )
             _confirm(typed, "", Inheritance(deleted=erased), erase_now=True)
         await cloud.deletions.erase(name, actor=actor())
@@ -317,19 +319,19 @@ def _listed(parts: tuple[str, ...]) -> str:
     return "; ".join(parts) + "."
 
 
-def _confirm(name: str, heir: str, inheritance: Inheritance, *, erase_now: bool) -> None:
+def _confirm(name: str, new_owner: str, inheritance: Inheritance, *, erase_now: bool) -> None:
     """Raise an error unless somebody types the name on a terminal."""
     if erase_now:
         outlook = "This cannot be undone."
-    elif heir:
+    elif new_owner:
         outlook = f"The transfer cannot be undone. The rest is erased after {KEPT_DAYS} days."
     else:
         outlook = f"You can undo this for {KEPT_DAYS} days."
     if not sys.stdin.isatty():
         raise ConfigurationError(f"add --yes to delete {name}. {outlook}")
-    if heir:
-        print(f"Will be given to {heir}: {_listed(inheritance.given)}")
-    deleted = inheritance.deleted if heir else inheritance.given + inheritance.deleted
+    if new_owner:
+        print(f"Will be given to {new_owner}: {_listed(inheritance.given)}")
+    deleted = inheritance.deleted if new_owner else inheritance.given + inheritance.deleted
     print(f"Will be deleted: {_listed(deleted)}\n{outlook}")
     print(f"Type {name} to continue: ", end="", flush=True)
     if sys.stdin.readline().strip().lower() != name:
@@ -377,7 +379,14 @@ def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
         deletions = await cloud.deletions.all()
         rows = [
-            (x.name, format_time(x.started), x.heir or "-", x.state, _problem(x), _kept_until(x))
+            (
+                x.name,
+                format_time(x.started),
+                x.new_owner or "-",
+                x.state,
+                _problem(x),
+                _kept_until(x),
+            )
             for x in deletions
         ]
         header = ("NAME", "STARTED", "HEIR", "STATE", "PROBLEM", "KEPT UNTIL")

@@ -25,7 +25,7 @@ MailChoice = Literal["keep", "forward", "refuse"]
 class Action(msgspec.Struct, frozen=True):
     """An administrator's planned change of the user or group `name`.
 
-    heir: the new owner of the data, for "delete".
+    new_owner: the new owner of the data, for "delete".
     members: who leaves the group, for "remove".
     new_name: for "rename".
     mail: for "disable". None keeps the choice for a user who is disabled already, and otherwise the mail.
@@ -35,7 +35,7 @@ class Action(msgspec.Struct, frozen=True):
     verb: Verb
     name: str
     is_group: bool = False
-    heir: str = ""
+    new_owner: str = ""
     members: tuple[str, ...] = ()
     new_name: str = ""
     mail: MailChoice | None = None

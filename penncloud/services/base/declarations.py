@@ -6,8 +6,8 @@ the data model go through the list of features in `services.cloud`, and name non
 Deleting an owner
     Each step is done for all features before the next begins, and is repeated after a crash.
 
-    1. `check_transfer`, if the data goes to a new owner (the heir). Nothing has changed so far.
-    2. The name is reserved and the account is locked: it is disabled, and its mail goes to `Account.heir`.
+    1. `check_transfer`, if the data goes to a new owner (the new owner). Nothing has changed so far.
+    2. The name is reserved and the account is locked: it is disabled, and its mail goes to the new owner.
     3. `check_transfer` again. Until it succeeds, an administrator can cancel the deletion.
     4. `hand_over`. Nothing is copied earlier, so cancelling has nothing to undo.
     5. After 14 days, or at once on request: `delete`, in the reverse order of the features, so that the
@@ -269,18 +269,18 @@ class Feature:
         """
         return ()
 
-    async def check_transfer(self, owner: str, heir: str) -> int:
-        """Return the bytes that `hand_over` would add to the heir's usage. This changes no data.
+    async def check_transfer(self, owner: str, new_owner: str) -> int:
+        """Return the bytes that `hand_over` would add to the new owner's usage. This changes no data.
 
-        Raises a PennCloudError that tells an administrator why the heir cannot take the data.
+        Raises a PennCloudError that tells an administrator why the new owner cannot take the data.
         """
         return await self.usage(owner) if self._hands_over else 0
 
-    async def hand_over(self, owner: str, heir: str) -> None:
-        """Transfer a deleted owner's data and its shares to the heir. By default, do nothing.
+    async def hand_over(self, owner: str, new_owner: str) -> None:
+        """Transfer a deleted owner's data and its shares to the new owner. By default, do nothing.
 
-        It ignores limits that the heir has reached since the check. It refuses only to put data under a share
-        or link of the heir, and is then repeated. Without data, it creates nothing.
+        It ignores limits that the new owner has reached since the check. It refuses only to put data under a
+        share or link of the new owner, and is then repeated. Without data, it creates nothing.
         """
 
     @property

@@ -17,6 +17,6 @@ Other people
 
 Administrators
 - `administration`, `link_administration`: the calendars of any owner; the links of all
-- `leaving`: exports, heirs, and what a deleted user has in the calendars of others
+- `leaving`: exports, new owners, and what a deleted user has in the calendars of others
 - `purging`: removing the messages about deleted events
 """

@@ -56,8 +56,8 @@ def _of_event(item: Item, action: Action, now: float) -> list[Consequence]:
     if action.verb == "disable":
         text = tr("A meeting on {day} stays, but its organizer cannot change it.", day=day)
         return [Consequence("change", "meeting", item.uid, text)]
-    if action.heir and not item.content.is_private:
-        text = tr("{heir} takes over a meeting on {day}.", heir=action.heir, day=day)
+    if action.new_owner and not item.content.is_private:
+        text = tr("{new_owner} takes over a meeting on {day}.", new_owner=action.new_owner, day=day)
         return [Consequence("change", "meeting", item.uid, text)]
     text = tr("A meeting on {day} is canceled for all attendees.", day=day)
     found = [Consequence("loss", "meeting", item.uid, text)]
@@ -92,8 +92,8 @@ async def _including_items(_owner: str, item: str) -> list[str]:
 
 async def _transferred_items(common: Common, calendars: Calendars, action: Action) -> set[str]:
     """Return the items whose shares work after a transfer. Empty and subscribed calendars are not copied."""
-    group = await find_group(common.table, action.heir)
-    if not action.heir or (group is not None and not group.has_calendar):
+    group = await find_group(common.table, action.new_owner)
+    if not action.new_owner or (group is not None and not group.has_calendar):
         return set()
     owned = [view.collection for view in await calendars.owned_by(action.name)]
     copied = [each for each in owned if each.count and SOURCE not in each.properties]

@@ -155,7 +155,7 @@ class CalendarsFeature(Feature):
         )
 
     def secrets(self) -> Sequence[Secret]:
-        links = StolenLinks(self._table, self._common.ways_in, self.links, "/calendar")
+        links = StolenLinks(self._table, self._common.credential_issuer, self.links, "/calendar")
         return [
             Secret(
                 "calendar-links",
@@ -226,12 +226,12 @@ class CalendarsFeature(Feature):
             deleted=(trc("data of a deleted account", "private events"),),
         )
 
-    async def check_transfer(self, owner: str, heir: str) -> int:
-        await check_transfer(self.calendars, owner, heir)
-        return await super().check_transfer(owner, heir)
+    async def check_transfer(self, owner: str, new_owner: str) -> int:
+        await check_transfer(self.calendars, owner, new_owner)
+        return await super().check_transfer(owner, new_owner)
 
-    async def hand_over(self, owner: str, heir: str) -> None:
-        await hand_over(self._common, self.calendars, owner, heir)
+    async def hand_over(self, owner: str, new_owner: str) -> None:
+        await hand_over(self._common, self.calendars, owner, new_owner)
 
     async def delete(self, owner: str) -> None:
         await decline_inherited(self._common, self.calendars, self.scheduling.addresses, owner)

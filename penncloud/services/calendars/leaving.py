@@ -1,4 +1,4 @@
-"""Exports calendars, transfers them to a new owner (the heir), and cleans up after deleted users."""
+"""Exports calendars, transfers them to a new owner (the new owner), and cleans up after deleted users."""
 
 from __future__ import annotations
 
@@ -110,12 +110,14 @@ async def _subscription_lines(views: list[CalendarView[Manage]]) -> AsyncIterato
         yield f"{each.title}: {re.sub('://[^/]*@', '://', each.url, count=1)}\n".encode()
 
 
-async def check_transfer(calendars: Calendars, owner: str, heir: str) -> None:
-    """Raise BadCollection if an owner's data would appear in a calendar that the heir shares."""
-    own, of_heir = await calendars.owned_by(owner), await calendars.owned_by(heir)
+async def check_transfer(calendars: Calendars, owner: str, new_owner: str) -> None:
+    """Raise BadCollection if an owner's data would appear in a calendar that the new owner shares."""
+    own, of_new_owner = await calendars.owned_by(owner), await calendars.owned_by(new_owner)
     has_birthdays = any(each.has_birthdays for each in own)
-    lacks_room = len(of_heir) + len(await _with_own_objects(calendars, owner)) > MAX_COLLECTIONS
-    for view in of_heir:
+    lacks_room = (
+        len(of_new_owner) + len(await _with_own_objects(calendars, owner)) > MAX_COLLECTIONS
+    )
+    for view in of_new_owner:
         gets_birthdays = has_birthdays and view.has_birthdays
         gets_events = lacks_room and view.collection.name == DEFAULT
         if gets_birthdays or gets_events:
@@ -126,26 +128,26 @@ async def _check_not_shared(calendars: Calendars, target: CalendarView[Manage], 
     if LINK in target.collection.properties or await calendars.grants_of(target.collection):
         raise BadCollection(
             tr(
-                "Data of {name} would appear in the calendar “{title}” of {heir}, which is shared or"
+                "Data of {name} would appear in the calendar “{title}” of {new_owner}, which is shared or"
                 " published. End its shares and its link, or choose another new owner.",
                 name=owner,
                 title=target.shown_title,
-                heir=target.owner,
+                new_owner=target.owner,
             )
         )
 
 
-async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str) -> None:
-    """Copy an owner's calendars and their shares to the new owner `heir`, without private events or tasks."""
+async def hand_over(common: Common, calendars: Calendars, owner: str, new_owner: str) -> None:
+    """Copy an owner's calendars and their shares to `new_owner`, without private events or tasks."""
     items: dict[str, str] = {}
     keys: dict[str, str] = {}
     meetings: list[tuple[CalendarView[Manage], CalendarView[Manage], str, str]] = []
     skipped: set[str] = set()
     for view in await _with_own_objects(calendars, owner):
-        with speaking(await common.locales.of(heir)):
+        with speaking(await common.locales.of(new_owner)):
             own = translate(view.shown_title)[: MAX_TITLE_CHARACTERS - 40]
             title = translate(tr("{calendar} (from {user})", calendar=own, user=owner))
-        target = await _inherited(calendars, view, heir, title[:MAX_TITLE_CHARACTERS])
+        target = await _inherited(calendars, view, new_owner, title[:MAX_TITLE_CHARACTERS])
         puts = list[Put]()
         async for item in view.items():
             async with skipping(common.table, owner, _label(view, item.name)):
@@ -155,7 +157,7 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
                     continue
                 notes = dict(item.notes)
                 if key := notes.get(AUDIENCE_KEY):
-                    notes[AUDIENCE_KEY] = keys[key] = inherited_key(key, heir)
+                    notes[AUDIENCE_KEY] = keys[key] = inherited_key(key, new_owner)
                 puts.append(target.as_put(item.name, item.content, notes, source=item.header))
                 if ORGANIZER in item.notes:
                     meetings.append((view, target, item.name, item.uid))
@@ -166,11 +168,11 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         old, new = view.collection, target.collection
         if new.name != DEFAULT:  # whose other events are not for these people
             items |= {old.id: new.id, busy_item(old): busy_item(new)}
-    await common.grants.hand_over(FEATURE, owner, heir, items)
+    await common.grants.hand_over(FEATURE, owner, new_owner, items)
     documents = common.offered(SharedDocuments)
     for old_key, new_key in keys.items():
         await documents.rename_audience(audience_name(old_key), audience_name(new_key))
-    # The heir continues these meetings. If they stayed here, deleting the owner would cancel them.
+    # The new owner continues these meetings. If they stayed here, deleting the owner would cancel them.
     for view, target, name, uid in meetings:
         if _label(view, name) not in skipped:
             async with skipping(common.table, owner, _label(view, name)):
@@ -180,7 +182,7 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
 
 @retry_on_conflict
 async def absorb_invitation(calendars: Calendars, target: CalendarView[Manage], uid: str) -> None:
-    """Delete the heir's invitation to a meeting that they have inherited. The meeting gets its alarms."""
+    """Delete the new owner's invitation to a meeting that they now own. The meeting gets its alarms."""
     meeting = await target.find(uid)
     if meeting is None or ORGANIZER not in meeting.notes:
         return
@@ -224,17 +226,17 @@ def _is_coming(common: Common, item: Item) -> bool:
 async def decline_inherited(
     common: Common, calendars: Calendars, addresses: Addresses, leaver: str
 ) -> None:
-    """Record in the heir's copies of coming invitations that `end_meetings` declines them for the leaver."""
+    """Mark the new owner's copies of coming invitations as declined for the leaver by `end_meetings`."""
     deletion = await DELETION_ROW.open(common.table).get(DELETIONS[leaver])
-    if deletion is None or not deletion.heir:
+    if deletion is None or not deletion.new_owner:
         return
-    of_heir = await _with_own_objects(calendars, deletion.heir)
+    of_new_owner = await _with_own_objects(calendars, deletion.new_owner)
     for view in await _with_own_objects(calendars, leaver):
         async for item in view.of_kind("VEVENT", UTC):
             async with skipping(common.table, leaver, _label(view, item.name)):
                 if INVITED in item.notes and _is_coming(common, item):
                     own = await addresses.own(leaver, item.content)
-                    for target in of_heir:
+                    for target in of_new_owner:
                         await _record_decline(target, item, own)
 
 
@@ -359,7 +361,7 @@ async def _with_own_objects(calendars: Calendars, owner: str) -> list[CalendarVi
 
 
 async def _inherited(
-    calendars: Calendars, view: CalendarView[Manage], heir: str, title: str
+    calendars: Calendars, view: CalendarView[Manage], new_owner: str, title: str
 ) -> CalendarView[Manage]:
     """Find or create the new owner's calendar into which a transferred calendar is copied.
 
@@ -368,13 +370,18 @@ async def _inherited(
     old = view.collection
     name = INHERITED + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
     properties = {key: x for key, x in old.properties.items() if key in (COLOR, COMPONENTS)}
-    with suppress(BadCollection):  # It exists, or the heir has too many.
+    with suppress(BadCollection):  # It exists, or the new owner has too many.
         await calendars.create(
-            heir, title, name=name, description=old.description, properties=properties, source=old
+            new_owner,
+            title,
+            name=name,
+            description=old.description,
+            properties=properties,
+            source=old,
         )
     try:
-        return await calendars.as_owner(heir, name)
+        return await calendars.as_owner(new_owner, name)
     except NoSuchCollection:
-        default = await calendars.as_owner(heir)
+        default = await calendars.as_owner(new_owner)
     await _check_not_shared(calendars, default, old.owner)
     return default

@@ -31,8 +31,8 @@ def owner_of(key: str) -> str:
     return key.partition(":")[0]
 
 
-def inherited_key(key: str, heir: str) -> str:
-    return f"{heir}:{key.partition(':')[2]}"
+def inherited_key(key: str, new_owner: str) -> str:
+    return f"{new_owner}:{key.partition(':')[2]}"
 
 
 def audience_name(key: str) -> str:

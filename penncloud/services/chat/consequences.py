@@ -34,12 +34,12 @@ class ChatConsequences:
                 yield each
 
     async def _of_channel(self, channel: Channel, action: Action) -> AsyncIterator[Consequence]:
-        if action.heir:
+        if action.new_owner:
             text = tr(
-                "#{channel} becomes a private channel of {heir}, with all its messages. The other members"
-                " of {name} lose access to it.",
+                "#{channel} becomes a private channel of {new_owner}, with all its messages. The other"
+                " members of {name} lose access to it.",
                 channel=channel.name,
-                heir=action.heir,
+                new_owner=action.new_owner,
                 name=action.name,
             )
             yield Consequence("loss", "channel", channel.name, text)

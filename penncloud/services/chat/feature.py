@@ -266,12 +266,12 @@ class ChatFeature(Feature):
         # A user's messages stay, and the preview tells about a group's channel.
         return Inheritance()
 
-    async def check_transfer(self, owner: str, heir: str) -> int:
-        await self.of_groups.check_transfer(owner, heir)
+    async def check_transfer(self, owner: str, new_owner: str) -> int:
+        await self.of_groups.check_transfer(owner, new_owner)
         return 0  # Files in a channel count for their uploaders.
 
-    async def hand_over(self, owner: str, heir: str) -> None:
-        await self.of_groups.hand_over(owner, heir)
+    async def hand_over(self, owner: str, new_owner: str) -> None:
+        await self.of_groups.hand_over(owner, new_owner)
 
     async def delete(self, owner: str) -> None:
         await self._trash.forget_group(owner)

@@ -95,30 +95,30 @@ class GroupChannels:
             else:
                 await self._lists.remove_if_listed(user, channel.id)
 
-    async def check_transfer(self, group: str, heir: str) -> None:
-        """Raise BadChannel if nobody would see a group's messages, because the heir's channel is off."""
-        receiver = await find_group(self._table, heir)
-        if receiver is None or receiver.has_channel or not await self.find(heir):
+    async def check_transfer(self, group: str, new_owner: str) -> None:
+        """Raise BadChannel if nobody would see a group's messages, because the new owner's channel is off."""
+        receiver = await find_group(self._table, new_owner)
+        if receiver is None or receiver.has_channel or not await self.find(new_owner):
             return
         if await self.has_messages(group):
             raise BadChannel(
                 tr(
-                    "The channel of {heir} is turned off, so its members could not read the channel of"
+                    "The channel of {new_owner} is turned off, so its members could not read the channel of"
                     " {name}. Turn it on, or choose another new owner.",
-                    heir=heir,
+                    new_owner=new_owner,
                     name=group,
                 )
             )
 
-    async def hand_over(self, group: str, heir: str) -> None:
+    async def hand_over(self, group: str, new_owner: str) -> None:
         """Turn a deleted group's channels into private channels of a user, or into those of another group."""
-        receiver = await find_group(self._table, heir)
-        members = receiver.members if receiver else (heir,)
+        receiver = await find_group(self._table, new_owner)
+        members = receiver.members if receiver else (new_owner,)
         for channel in await self.all(group):
             if receiver:
                 await self._give_to_group(channel, receiver)
             else:
-                await self._give_to_user(channel, heir)
+                await self._give_to_user(channel, new_owner)
             for user in await group_members(self._table, group):
                 if user not in members:
                     await self._channels.drop_member(channel, user)

@@ -145,7 +145,7 @@ class Webhooks:
             tr("New webhook “{name}” in #{channel}", name=name, channel=channel.name),
             f"/chat/c/{channel.id}/webhooks",
         )
-        await self._common.ways_in.announce(access.user, title, page, place=channel.id)
+        await self._common.credential_issuer.announce(access.user, title, page, place=channel.id)
         return _public(stored), channel.id + webhook_id + secret
 
     async def all(self, access: Access[Read]) -> list[Webhook]:

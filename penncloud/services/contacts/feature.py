@@ -134,19 +134,21 @@ class ContactsFeature(Feature):
     def inheritance(self) -> Inheritance:
         return Inheritance(given=(trc("data of a deleted account", "contacts"),))
 
-    async def hand_over(self, owner: str, heir: str) -> None:
+    async def hand_over(self, owner: str, new_owner: str) -> None:
         for book in await self.books.own(owner):
             if book.collection.count:
                 key = etag_of(f"{owner}/{book.collection.id}".encode())[:16]
-                with speaking(await self._locales.of(heir)):
+                with speaking(await self._locales.of(new_owner)):
                     title = translate(book.shown_title)
                 title = f"{title[: MAX_TITLE_CHARS - len(owner) - 3]} ({owner})"
                 try:
-                    target = await self.books.create(heir, key, title=title, source=book.collection)
+                    target = await self.books.create(
+                        new_owner, key, title=title, source=book.collection
+                    )
                 except CollectionExists:
-                    target = (await self.books.open(heir, key)).require(Manage)
-                except BadCollection:  # The heir has too many.
-                    keys = {each.key: each for each in await self.books.own(heir)}
+                    target = (await self.books.open(new_owner, key)).require(Manage)
+                except BadCollection:  # The new owner has too many.
+                    keys = {each.key: each for each in await self.books.own(new_owner)}
                     target = keys.get(key, keys[DEFAULT])
                 await add_missing(target, _puts(book), Ledger(), ignores_quota=True)
 

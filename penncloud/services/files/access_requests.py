@@ -18,7 +18,7 @@ from penncloud.services.base.notifications import Kind, Notification
 from penncloud.services.base.rights import Right
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
-from penncloud.services.files.home.addresses import Address, heirs_of
+from penncloud.services.files.home.addresses import Address, new_owners_of
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.access_list import access_along
 from penncloud.services.files.tree.audience_index import find_moved
@@ -53,7 +53,7 @@ class AccessRequests:
             return
         if moved := await find_moved(self._common.table, address.entry_id):
             address = Address(*moved)
-        for owner in (address.owner, *await heirs_of(self._common.table, address.owner)):
+        for owner in (address.owner, *await new_owners_of(self._common.table, address.owner)):
             await self._ask_owner(user, Address(owner, address.entry_id))
 
     async def _ask_owner(self, user: str, address: Address) -> None:

@@ -31,7 +31,12 @@ from penncloud.services.files.documents.rows import DOCUMENT_ROWS, SAVING
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.given_access import GivenFiles
 from penncloud.services.files.home import team_folders
-from penncloud.services.files.home.addresses import HEIR_ROW, add_heir, address_of, remove_heir
+from penncloud.services.files.home.addresses import (
+    NEW_OWNER_ROW,
+    add_new_owner,
+    address_of,
+    remove_new_owner,
+)
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
@@ -92,7 +97,7 @@ class FilesFeature(Feature):
         LINK_INDEX,
         AUDIENCE_INDEX,
         MOVED_ROW,
-        HEIR_ROW,
+        NEW_OWNER_ROW,
         BLOB_PREVIEWS,
         DOCUMENT_ROWS,
     )
@@ -133,7 +138,7 @@ class FilesFeature(Feature):
         )
 
     def secrets(self) -> Sequence[Secret]:
-        links = StolenLinks(self._table, self._common.ways_in, self._links, "/files")
+        links = StolenLinks(self._table, self._common.credential_issuer, self._links, "/files")
         effect = "Public links to files are deleted. Users have to make and send new ones."
         return [Secret("file-links", tr("public links to files"), links.find, links.delete, effect)]
 
@@ -214,21 +219,21 @@ class FilesFeature(Feature):
             ),
         )
 
-    async def check_transfer(self, owner: str, heir: str) -> int:
-        return await inheritance.check_transfer(self._trees, owner, heir)
+    async def check_transfer(self, owner: str, new_owner: str) -> int:
+        return await inheritance.check_transfer(self._trees, owner, new_owner)
 
-    async def hand_over(self, owner: str, heir: str) -> None:
-        await inheritance.hand_over(self._trees, owner, heir)
-        if await inheritance.find_heir(self.files.as_owner(owner)) is not None:
-            await add_heir(self._table, owner, heir)
-            await self._photo_sizes(heir).scan_again()
-            await self.files.words(heir).scan_again()
-            await self._audience_folders.request_run(heir)
+    async def hand_over(self, owner: str, new_owner: str) -> None:
+        await inheritance.hand_over(self._trees, owner, new_owner)
+        if await inheritance.find_new_owner(self.files.as_owner(owner)) is not None:
+            await add_new_owner(self._table, owner, new_owner)
+            await self._photo_sizes(new_owner).scan_again()
+            await self.files.words(new_owner).scan_again()
+            await self._audience_folders.request_run(new_owner)
 
     async def delete(self, owner: str) -> None:
         await self._audience_folders.pass_on(owner)
         await inheritance.delete_owner(self._trees, owner)
-        await remove_heir(self._table, owner)
+        await remove_new_owner(self._table, owner)
         await self.files.words(owner).delete()
         await self._photo_sizes(owner).delete()
         await self._common.throttle.forget(NOTICE_LIMIT, owner)

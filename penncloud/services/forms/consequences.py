@@ -23,8 +23,12 @@ async def form_consequences(
         form = access.form
         # Only the members of its channel may read the question of a poll.
         title = tr("Poll") if form.audience else form.design.title
-        if action.heir:
-            text = tr("The form “{title}” then belongs to {heir}.", title=title, heir=action.heir)
+        if action.new_owner:
+            text = tr(
+                "The form “{title}” then belongs to {new_owner}.",
+                title=title,
+                new_owner=action.new_owner,
+            )
             yield Consequence("change", "form", form.id, text)
         elif action.verb == "delete":
             text = tr("The form “{title}” is deleted with its responses.", title=title)

@@ -107,7 +107,7 @@ class FormsFeature(Feature):
         return FormNotifications(self.forms)
 
     def secrets(self) -> list[Secret]:
-        links = StolenLinks(self._table, self._common.ways_in, self.links, "/forms")
+        links = StolenLinks(self._table, self._common.credential_issuer, self.links, "/forms")
         effect = "Public links to forms are deleted. Their owners have to send new ones."
         return [Secret("form-links", tr("public links to forms"), links.find, links.delete, effect)]
 
@@ -189,16 +189,18 @@ class FormsFeature(Feature):
     def inheritance(self) -> Inheritance:
         return Inheritance(given=(self.usage_label,))
 
-    async def hand_over(self, owner: str, heir: str) -> None:
+    async def hand_over(self, owner: str, new_owner: str) -> None:
         async def apply(change: Change) -> None:
-            # A poll stays with its message. An heir outside its audience cannot read it.
+            # A poll stays with its message. A new owner outside its audience cannot read it.
             creator = Identity(owner) if change.form.audience else UNKNOWN
             # The former owner knows the URL of a public link.
             is_paused = change.form.is_paused or bool(change.form.link_secret)
-            change.form = replace(change.form, owner=heir, creator=creator, is_paused=is_paused)
+            change.form = replace(
+                change.form, owner=new_owner, creator=creator, is_paused=is_paused
+            )
 
         async for access in self.forms.all_of(owner):
-            inherited = replace(access.form, owner=heir)
+            inherited = replace(access.form, owner=new_owner)
             await self.forms.enlist(inherited)
             await self.forms.change(inherited.id, apply)
             await self.forms.count(inherited)

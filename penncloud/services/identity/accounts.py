@@ -156,7 +156,7 @@ class Revocation:
 
 
 class _Leaving(Stored, frozen=True):
-    heir: str
+    new_owner: str = msgspec.field(name="heir")
     was_disabled: bool
 
 
@@ -204,9 +204,9 @@ class Account(Stored, frozen=True, omit_defaults=True):
         return self.leaving is not None
 
     @property
-    def heir(self) -> str:
+    def new_owner(self) -> str:
         """The user who gets the data and the mail of an account that is being deleted, or ""."""
-        return self.leaving.heir if self.leaving else ""
+        return self.leaving.new_owner if self.leaving else ""
 
     @property
     def is_admin(self) -> bool:
@@ -820,16 +820,18 @@ class Accounts:
         )
 
     @retry_on_conflict
-    async def lock(self, name: str, heir: str) -> None:
+    async def lock(self, name: str, new_owner: str) -> None:
         """Disable an account for its deletion, if it exists. It cannot be changed until `unlock`."""
         account = await self.get(name)
-        if account is None or (account.is_leaving and account.disabled and account.heir == heir):
+        if account is None or (
+            account.is_leaving and account.disabled and account.new_owner == new_owner
+        ):
             return
         was_disabled = account.leaving.was_disabled if account.leaving else account.disabled
         locked = msgspec.structs.replace(
             account,
             disabled=True,
-            leaving=keep_unknown(account.leaving, _Leaving(heir, was_disabled)),
+            leaving=keep_unknown(account.leaving, _Leaving(new_owner, was_disabled)),
         )
         operations = [account.if_unchanged, locked.put, *await self._end_sessions(name)]
         operations += await self._deletions(name, API_TOKENS)

@@ -42,9 +42,9 @@ from penncloud.services.identity.groups import BadGroup, GroupChanges, Groups, N
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.logins.app_passwords import NewAppPassword
 from penncloud.services.identity.logins.authentication import Authenticator
+from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.revocation import Revocations, Revoked
-from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.services.identity.people import People
 from penncloud.services.identity.profiles import (
     PROFILE_TEXTS,
@@ -205,7 +205,7 @@ class UserAdministration:
     _quotas: Quotas
     _audit: AuditLog
     _people: People
-    _ways_in: CredentialIssuer
+    _credential_issuer: CredentialIssuer
     _revocations: Revocations
     _kept: RowCache[tuple[str, int], UserDetails | None]  # by name and default quota
 
@@ -350,7 +350,7 @@ class UserAdministration:
 
     async def create_app_password(self, actor: str, name: str, label: str) -> str:
         """Create and return an app password for a user. Raises NoSuchAccount, TooManyPasswords."""
-        password = await self._ways_in.add(
+        password = await self._credential_issuer.add(
             self._authenticator.app_passwords, name, NewAppPassword(label), SYSTEM
         )
         await self._audit.record(actor, "create app password", name, label)

@@ -138,7 +138,7 @@ class ShareConsequences:
     async def given(
         self, action: Action, is_transferred: Callable[[str], bool]
     ) -> AsyncIterator[Consequence]:
-        """Yield what happens to the owner's shares. `is_transferred` tells if the heir gets an item."""
+        """Yield what happens to the owner's shares. `is_transferred` tells if the new owner gets an item."""
         if action.verb == "remove":
             return
         grants = self._live(await self._services.grants.given(self._feature, action.name))
@@ -148,13 +148,13 @@ class ShareConsequences:
             effect: Effect = "loss"
             if action.verb == "disable":
                 text = tr("The share of “{title}” with {who} is suspended.", title=title, who=who)
-            elif action.heir and is_transferred(grant.item):
+            elif action.new_owner and is_transferred(grant.item):
                 effect = "change"
                 text = tr(
-                    "{who} keeps access to “{title}”, which then belongs to {heir}.",
+                    "{who} keeps access to “{title}”, which then belongs to {new_owner}.",
                     who=who,
                     title=title,
-                    heir=action.heir,
+                    new_owner=action.new_owner,
                 )
             else:
                 text = tr("The share of “{title}” with {who} ends.", title=title, who=who)
@@ -219,11 +219,11 @@ async def link_consequences(
         async for link in _links_of(source, action.name):
             if action.is_group and link.state != "active":
                 continue  # It does not work now, and is not transferred if its creator has left.
-            if action.heir and are_transferred:
+            if action.new_owner and are_transferred:
                 text = tr(
-                    "The public link to “{title}” is paused until {heir} resumes it.",
+                    "The public link to “{title}” is paused until {new_owner} resumes it.",
                     title=link.path,
-                    heir=action.heir,
+                    new_owner=action.new_owner,
                 )
                 effect: Effect = "loss" if link.state == "active" else "change"
                 yield Consequence(effect, "link", link.address, text)

@@ -48,10 +48,10 @@ from penncloud.services.identity.invitations import INVITATION_ROW
 from penncloud.services.identity.logins.access_rules import LOGIN_RULES
 from penncloud.services.identity.logins.api_tokens import ACCOUNT_SCOPE, ApiTokens
 from penncloud.services.identity.logins.app_logins import APP_LOGIN_ROW, delete_app_logins
+from penncloud.services.identity.logins.credential_issuer import ANNOUNCE, AccessNotifications
 from penncloud.services.identity.logins.passkeys import Passkeys
 from penncloud.services.identity.logins.revocation import END_ADMINISTRATION, FINISH_REVOCATION
 from penncloud.services.identity.logins.secrets import LoginSecrets
-from penncloud.services.identity.logins.ways_in import ANNOUNCE, AccessNotifications
 from penncloud.services.identity.oidc.links import LINK_ROWS, OidcLinks, forget_link, public_link
 from penncloud.services.identity.people import FOLLOW_PROFILE, People
 from penncloud.services.identity.presence import PRESENCE_ROW
@@ -124,7 +124,11 @@ class IdentityFeature(Feature):
     def api_tokens(self) -> ApiTokens:
         services = self._services
         return ApiTokens(
-            self._table, services.environment, services.audit, services.ways_in, services.features
+            self._table,
+            services.environment,
+            services.audit,
+            services.credential_issuer,
+            services.features,
         )
 
     @cached_property
@@ -136,7 +140,7 @@ class IdentityFeature(Feature):
             accounts=services.accounts,
             groups=services.groups,
             audit=services.audit,
-            ways_in=services.ways_in,
+            credential_issuer=services.credential_issuer,
         )
 
     def offers(self) -> Sequence[object]:
@@ -151,7 +155,7 @@ class IdentityFeature(Feature):
             self._services.accounts,
             self._services.authenticator,
             self._services.invitations,
-            self._services.ways_in,
+            self._services.credential_issuer,
         ).all()
 
     async def findings(self) -> Sequence[Finding]:
@@ -173,7 +177,7 @@ class IdentityFeature(Feature):
             FOLLOW_MEMBERS: self._services.groups.follow,
             FOLLOW_PROFILE: self._services.people.follow,
             FOLLOW_RENAME: self._services.renaming.follow,
-            ANNOUNCE: self._services.ways_in.announce_postponed,
+            ANNOUNCE: self._services.credential_issuer.announce_postponed,
             FINISH_REVOCATION: self._services.revocations.finish,
             END_ADMINISTRATION: self._services.revocations.end_administration,
         }

@@ -580,7 +580,7 @@ class Grants:
             await self._index(grantee).delete(_RECEIVED[feature, owner, item])
 
     async def hand_over(
-        self, feature: str, owner: str, heir: str, items: Mapping[str, str]
+        self, feature: str, owner: str, new_owner: str, items: Mapping[str, str]
     ) -> None:
         """Re-create an owner's shares for the new owner to whom the items were transferred.
 
@@ -588,14 +588,18 @@ class Grants:
         """
         group = await find_group(self._table, owner)
         for grant in await self.given(feature, owner):
-            if grant.item not in items or grant.grantee == heir:
+            if grant.item not in items or grant.grantee == new_owner:
                 continue
             if not await self.is_made_by(grant, grant.grantee):
                 members = sorted(x for x in grant.makers if name_of(x) not in ("", owner))
                 former = tuple(x for x in members if member_right(group, name_of(x)) < Right.EDIT)
-                maker = await find_identity(self._table, heir)
+                maker = await find_identity(self._table, new_owner)
                 copy = msgspec.structs.replace(
-                    grant, owner=heir, item=items[grant.item], maker=maker, earlier_makers=former
+                    grant,
+                    owner=new_owner,
+                    item=items[grant.item],
+                    maker=maker,
+                    earlier_makers=former,
                 )
                 await self._put(feature, msgspec.structs.replace(copy, since=0))
 

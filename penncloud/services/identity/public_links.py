@@ -16,8 +16,8 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.secrets import StoredSecret
 from penncloud.services.identity.accounts import NoSuchAccount, find_account
 from penncloud.services.identity.groups import find_owner
+from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.secrets import tell_of_theft
-from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.store.table import Table
 
 _PAGE: Final = 200
@@ -91,7 +91,7 @@ class StolenLinks:
     """
 
     _table: Table
-    _ways_in: CredentialIssuer
+    _credential_issuer: CredentialIssuer
     _source: LinkSource
     _page: str
 
@@ -109,7 +109,7 @@ class StolenLinks:
         # The creator of a suspended link may have lost the right to see its name.
         if link.state == "active" and await find_account(self._table, user):
             title = tr("Public link deleted: {name}", name=link.path)
-            await tell_of_theft(self._ways_in, user, title, self._page)
+            await tell_of_theft(self._credential_issuer, user, title, self._page)
         await self._source.delete(link)
 
 

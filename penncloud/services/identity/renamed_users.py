@@ -22,8 +22,17 @@ from penncloud.services.identity.user_names import user_name, user_names
 # The fields that hold keys, or lists of keys, in the JSON of the API and of commands.
 _KEY_FIELDS: Final = frozenset(
     {
-        *("actor", "answered_by", "assignee", "assignees", "author", "creator", "grantee", "heir"),
-        *("inviter", "managers", "members", "mentions", "owner", "participants", "people"),
+        *(
+            "actor",
+            "answered_by",
+            "assignee",
+            "assignees",
+            "author",
+            "creator",
+            "grantee",
+            "inviter",
+        ),
+        *("managers", "members", "mentions", "new_owner", "owner", "participants", "people"),
         *("readers", "recipient", "sent_by", "targets", "user", "users"),
     }
 )
@@ -32,7 +41,7 @@ _KEY_FIELDS: Final = frozenset(
 # and where the sentence is about the word itself: "The username {name} is taken."
 _KEY_PLACEHOLDER: Final = re.compile(
     r"(?<![“#])(?<!name )(?<!address )(?<!application )(?<!already a user )"
-    r"\{(heir|members|name|names|other_name|owner|user|users|who)\}"
+    r"\{(new_owner|members|name|names|other_name|owner|user|users|who)\}"
 )
 
 _T = TypeVar("_T")

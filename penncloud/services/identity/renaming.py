@@ -124,7 +124,7 @@ class Renaming:
         found = []
         for name, key in self._settings.renamed.keys_by_later_name.items():
             kind = await find_name(self._table, name, owner=key)
-            # The aliases of a deleted account lead to its heir.
+            # The aliases of a deleted account lead to its new owner.
             if kind and (account := await self._accounts.get(key)) and not account.is_leaving:
                 found.append(_conflict(name, is_group=kind == "group"))
         return found

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Callable, Iterable
 from functools import cached_property
 from typing import Final, Literal
 
+import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr, trc
@@ -96,7 +97,7 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
 
     entry: AuditEntry
     name: str
-    heir: str = ""
+    new_owner: str = msgspec.field(default="", name="heir")
     stage: Stage = "locking"
     is_group: bool = False
     account_created: float = 0.0  # tells the account from a later one with its name
@@ -125,7 +126,7 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
     @property
     def is_kept(self) -> bool:
         """Whether the deletion only waits for `erase_at`. It does so before its first destructive step."""
-        waiting_stage = "deleting" if self.heir else "locking"
+        waiting_stage = "deleting" if self.new_owner else "locking"
         return bool(self.erase_at) and self.stage == waiting_stage and self.finished is None
 
     @property
@@ -133,8 +134,8 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
         """The deletion's stage, in words for administrators."""
         if self.stage == "deleted" or self.is_kept:
             return trc("account", "deleted")
-        if self.heir and self.stage != "deleting":
-            return tr("transferring to {heir}", heir=self.heir)
+        if self.new_owner and self.stage != "deleting":
+            return tr("transferring to {new_owner}", new_owner=self.new_owner)
         return trc("account", "deleting")
 
 
@@ -215,7 +216,7 @@ DELETION_ROW: Final = RowKind(
 DELETIONS: Final = DELETION_ROW.columns(
     "owner/NAME",
     json_of(Deletion, stored=lambda deletion: replace(deletion, version=0)),
-    "stage of the deletion, heir, and its entry in the audit log",
+    "stage of the deletion, new owner, and its entry in the audit log",
     complete=lambda deletion, _, version: replace(deletion, version=version),
 )
 TAGS: Final = DELETION_ROW.columns(

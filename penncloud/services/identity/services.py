@@ -29,10 +29,10 @@ from penncloud.services.identity.group_watches import GroupWatches
 from penncloud.services.identity.groups import Groups
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.logins.authentication import Authenticator
+from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.revocation import Revocations
 from penncloud.services.identity.logins.sessions import Sessions
 from penncloud.services.identity.logins.ways import LoginMethod
-from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.services.identity.people import Locales, People
 from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.identity.renaming import Renaming
@@ -156,7 +156,7 @@ class IdentityServices:
         )
 
     @cached_property
-    def ways_in(self) -> CredentialIssuer:
+    def credential_issuer(self) -> CredentialIssuer:
         return CredentialIssuer(
             table=self.table,
             jobs=self.jobs,
@@ -178,7 +178,7 @@ class IdentityServices:
             accounts=self.accounts,
             jobs=self.jobs,
             audit=self.audit,
-            ways_in=self.ways_in,
+            credential_issuer=self.credential_issuer,
             authenticator=self.authenticator,
             features=self.features,
         )

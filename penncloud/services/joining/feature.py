@@ -32,7 +32,7 @@ class JoiningFeature(Feature):
         self.imports = Imports(common, mail)
         self.sign_ups = SignUps(common)
         self.recovery = Recovery(common, mail)
-        common.ways_in.listeners.append(self.recovery.warn)
+        common.credential_issuer.listeners.append(self.recovery.warn)
         self.first_steps = FirstSteps(common)
         self.guests = GuestAdministration(common, self.imports)
         self._renewals = Renewals(common, self.imports)

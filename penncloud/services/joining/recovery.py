@@ -59,7 +59,7 @@ class Recovery:
                     tr("You cannot read the mail of this account without your password.")
                 )
         merged = base.merge({"address": str(address or "")}, {"address": account.recovery_address})
-        await self._common.ways_in.set_recovery_address(account, merged["address"])
+        await self._common.credential_issuer.set_recovery_address(account, merged["address"])
 
     async def request_link(self, name: str, client_address: str, cloud_url: str) -> None:
         """Mail a password reset link to the user's recovery address, if any. Raises TooManyAttempts."""

@@ -23,8 +23,8 @@ async def _deletion(cell: Difference[Deletion]) -> Deletion | None:
     if cell.present is None and saved.can_cancel and not is_gone:
         return cell.choose(None, "deletion", name, f"The deletion of {name} stays canceled.")
     text = f"{name} is being deleted in the backup, and that deletion continues."
-    if saved.heir:
-        text += f" The data goes to {saved.heir}."
+    if saved.new_owner:
+        text += f" The data goes to {saved.new_owner}."
     comparison.consequences.append(Consequence("loss", "deletion", name, text))
     return saved
 

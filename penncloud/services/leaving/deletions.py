@@ -1,4 +1,4 @@
-"""Deletes users and groups (*owners*) in stages, optionally transferring their data to a new owner (`heir`).
+"""Deletes users and groups (*owners*) in stages, optionally transferring their data to a new owner.
 
 `base.declarations` lists the stages, and what each requires of a feature. A deletion is one cell with its
 stage, and a job that is requested before the cell is written. The job does the work of the stage and then
@@ -124,7 +124,7 @@ class DeletionStatus(msgspec.Struct, frozen=True):
         erase_at = deletion.erase_at if deletion.finished is None else None
         return cls(
             name=deletion.name,
-            transfer_to=deletion.heir or None,
+            transfer_to=deletion.new_owner or None,
             stage="deleted" if deletion.is_kept else deletion.stage,
             started=utc_time(deletion.started),
             problem=deletion.problem or None,
@@ -179,21 +179,21 @@ class Deletions:
     # -- what administrators do ------------------------------------------------------------------------
 
     async def start(
-        self, name: str, heir: str = "", *, actor: str, erase_now: bool = False
+        self, name: str, new_owner: str = "", *, actor: str, erase_now: bool = False
     ) -> None:
-        """Lock an account and start deleting it. With `heir`, first transfer its data to that user or group.
+        """Lock an account and start deleting it. With `new_owner`, first transfer its data.
 
         The data is kept for `KEPT_S`, unless `erase_now` is set. Starting the same deletion again retries it
         immediately. Raises NoSuchAccount, DeletionRefused.
         """
         check_not_foreign(name, NoSuchAccount)
-        await self._start(name, heir, actor, is_group=False, erase_now=erase_now)
+        await self._start(name, new_owner, actor, is_group=False, erase_now=erase_now)
 
     async def start_group(
-        self, name: str, heir: str = "", *, actor: str, erase_now: bool = False
+        self, name: str, new_owner: str = "", *, actor: str, erase_now: bool = False
     ) -> None:
         """Begin to delete a group, like `start`. Raises NoSuchGroup, DeletionRefused."""
-        await self._start(name, heir, actor, is_group=True, erase_now=erase_now)
+        await self._start(name, new_owner, actor, is_group=True, erase_now=erase_now)
 
     @retry_on_conflict
     async def erase(self, name: str, *, actor: str) -> None:
@@ -353,12 +353,12 @@ class Deletions:
         found = [each for each in await self._row.get_many(columns) if each is not None]
         return [await self._with_problem(each) for each in found if each.stage != "deleted"]
 
-    async def check(self, name: str, heir: str, *, is_group: bool) -> None:
+    async def check(self, name: str, new_owner: str, *, is_group: bool) -> None:
         """Raise the error with which `start` or `start_group` would refuse. This changes nothing."""
         if not is_group:
             check_not_foreign(name, NoSuchAccount)
-        if not await self._exists(name, heir, is_group=is_group):
-            await self._check(name, heir, is_group=is_group)
+        if not await self._exists(name, new_owner, is_group=is_group):
+            await self._check(name, new_owner, is_group=is_group)
 
     def inheritance(self) -> Inheritance:
         """Describe, for all features, which data a new owner receives and which is always deleted."""
@@ -371,14 +371,14 @@ class Deletions:
     # -- starting --------------------------------------------------------------------------------------
 
     async def _start(
-        self, name: str, heir: str, actor: str, *, is_group: bool, erase_now: bool
+        self, name: str, new_owner: str, actor: str, *, is_group: bool, erase_now: bool
     ) -> None:
-        await self._create(name, heir, actor, is_group=is_group, erase_now=erase_now)
+        await self._create(name, new_owner, actor, is_group=is_group, erase_now=erase_now)
         deletion = await find_deletion(self._table, name)
         if deletion is None or deletion.stage == "deleted":
             return
         if deletion.stage == "locking":
-            await self._accounts.lock(name, heir)
+            await self._accounts.lock(name, new_owner)
             if deletion.is_kept:
                 await self._keep(deletion)
             account = await self._accounts.get(name)
@@ -389,19 +389,19 @@ class Deletions:
         else:
             await self.retry(name)
 
-    async def _exists(self, name: str, heir: str, *, is_group: bool) -> bool:
-        """Return whether this deletion has started. Raises DeletionRefused if it has another heir."""
+    async def _exists(self, name: str, new_owner: str, *, is_group: bool) -> bool:
+        """Return whether this deletion has started. Raises DeletionRefused if it has another new owner."""
         earlier = await find_deletion(self._table, name)
         if earlier and earlier.is_group == is_group:
             is_done = earlier.finished is not None or earlier.is_kept
-            if heir != earlier.heir and (heir or not is_done):
+            if new_owner != earlier.new_owner and (new_owner or not is_done):
                 text = (
                     tr(
-                        "Deleting {name} transfers its data to {heir}.",
+                        "Deleting {name} transfers its data to {new_owner}.",
                         name=name,
-                        heir=earlier.heir,
+                        new_owner=earlier.new_owner,
                     )
-                    if earlier.heir
+                    if earlier.new_owner
                     else tr("Deleting {name} does not transfer its data to anyone.", name=name)
                 )
                 raise DeletionRefused(
@@ -412,22 +412,22 @@ class Deletions:
 
     @retry_on_conflict
     async def _create(
-        self, name: str, heir: str, actor: str, *, is_group: bool, erase_now: bool
+        self, name: str, new_owner: str, actor: str, *, is_group: bool, erase_now: bool
     ) -> None:
         """Store a deletion, unless it exists."""
         starts = await self._row.read(_STARTS)
-        if await self._exists(name, heir, is_group=is_group):
+        if await self._exists(name, new_owner, is_group=is_group):
             return
-        account = await self._check(name, heir, is_group=is_group)
+        account = await self._check(name, new_owner, is_group=is_group)
         # A group without data is only an address, whose name is free at once, like that of an alias.
-        is_address = is_group and not heir and not await self.has_data(name)
+        is_address = is_group and not new_owner and not await self.has_data(name)
         environment = self._common.environment
         action = "delete group" if is_group else "delete account"
-        target = f"{name} (data to {heir})" if heir else name
+        target = f"{name} (data to {new_owner})" if new_owner else name
         entry = AuditEntry(
             environment.now(), actor, action, target, id=environment.entropy(4).hex()
         )
-        deletion = Deletion(entry, name, heir, is_group=is_group, releases_name=is_address)
+        deletion = Deletion(entry, name, new_owner, is_group=is_group, releases_name=is_address)
         if erase_now:
             deletion = replace(deletion, entry=replace(entry, details="erase now"))
         elif not is_address:
@@ -444,7 +444,7 @@ class Deletions:
         await self._jobs.schedule(_job_of(deletion), name, MARGIN_S)
         await self._row.mutate(operations)
 
-    async def _check(self, name: str, heir: str, *, is_group: bool) -> Account | None:
+    async def _check(self, name: str, new_owner: str, *, is_group: bool) -> Account | None:
         """Raise an error if a deletion cannot start. Return the account, if the owner is a user."""
         account = None
         if is_group:
@@ -453,7 +453,7 @@ class Deletions:
             account = await get_account(self._table, name)
         deletions = {each.name: each for each in await self._row.values(DELETIONS)}
         for other in deletions.values():
-            if other.heir == name and other.stage != "deleted" and not other.is_kept:
+            if other.new_owner == name and other.stage != "deleted" and not other.is_kept:
                 raise DeletionRefused(
                     tr(
                         "{name} is receiving the data of {other_name}.",
@@ -463,8 +463,8 @@ class Deletions:
                 )
         if account is not None and account.is_admin:
             await self._check_other_administrator({name, *deletions})
-        if heir:
-            await self._check_heir(name, heir, deletions)
+        if new_owner:
+            await self._check_new_owner(name, new_owner, deletions)
         return account
 
     async def _check_other_administrator(self, leaving: Collection[str]) -> None:
@@ -477,54 +477,62 @@ class Deletions:
             )
         )
 
-    async def _check_heir(self, name: str, heir: str, leaving: Collection[str]) -> None:
-        check_not_foreign(heir, DeletionRefused)
-        if heir == name:
+    async def _check_new_owner(self, name: str, new_owner: str, leaving: Collection[str]) -> None:
+        check_not_foreign(new_owner, DeletionRefused)
+        if new_owner == name:
             raise DeletionRefused(tr("{name} cannot receive its own data.", name=name))
-        if heir in leaving and await find_owner(self._table, heir):
+        if new_owner in leaving and await find_owner(self._table, new_owner):
             raise DeletionRefused(
-                tr("{heir} is being deleted, and cannot receive the data.", heir=heir)
+                tr(
+                    "{new_owner} is being deleted, and cannot receive the data.",
+                    new_owner=new_owner,
+                )
             )
-        await self._check_transfer(name, heir)
+        await self._check_transfer(name, new_owner)
 
-    async def _check_transfer(self, name: str, heir: str) -> None:
-        receiver = await find_owner(self._table, heir)
+    async def _check_transfer(self, name: str, new_owner: str) -> None:
+        receiver = await find_owner(self._table, new_owner)
         if receiver is None:
             raise DeletionRefused(
-                tr("There is no account {heir} that could receive the data.", heir=heir)
+                tr(
+                    "There is no account {new_owner} that could receive the data.",
+                    new_owner=new_owner,
+                )
             )
         if isinstance(receiver, Group):
             if not receiver.has_folder:
                 raise DeletionRefused(
                     tr(
-                        "The group {heir} has no team folder that could receive the files. Give it one on its"
-                        " page, or with “penncloud group set {heir} --folder”.",
-                        heir=heir,
+                        "The group {new_owner} has no team folder that could receive the files. Give it"
+                        " one on its page, or with “penncloud group set {new_owner} --folder”.",
+                        new_owner=new_owner,
                     )
                 )
         elif receiver.disabled:
             raise DeletionRefused(
                 tr(
-                    "{heir} is disabled, so the transferred shares and links would not work. "
-                    "Enable {heir}, or choose another user.",
-                    heir=heir,
+                    "{new_owner} is disabled, so the transferred shares and links would not work. "
+                    "Enable {new_owner}, or choose another user.",
+                    new_owner=new_owner,
                 )
             )
         try:
-            size = sum([await each.check_transfer(name, heir) for each in self._common.features])
+            size = sum(
+                [await each.check_transfer(name, new_owner) for each in self._common.features]
+            )
         except PennCloudError as error:
             if error.retryable:
                 raise
             raise DeletionRefused(message_of(error)) from error
-        free = (await self._common.quotas.usage(heir)).free
+        free = (await self._common.quotas.usage(new_owner)).free
         if size > free:
             raise DeletionRefused(
                 tr(
-                    "The data of {name} needs {size}, but {heir} has only {free} of free space. Raise the"
-                    " quota of {heir}.",
+                    "The data of {name} needs {size}, but {new_owner} has only {free} of free space. Raise"
+                    " the quota of {new_owner}.",
                     name=name,
                     size=Size(size),
-                    heir=heir,
+                    new_owner=new_owner,
                     free=Size(free),
                 )
             )
@@ -579,7 +587,7 @@ class Deletions:
         if deletion.is_group:
             await self._common.groups.lock(name)
         else:
-            await self._accounts.lock(name, await self._remaining_heir(deletion))
+            await self._accounts.lock(name, await self._remaining_new_owner(deletion))
             await self._common.people.try_to_follow(name)
             if account := await self._accounts.get(name):
                 await self._common.revocations.follow_disabling(account)
@@ -599,21 +607,23 @@ class Deletions:
 
     async def _pass_stage(self, deletion: Deletion) -> None:
         name, features = deletion.name, self._common.features
-        heir = await self._remaining_heir(deletion)
+        new_owner = await self._remaining_new_owner(deletion)
         # Each time, so that no stage works on an enabled account or with an outdated new owner.
-        await self._accounts.lock(name, heir)
+        await self._accounts.lock(name, new_owner)
         match deletion.stage:
             case "locking":
                 await self._common.audit.finish(deletion.entry, "started")
-                await self._store(replace(deletion, stage="transferring" if heir else "deleting"))
+                await self._store(
+                    replace(deletion, stage="transferring" if new_owner else "deleting")
+                )
             case "transferring":
                 # Both may have changed between the first check and the lock.
-                await self._check_transfer(name, heir)
+                await self._check_transfer(name, new_owner)
                 await self._store(replace(deletion, stage="handing-over"))
             case "handing-over":
-                if heir:
-                    await _in_each(features, lambda feature: feature.hand_over(name, heir))
-                if heir and deletion.finished is None:
+                if new_owner:
+                    await _in_each(features, lambda feature: feature.hand_over(name, new_owner))
+                if new_owner and deletion.finished is None:
                     await announce_transfer(self._common, deletion)
                 await self._store(replace(deletion, stage="deleting"))
             case "deleting":
@@ -630,7 +640,7 @@ class Deletions:
         if deletion.releases_name:
             # Otherwise the next owner of the name would get the mail of those kept accounts.
             for other in await self._row.values(DELETIONS):
-                if other.is_kept and other.heir == deletion.name:
+                if other.is_kept and other.new_owner == deletion.name:
                     await self._accounts.lock(other.name, "")
             await self._common.renaming.release(deletion.name)
             await self._remove(deletion, TAGS[deletion.name].put(deletion.entry.id))
@@ -642,19 +652,21 @@ class Deletions:
             is_late = self._common.environment.now() >= deletion.finished + LATE_ROUND_S
             await self._store(replace(deletion, stage="deleted", had_late_round=is_late))
 
-    async def _remaining_heir(self, deletion: Deletion) -> str:
+    async def _remaining_new_owner(self, deletion: Deletion) -> str:
         """Return a deletion's new owner, or "" if that one has been deleted since the transfer."""
         if deletion.finished is None and deletion.stage != "deleting":
-            return deletion.heir
+            return deletion.new_owner
         account = await self._accounts.get(deletion.name)
-        was_replaced = account is not None and account.is_leaving and not account.heir
-        return "" if was_replaced or await self._is_gone(deletion.heir) else deletion.heir
+        was_replaced = account is not None and account.is_leaving and not account.new_owner
+        return "" if was_replaced or await self._is_gone(deletion.new_owner) else deletion.new_owner
 
-    async def _is_gone(self, heir: str) -> bool:
-        account = await self._accounts.get(heir)
+    async def _is_gone(self, new_owner: str) -> bool:
+        account = await self._accounts.get(new_owner)
         if account is not None:
             return account.is_leaving
-        return await find_group(self._table, heir) is None or await is_reserved(self._table, heir)
+        return await find_group(self._table, new_owner) is None or await is_reserved(
+            self._table, new_owner
+        )
 
     # -- cells -----------------------------------------------------------------------------------------
 

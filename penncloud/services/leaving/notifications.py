@@ -21,9 +21,9 @@ class TransferNotifications(Source):
 async def announce_transfer(common: Common, deletion: Deletion) -> None:
     """Notify the new owner, or the managers of a group, or else its members. Repeating this has no effect."""
     name = common.renamed.username(deletion.name)
-    users: tuple[str, ...] = (deletion.heir,)
+    users: tuple[str, ...] = (deletion.new_owner,)
     title = tr("The data of {name} was transferred to you", name=name)
-    if group := await find_group(common.table, deletion.heir):
+    if group := await find_group(common.table, deletion.new_owner):
         users = group.managers or group.members
         title = tr(
             "The data of {name} was transferred to the group {group}", name=name, group=group.name

@@ -27,7 +27,7 @@ class Previews:
         found: list[Consequence] = []
         match action.verb:
             case "delete":
-                await self._deletions.check(action.name, action.heir, is_group=action.is_group)
+                await self._deletions.check(action.name, action.new_owner, is_group=action.is_group)
                 deletion = await self._deletions.get(action.name)
                 is_kept = deletion is not None and deletion.is_kept
                 if is_kept or await find_owner(common.table, action.name) is None:
@@ -50,12 +50,15 @@ class Previews:
         return renamed.in_preview(Preview.of(found))
 
     async def _of_data(self, action: Action) -> AsyncIterator[Consequence]:
-        name, heir = action.name, action.heir
+        name, new_owner = action.name, action.new_owner
         if await self._deletions.has_data(name):
             size = Size((await self._common.quotas.usage(name)).total)
-            if heir:
+            if new_owner:
                 text = tr(
-                    "The data of {name} ({size}) goes to {heir}.", name=name, size=size, heir=heir
+                    "The data of {name} ({size}) goes to {new_owner}.",
+                    name=name,
+                    size=size,
+                    new_owner=new_owner,
                 )
             elif action.is_group:
                 text = tr(
@@ -65,35 +68,35 @@ class Previews:
                 )
             else:
                 text = tr("The data of {name} ({size}) is deleted.", name=name, size=size)
-            yield Consequence("change" if heir else "loss", "data", name, text)
-        if group := await find_group(self._common.table, heir):
+            yield Consequence("change" if new_owner else "loss", "data", name, text)
+        if group := await find_group(self._common.table, new_owner):
             if group.has_mailbox:
                 text = tr(
-                    "All members of {heir} can then read the files of {name}, and the mail.",
-                    heir=heir,
+                    "All members of {new_owner} can then read the files of {name}, and the mail.",
+                    new_owner=new_owner,
                     name=name,
                 )
             else:
                 text = tr(
-                    "All members of {heir} can then read the files of {name}, and the mail once the group"
-                    " has a shared mailbox.",
-                    heir=heir,
+                    "All members of {new_owner} can then read the files of {name}, and the mail once the"
+                    " group has a shared mailbox.",
+                    new_owner=new_owner,
                     name=name,
                 )
-            yield Consequence("change", "data", heir, text)
+            yield Consequence("change", "data", new_owner, text)
             if group.outside or group.is_list:
                 text = tr(
-                    "New mail to {name} also goes to the external members and subscribers of {heir}.",
+                    "New mail to {name} also goes to the external members and subscribers of {new_owner}.",
                     name=name,
-                    heir=heir,
+                    new_owner=new_owner,
                 )
                 yield Consequence("change", "address", name, text)
             text = tr(
                 "They can also read the calendars of {name}, and the responses to the forms.",
                 name=name,
             )
-            yield Consequence("change", "data", heir, text)
+            yield Consequence("change", "data", new_owner, text)
             text = tr(
                 "Members cannot open the address books that a group gets: these are only in its export."
             )
-            yield Consequence("change", "data", heir, text)
+            yield Consequence("change", "data", new_owner, text)

@@ -335,20 +335,20 @@ class MailFeature(Feature):
             ),
         )
 
-    async def check_transfer(self, owner: str, heir: str) -> int:
-        transfer = self._transfer(owner, heir)
+    async def check_transfer(self, owner: str, new_owner: str) -> int:
+        transfer = self._transfer(owner, new_owner)
         await transfer.check()
         return await self.usage(owner) - await transfer.left_out_bytes()
 
-    async def hand_over(self, owner: str, heir: str) -> None:
+    async def hand_over(self, owner: str, new_owner: str) -> None:
         # Once the owner is gone, an administrator may have changed the alias.
         if await self._common.accounts.exists(owner) or await find_group(self._table, owner):
             emptied = await emptied_groups(self._common.groups, owner)
-            await self.aliases.hand_over(owner, heir, emptied)
-            await self.disabled_users.replace_target(owner, heir)
-        # Deliveries that were in flight have either arrived by now, or go to the heir.
+            await self.aliases.hand_over(owner, new_owner, emptied)
+            await self.disabled_users.replace_target(owner, new_owner)
+        # Deliveries that were in flight have either arrived by now, or go to the new owner.
         await self.mailbox(owner).row.close()
-        await self._transfer(owner, heir).run()
+        await self._transfer(owner, new_owner).run()
 
     async def delete(self, owner: str) -> None:
         await self._group_delivery.hand_over(owner)
@@ -372,8 +372,8 @@ class MailFeature(Feature):
     async def further_purge_keys(self) -> Sequence[str]:
         return ("",)  # for the bodies that no mailbox has
 
-    def _transfer(self, owner: str, heir: str) -> MailTransfer:
-        return MailTransfer(self.mailbox(owner), self.mailbox(heir))
+    def _transfer(self, owner: str, new_owner: str) -> MailTransfer:
+        return MailTransfer(self.mailbox(owner), self.mailbox(new_owner))
 
     async def repair_restored(self, row: bytes) -> None:
         for owner in MAILBOX_ROWS.values_of(row) or ():

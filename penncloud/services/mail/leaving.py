@@ -1,10 +1,11 @@
-"""Copies a departing owner's mailbox to a new owner (the heir), and deletes it. Bodies are shared.
+"""Copies a departing owner's mailbox to a new owner (the new owner), and deletes it. Bodies are shared.
 
-The heir's row records how far each folder is copied, in the mutations that add the messages. So a transfer
-can be interrupted and repeated. It cannot be given up: the leaver's mailbox is closed before it begins.
+The new owner's row records how far each folder is copied, in the mutations that add the messages. So a
+transfer can be interrupted and repeated. It cannot be given up: the leaver's mailbox is closed before it
+begins.
 
-The heir's references are added after the entries, while those of the closed mailbox keep the bodies. In the
-other order, an heir who deletes their own copy of the same message would release the new reference.
+The new owner's references are added after the entries, while those of the closed mailbox keep the bodies. In
+the other order, a new owner who deletes their own copy of the same message would release the new reference.
 
 Junk and what the leaver has deleted are not copied.
 
@@ -74,7 +75,7 @@ class _Progress(Stored, frozen=True):
     held: int = 0
 
 
-HEIRS: Final = MAILBOX_ROWS.columns(
+NEW_OWNERS: Final = MAILBOX_ROWS.columns(
     "heir/OWNER", MARK, "the messages are being copied to this owner"
 )
 _ROOTS: Final = MAILBOX_ROWS.columns(
@@ -92,19 +93,19 @@ _PLACES: Final = Layout().columns("at/ID/REST", MARK, "the cells of `PLACES`", k
 
 @frozen
 class MailTransfer:
-    """Copies a departing owner's mailbox into the mailbox of the heir."""
+    """Copies a departing owner's mailbox into the mailbox of the new owner."""
 
     _leaver: Mailbox[Edit]
-    _heir: Mailbox[Edit]
+    _new_owner: Mailbox[Edit]
 
     async def check(self) -> None:
         """Raise BadFolder if the transfer would give the receiving mailbox too many folders."""
-        folders, heir = await self._folders(), self._heir
+        folders, new_owner = await self._folders(), self._new_owner
         if not folders:
             return
         present = default_folders(0)
-        if await heir.row.exists():
-            present = [each.folder for each in await heir.folders()]
+        if await new_owner.row.exists():
+            present = [each.folder for each in await new_owner.folders()]
         names = {normal_name(each.name) for each in present}
         root = self._new_root(present)
         for each in folders:
@@ -113,10 +114,10 @@ class MailTransfer:
         if len(names) > MAX_FOLDERS:
             raise BadFolder(
                 tr(
-                    "with those of {leaver}, {heir} would have {number} mail folders, but a mailbox can "
+                    "with those of {leaver}, {new_owner} would have {number} mail folders, but a mailbox can "
                     "have at most {limit}; choose somebody else",
                     leaver=self._leaver.name,
-                    heir=heir.name,
+                    new_owner=new_owner.name,
                     number=Number(len(names), has_commas=True),
                     limit=Number(MAX_FOLDERS, has_commas=True),
                 )
@@ -127,10 +128,10 @@ class MailTransfer:
         folders = await self._folders()
         if not folders:
             return
-        # The deletion of the leaver has to find the cells in the heir's row.
-        await self._leaver.row.even_if_closed.mark(HEIRS[self._heir.name])
+        # The deletion of the leaver has to find the cells in the new owner's row.
+        await self._leaver.row.even_if_closed.mark(NEW_OWNERS[self._new_owner.name])
         root = await self._root()
-        await self._heir.label_list.include(await self._leaver.labels())
+        await self._new_owner.label_list.include(await self._leaver.labels())
         for folder in folders:
             while await self._continue(folder, root):
                 pass
@@ -152,7 +153,7 @@ class MailTransfer:
         if folder.role not in (JUNK, TRASH) and not folder.is_in_trash:
             return False
         # A copy that an earlier release has begun can still lack its references.
-        return await self._heir.row.get(TRANSFERS[self._leaver.name, folder.id]) is None
+        return await self._new_owner.row.get(TRANSFERS[self._leaver.name, folder.id]) is None
 
     async def left_out_bytes(self) -> int:
         """Return the size of the messages in the folders that are not copied."""
@@ -171,27 +172,27 @@ class MailTransfer:
     @retry_on_conflict
     async def _root(self) -> str:
         """Return the name of the folder that receives all transferred folders. Create it the first time."""
-        stored = await self._heir.row.read(_ROOTS[self._leaver.name])
+        stored = await self._new_owner.row.read(_ROOTS[self._leaver.name])
         if stored.value is not None:
             return stored.value
-        root = self._new_root([each.folder for each in await self._heir.folders()])
+        root = self._new_root([each.folder for each in await self._new_owner.folders()])
         _, operations = await self._creation(root)
-        await self._heir.row.write([*stored.replace(root), *operations])
+        await self._new_owner.row.write([*stored.replace(root), *operations])
         return root
 
     @retry_on_conflict
     async def _continue(self, folder: Folder, root: str) -> bool:
         """Copy the next batch of a folder's messages to the new owner. Return False if none are left."""
-        heir = self._heir
-        stored = await heir.row.read(TRANSFERS[self._leaver.name, folder.id])
+        new_owner = self._new_owner
+        stored = await new_owner.row.read(TRANSFERS[self._leaver.name, folder.id])
         progress = stored.value or _Progress("")
         if progress.held < progress.added:
             entries = self._leaver.entries(folder.id, progress.held + 1, progress.added)
             await gather([self._hold(entry) async for _, entry in entries])
         try:
-            conditions = await heir.folder_list.conditions(progress.target)
+            conditions = await new_owner.folder_list.conditions(progress.target)
         except NoSuchFolder:
-            # It is new, or the heir has deleted it before it was complete.
+            # It is new, or the new owner has deleted it before it was complete.
             target, operations = await self._target(_name_below(root, folder.name), folder)
             progress = _Progress(target)
         else:
@@ -203,12 +204,12 @@ class MailTransfer:
             operations = [*conditions, *await self._additions(progress.target, kept)]
             added = page[-1].key if page else progress.added
             progress = msgspec.structs.replace(progress, added=added, held=progress.added)
-        await heir.row.change([*stored.replace(progress), *operations])
+        await new_owner.row.change([*stored.replace(progress), *operations])
         return True
 
     async def _target(self, name: str, original: Folder) -> tuple[str, list[SubOperation]]:
-        """Return the id of the heir's folder with this name, and the operations that create it."""
-        for each in await self._heir.folders():
+        """Return the id of the new owner's folder with this name, and the operations that create it."""
+        for each in await self._new_owner.folders():
             if each.folder.is_selectable and normal_name(each.folder.name) == name:
                 return each.folder.id, []
         return await self._creation(name, original)
@@ -217,26 +218,26 @@ class MailTransfer:
         self, name: str, original: Folder | None = None
     ) -> tuple[str, list[SubOperation]]:
         try:
-            folder, operations = await self._heir.folder_list.creation(name, original=original)
+            folder, operations = await self._new_owner.folder_list.creation(name, original=original)
         except FolderExists as error:
-            raise Conflict(0, None) from error  # The heir has just created it.
+            raise Conflict(0, None) from error  # The new owner has just created it.
         except BadFolder:
-            # The heir has reached the limit since the check, and it is too late to refuse.
+            # The new owner has reached the limit since the check, and it is too late to refuse.
             return "archive", []
         return folder.id, operations
 
     async def _additions(
         self, target: str, messages: Sequence[StoredMessage]
     ) -> list[SubOperation]:
-        """Return the operations that add messages. Replies keep threading to the heir's own messages."""
-        row = self._heir.row
+        """Return the operations that add messages. Replies keep threading to the new owner's own messages."""
+        row = self._new_owner.row
         known = await find_threaded(row, (entry.message_id for _, entry in messages))
         operations: list[SubOperation] = []
         for flags, entry in messages:
             # A release that is in progress would take the reference that is added next.
             operations.append(RELEASED[entry.id, entry.reference].if_missing())
             copy = msgspec.structs.replace(entry, added=row.now(), moved=None, former_places=())
-            # The heir's new mail would inherit the muting.
+            # The new owner's new mail would inherit the muting.
             operations += add_message(target, copy, flags - {KEYWORDS[MUTED]})
             if entry.message_id not in known:
                 operations += Threads(known).add(entry, revision=None)
@@ -244,14 +245,16 @@ class MailTransfer:
         return operations + add_to_used(sum(entry.size for _, entry in messages))
 
     async def _hold(self, entry: Entry) -> None:
-        old, new = (mailbox_reference(entry.reference, x.name) for x in (self._leaver, self._heir))
-        if await self._heir.bodies.share(entry.id, old, new):
-            # The heir may have deleted the entry already.
-            await self._heir.references.release_unused(entry.reference, entry.id)
+        old, new = (
+            mailbox_reference(entry.reference, x.name) for x in (self._leaver, self._new_owner)
+        )
+        if await self._new_owner.bodies.share(entry.id, old, new):
+            # The new owner may have deleted the entry already.
+            await self._new_owner.references.release_unused(entry.reference, entry.id)
 
 
 def _name_below(root: str, name: str) -> str:
-    """Return the heir's name for a folder. If it is too long, a digest replaces its end."""
+    """Return the new owner's name for a folder. If it is too long, a digest replaces its end."""
     full = normal_name(root + SEPARATOR + name)
     if len(full) <= MAX_NAME_CHARS:
         return full
@@ -269,8 +272,8 @@ async def delete_mailbox(mailbox: Mailbox[Manage]) -> None:
     await row.delete(FOLDERS)
     for marks in (_PLACES, RELEASED):
         await _release_all(mailbox, marks)
-    for heir in await row.keys(HEIRS):
-        await MAILBOX_ROWS.open(row.table, heir).delete_all(TRANSFERS.under(mailbox.name))
+    for new_owner in await row.keys(NEW_OWNERS):
+        await MAILBOX_ROWS.open(row.table, new_owner).delete_all(TRANSFERS.under(mailbox.name))
     # The mailbox has to stay closed until it is empty.
     await row.delete_all_but(FORMAT)
     await row.delete(FORMAT)

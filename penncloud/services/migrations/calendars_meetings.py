@@ -1,4 +1,4 @@
-"""Repairs the copies of meetings that release 0.8 leaves visible, or leaves with an heir.
+"""Repairs the copies of meetings that release 0.8 leaves visible, or leaves with a new owner.
 
 The jobs run whenever a frontend starts, which includes the last frontend of an upgrade.
 """
@@ -97,11 +97,13 @@ class PrivateMeetings:
 async def remove_stale_invitations(common: Common, calendars: Calendars, _key: str) -> None:
     """Move the invitations that `hand_over` leaves out from transferred calendars to the trash.
 
-    Also delete the heirs' own invitations to the meetings that they have inherited.
+    Also delete the new owners' own invitations to the meetings that they have inherited.
     """
-    heirs = {x.heir for x in await DELETION_ROW.open(common.table).values(DELETIONS) if x.heir}
-    for heir in sorted(heirs):
-        for view in await calendars.owned_by(heir):
+    new_owners = {
+        x.new_owner for x in await DELETION_ROW.open(common.table).values(DELETIONS) if x.new_owner
+    }
+    for new_owner in sorted(new_owners):
+        for view in await calendars.owned_by(new_owner):
             if not view.collection.name.startswith(INHERITED):
                 continue
             async for item in view.between(common.environment.now(), inf, kind="VEVENT"):

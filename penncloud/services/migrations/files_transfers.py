@@ -95,7 +95,7 @@ async def _announce_pause(trees: Trees, folder: Entry, users: Sequence[str]) -> 
     title = tr("Public links in “{name}” were paused.", name=folder.name)
     text = tr("The former owner of these files knows their URLs. Open this to resume them.")
     for user in users:
-        await trees.storage.common.ways_in.announce(
+        await trees.storage.common.credential_issuer.announce(
             user, title, PAUSED_PAGE, text, tells_outside=False
         )
 

@@ -110,7 +110,9 @@ class Devices:
         await self._change(user, add)
         if is_new:
             title = tr("New device for push notifications: {name}", name=device_label(new.name))
-            await self._common.ways_in.announce(user, title, "/account/push", alerts=False)
+            await self._common.credential_issuer.announce(
+                user, title, "/account/push", alerts=False
+            )
         await self._common.notifications.set_has_push(user, True)
 
     async def delete_ended(self, user: str) -> int:

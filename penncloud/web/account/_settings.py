@@ -75,7 +75,7 @@ class AccountSettings(LoginSteps):
         """Create an app password and show it once."""
         label = request.form().text("label", "").strip() or "App"
         try:
-            password = await self._cloud.ways_in.add(
+            password = await self._cloud.credential_issuer.add(
                 self._cloud.authenticator.app_passwords,
                 request.login.name,
                 NewAppPassword(label),

@@ -138,7 +138,7 @@ class SettingsPages(LoginSteps):
         form = request.form()
         secret = form.text("secret")
         try:
-            codes = await self._cloud.ways_in.set_up_app(
+            codes = await self._cloud.credential_issuer.set_up_app(
                 request.login, secret, form.text("code", "")
             )
         except WrongCode as error:
@@ -166,7 +166,9 @@ class SettingsPages(LoginSteps):
             form.text("label", ""), form.text("credential"), _origin(request), login.csrf
         )
         try:
-            codes = await self._cloud.ways_in.add(self._cloud.passkeys, login.name, new, login)
+            codes = await self._cloud.credential_issuer.add(
+                self._cloud.passkeys, login.name, new, login
+            )
         except InvalidPasskey as error:
             return await self._settings_page(request, problem=message_of(error))
         return self._added(request, "passkey", codes)
@@ -180,7 +182,7 @@ class SettingsPages(LoginSteps):
 
     async def create_recovery_codes(self, request: WebRequest) -> bytes:
         await self._require_confirmation(request)
-        codes = await self._cloud.ways_in.create_recovery_codes(request.login)
+        codes = await self._cloud.credential_issuer.create_recovery_codes(request.login)
         return self._context.page(request, "account/recovery_codes.html", codes=codes)
 
     async def turn_off(self, request: WebRequest) -> bytes:

@@ -52,7 +52,7 @@ class DeletionPages(AdminPages):
         )
 
     async def confirm(
-        self, request: WebRequest, name: str, problem: str = "", heir: str = ""
+        self, request: WebRequest, name: str, problem: str = "", new_owner: str = ""
     ) -> bytes:
         """Show the confirmation page that explains what deleting a user or group will do."""
         cloud, name = self._cloud, self._user_name(name)
@@ -61,8 +61,8 @@ class DeletionPages(AdminPages):
         is_group = await self._is_group(request, name)
         if not is_group and not await cloud.accounts.exists(name):
             raise WebError(404, tr("There is no account {name}.", name=name))
-        heir = heir or request.query.text("heir", "")
-        action = Action("delete", name, is_group=is_group, heir=self._user_name(heir))
+        new_owner = new_owner or request.query.text("new_owner", "")
+        action = Action("delete", name, is_group=is_group, new_owner=self._user_name(new_owner))
         usage = await cloud.quotas.usage(name)
         return self._page(
             request,
@@ -71,7 +71,7 @@ class DeletionPages(AdminPages):
             name=cloud.renamed.username(name),
             is_group=is_group,
             usage=usage,
-            heir=heir,
+            new_owner=new_owner,
             erase_now=request.method == b"POST" and bool(request.form().text("erase_now", "")),
             kept_days=KEPT_DAYS,
             is_only_address=is_group and not await cloud.deletions.has_data(name),
@@ -89,26 +89,26 @@ class DeletionPages(AdminPages):
             problem,
             name=self._cloud.renamed.username(deletion.name),
             erased=inheritance.deleted
-            if deletion.heir
+            if deletion.new_owner
             else inheritance.given + inheritance.deleted,
         )
 
     async def start(self, request: WebRequest, name: str) -> bytes:
         form, name = request.form(), self._user_name(name)
-        typed_heir = form.text("heir", "")
-        heir = self._user_name(typed_heir)
+        typed_new_owner = form.text("new_owner", "")
+        new_owner = self._user_name(typed_new_owner)
         try:
             self._check_confirmed(request, name)
-            if typed_heir.strip() and not heir:
+            if typed_new_owner.strip() and not new_owner:
                 raise DeletionRefused(
-                    tr("“{name}” is not the name of a user or group.", name=typed_heir)
+                    tr("“{name}” is not the name of a user or group.", name=typed_new_owner)
                 )
             deletions, is_group = self._cloud.deletions, await self._is_group(request, name)
             start = deletions.start_group if is_group else deletions.start
             erase_now = bool(form.text("erase_now", ""))
-            await start(name, heir, actor=request.login.name, erase_now=erase_now)
+            await start(name, new_owner, actor=request.login.name, erase_now=erase_now)
         except (DeletionRefused, NoSuchAccount, NoSuchGroup) as error:
-            return await self.confirm(request, name, sentence(error), typed_heir)
+            return await self.confirm(request, name, sentence(error), typed_new_owner)
         return see_other(request, "/admin/deletions?done=start")
 
     async def change(self, request: WebRequest, name: str, action: str) -> bytes:

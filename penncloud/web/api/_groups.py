@@ -199,11 +199,11 @@ async def delete_group(call: Call, name: Name, confirm: bool = False) -> None:
 @api.route("POST", "/groups/{name}/deletion", _NO_SUCH_GROUP, DELETION_REFUSED, status=202)
 async def delete_group_with_data(call: Call, name: Name, body: GroupDeletion) -> DeletionStatus:
     """Start deleting a group with its team folder and its mail, in the same way as a user."""
-    heir = "" if body.transfer_to is None else call.name(body.transfer_to)
-    if body.transfer_to is not None and not heir:
+    new_owner = "" if body.transfer_to is None else call.name(body.transfer_to)
+    if body.transfer_to is not None and not new_owner:
         raise DeletionRefused("transfer_to has no name.")
     await call.cloud.deletions.start_group(
-        call.name(name), heir, actor=call.user, erase_now=body.erase_now
+        call.name(name), new_owner, actor=call.user, erase_now=body.erase_now
     )
     return await get_deletion(call, name)
 

@@ -236,11 +236,13 @@ async def delete_user(
     """
     if call.name(name) == call.user:
         raise OwnAccount
-    heir = "" if transfer_to is UNSET else call.name(transfer_to)
-    if transfer_to is not UNSET and not heir:
+    new_owner = "" if transfer_to is UNSET else call.name(transfer_to)
+    if transfer_to is not UNSET and not new_owner:
         # Otherwise a script with a blank variable would delete the data instead of handing it over.
         raise NoSuchAccount("The parameter transfer_to has no name.")
-    await call.cloud.deletions.start(call.name(name), heir, actor=call.user, erase_now=erase_now)
+    await call.cloud.deletions.start(
+        call.name(name), new_owner, actor=call.user, erase_now=erase_now
+    )
     return await get_deletion(call, name)
 
 
@@ -280,8 +282,8 @@ async def preview_action(
     elif name == call.user:
         raise OwnAccount
     else:
-        heir = call.name(transfer_to or "")
-        planned = Action("delete", name, is_group=action == "delete_group", heir=heir)
+        new_owner = call.name(transfer_to or "")
+        planned = Action("delete", name, is_group=action == "delete_group", new_owner=new_owner)
     return await call.cloud.previews.of(planned, actor=call.user)
 
 

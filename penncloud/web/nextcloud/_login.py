@@ -59,9 +59,9 @@ class LoginPages:
         authenticator = context.cloud.authenticator
         self._context = context
         self._app_passwords = authenticator.app_passwords
-        self._ways_in = context.cloud.ways_in
+        self._credential_issuer = context.cloud.credential_issuer
         self._logins = AppLogins(
-            context.table, context.environment, authenticator.tokens, self._ways_in
+            context.table, context.environment, authenticator.tokens, self._credential_issuer
         )
 
     def mount(self, app: Application) -> None:
@@ -121,7 +121,7 @@ class LoginPages:
         name = request.login.name
         app = app_name(request.getHeader("user-agent") or "")
         try:
-            password = await self._ways_in.add(
+            password = await self._credential_issuer.add(
                 self._app_passwords, name, NewAppPassword(app), request.login
             )
         except TooManyPasswords as error:
@@ -138,7 +138,7 @@ class LoginPages:
         app = app_name(request.getHeader("user-agent") or "")
         try:
             return {
-                "apppassword": await self._ways_in.add(
+                "apppassword": await self._credential_issuer.add(
                     self._app_passwords, name, NewAppPassword(app), request.login
                 )
             }

@@ -28,7 +28,7 @@ _ITEM: Final = re.compile(rb"item-[0-9a-f]{16}")
 @define
 class _Leaver:
     name: str
-    heir: str
+    new_owner: str
     items_to_add: int
     exists: bool = False
     is_leaving: bool = False
@@ -48,12 +48,12 @@ class Deletions(Workload):
         super().__init__(rng, prefix)
         self._prefix = prefix
         self._most_items = most_items
-        self.heir, self.bystander = f"{prefix}heir", f"{prefix}bystander"
+        self.new_owner, self.bystander = f"{prefix}heir", f"{prefix}bystander"
         self._mail = Mail(rng, prefix)
         self._cloud: Cloud | None = None
         self._current: dict[str, _Leaver] = {}
         self._leavers: list[str] = []
-        # The items of the heir and of the bystander at the end.
+        # The items of the new owner and of the bystander at the end.
         self.found: dict[str, Counter[str]] = {}
 
     def _services(self, user: User) -> Cloud:
@@ -64,9 +64,9 @@ class Deletions(Workload):
         leaver = self._current.get(user.name)
         if leaver is None or leaver.is_leaving:
             name = f"{self._prefix}leaver{user.rng.getrandbits(48):012x}"
-            heir = user.rng.choice((self.heir, ""))
+            new_owner = user.rng.choice((self.new_owner, ""))
             leaver = self._current[user.name] = _Leaver(
-                name, heir, user.rng.randint(3, self._most_items)
+                name, new_owner, user.rng.randint(3, self._most_items)
             )
         if not leaver.exists:
             creating = await self.invoke(
@@ -78,13 +78,13 @@ class Deletions(Workload):
             await self._add_item(user, leaver)
         else:
             starting = self._services(user).deletions.start(
-                leaver.name, leaver.heir, actor="admin", erase_now=True
+                leaver.name, leaver.new_owner, actor="admin", erase_now=True
             )
-            deleting = await self.invoke(user, leaver.name, "delete", (leaver.heir,), starting)
+            deleting = await self.invoke(user, leaver.name, "delete", (leaver.new_owner,), starting)
             leaver.is_leaving = deleting.outcome is Outcome.DONE
 
     async def _create(self, user: User, leaver: _Leaver) -> None:
-        for name in self.heir, self.bystander, leaver.name:
+        for name in self.new_owner, self.bystander, leaver.name:
             with contextlib.suppress(NameTaken):
                 await self._services(user).accounts.create_without_password(name)
         self._leavers.append(leaver.name)
@@ -94,7 +94,7 @@ class Deletions(Workload):
             f"item-{user.rng.getrandbits(64):016x}",
             user.rng.choice(("mail", "file", "event")),
         )
-        (owner,) = user.rng.choices((leaver.name, self.heir, self.bystander), (8, 1, 1))
+        (owner,) = user.rng.choices((leaver.name, self.new_owner, self.bystander), (8, 1, 1))
         owners = [owner, self.bystander] if kind == "mail" and owner == leaver.name else [owner]
         await self.invoke(user, kind, "add", (item, *owners), self._store(user, kind, item, owners))
 
@@ -118,7 +118,7 @@ class Deletions(Workload):
         for name in self._leavers:
             inspecting = self.history.begin(user.name, user.now_s(), name, "get")
             self.history.done(inspecting, await must_succeed(name, self._inspect(user, name)))
-        for name in self.heir, self.bystander:
+        for name in self.new_owner, self.bystander:
             self.found[name] = await must_succeed(f"read {name}", self._items(user, name))
 
     async def _inspect(self, user: User, name: str) -> dict[str, Any]:
@@ -162,7 +162,7 @@ class Deletions(Workload):
         ends = {
             x.key: x.result for x in operations if x.kind == "get" and x.outcome is Outcome.DONE
         }
-        heirs = {x.key: x.arguments[0] for x in operations if x.kind == "delete"}
+        new_owners = {x.key: x.arguments[0] for x in operations if x.kind == "delete"}
         for each in operations:
             is_confirmed = each.kind == "delete" and each.outcome is Outcome.DONE
             if is_confirmed and not ends[each.key]["is_deleted"]:
@@ -181,8 +181,8 @@ class Deletions(Workload):
                     continue
                 if item in ends[owner]["items"] and adding.outcome is Outcome.DONE:
                     self.report(f"{adding} has outlasted the deletion of {owner}")
-                if heir := heirs.get(owner):
-                    self._check_count(adding, heir, found)
+                if new_owner := new_owners.get(owner):
+                    self._check_count(adding, new_owner, found)
         for name, others in found.items():
             for item in others:
                 self.report(f"{name} has {item}, which was neither added nor inherited")

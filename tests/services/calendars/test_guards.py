@@ -166,10 +166,10 @@ class LeavingOrganizerTest(InvitationCase):
         await self.put("ada", vevent(*self.lines, *lines), key=key)
         await self.sent()
 
-    async def delete_owner(self, name, heir=""):
+    async def delete_owner(self, name, new_owner=""):
         deletions = self.cloud.deletions
         start = deletions.start_group if name == "lab" else deletions.start
-        await start(name, heir, actor="root", erase_now=True)
+        await start(name, new_owner, actor="root", erase_now=True)
         await deletions.run(name)
 
     async def mailed(self):

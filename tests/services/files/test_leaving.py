@@ -92,9 +92,9 @@ class LeavingCase(FilesCase):
             await part.write(content)
             await part.finish()
 
-    async def leave(self, heir=""):
-        if heir:
-            await self.feature.hand_over("ann", heir)
+    async def leave(self, new_owner=""):
+        if new_owner:
+            await self.feature.hand_over("ann", new_owner)
         await self.feature.delete("ann")
 
     async def snapshot(self, user, folder_id=ROOT):
@@ -335,22 +335,22 @@ class InterruptionTests(LeavingCase):
         ]
         return sorted(cells, key=lambda cell: cell[:2])
 
-    def check_each_write(self, heir):
+    def check_each_write(self, new_owner):
         self.start_again()
-        self.run_now(self.leave(heir))
+        self.run_now(self.leave(new_owner))
         expected = self.cells()
         for writes in itertools.count():
             for loses_responses in (False, True):
                 self.start_again()
                 self.table.mutations_left, self.table.loses_responses = writes, loses_responses
-                died = Deferred.fromCoroutine(self.leave(heir))
+                died = Deferred.fromCoroutine(self.leave(new_owner))
                 if died.result is None:
                     self.assertGreater(writes, 30)
                     return
                 self.failureResultOf(died, Unavailable)
                 self.table.mutations_left = None
                 self.use(self.table)
-                self.run_now(self.leave(heir))
+                self.run_now(self.leave(new_owner))
                 self.assertEqual(self.cells(), expected, f"after {writes} writes")
 
     def test_deletion(self):

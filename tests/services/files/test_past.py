@@ -115,7 +115,7 @@ class PastTests(PastCase):
         self.save("bob", "private", "salaries", "clean")
         self.move("bob", "private", "photos/private")
         deletions = self.world.cloud.deletions
-        self.run_now(deletions.start("ann", heir="carl", actor="admin"))
+        self.run_now(deletions.start("ann", new_owner="carl", actor="admin"))
         self.run_now(deletions.complete("ann"))
         self.assertEqual(self.past("carl", "ann/photos/pay"), ["own"])
         self.assertEqual(

@@ -154,5 +154,5 @@ class EndedRightTests(SharedFilesCase):
 
     async def test_upload_does_not_finish_in_the_storage_of_a_former_owner(self):
         upload = await self.bob.upload(await self.share_docs(can_edit=True), "new.txt")
-        await self.delete_user("alice", heir="carol")
+        await self.delete_user("alice", new_owner="carol")
         await self.refuses(NoSuchEntry, upload.finish(), "a different owner")

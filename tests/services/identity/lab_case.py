@@ -28,8 +28,8 @@ class LabCase(SynchronousTestCase):
     def remove(self, user="ada"):
         self.do(self.groups.remove("lab", user))
 
-    def delete(self, owner, heir=""):
-        for feature in self.cloud.features if heir else ():
-            self.do(feature.hand_over(owner, heir))
+    def delete(self, owner, new_owner=""):
+        for feature in self.cloud.features if new_owner else ():
+            self.do(feature.hand_over(owner, new_owner))
         for feature in reversed(self.cloud.features):
             self.do(feature.delete(owner))

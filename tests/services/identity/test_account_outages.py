@@ -40,14 +40,14 @@ class OutageTests(RightsCase):
         code = pyotp.TOTP(secret).at(int(cloud.environment.now()))
         self.lose(NOTIFICATIONS.row("bob"))
         self.assertTrue(
-            await cloud.ways_in.add(
+            await cloud.credential_issuer.add(
                 cloud.authenticator.app_passwords, "bob", NewAppPassword("a"), session
             )
         )
         self.assertTrue(
             await cloud.api_tokens.create("bob", "b", ["files"], actor="bob", requester=SYSTEM)
         )
-        self.assertTrue(await cloud.ways_in.set_up_app(session, secret, code))
+        self.assertTrue(await cloud.credential_issuer.set_up_app(session, secret, code))
         await self.recover()
         self.assertCountEqual(
             [each.title for each in (await cloud.notifications.news("bob")).notifications],

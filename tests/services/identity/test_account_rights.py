@@ -51,7 +51,7 @@ class AccountRightTests(RightsCase):
     async def test_apps_link_gives_no_password_for_a_second_user(self):
         cloud = self.cloud
         logins = AppLogins(
-            cloud.table, cloud.environment, cloud.authenticator.tokens, cloud.ways_in
+            cloud.table, cloud.environment, cloud.authenticator.tokens, cloud.credential_issuer
         )
         login = await logins.start("Phone")
         await logins.grant(login.page_token, "alice", SYSTEM)

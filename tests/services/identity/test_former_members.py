@@ -236,12 +236,12 @@ class FolderTests(LabCase):
     def test_handing_over_gives_a_former_member_nothing_back(self):
         self.share("ada", "lab")
         self.remove()
-        self.delete("lab", heir="bob")
+        self.delete("lab", new_owner="bob")
         self.assertEqual(self.names(), [[], ["lab"]])
 
     def test_handing_over_keeps_the_share_for_a_maker_who_is_a_member(self):
         self.share("ada", "lab", "Plans")
-        self.delete("lab", heir="bob")
+        self.delete("lab", new_owner="bob")
         self.assertEqual(self.names(), [["Plans"], ["Plans"]])
 
     def test_a_link_also_depends_on_the_member_who_lifts_one_of_its_limits(self):

@@ -236,7 +236,7 @@ class PinTests(Contract, CloudCase):
     failures = ("ada: log in with a PIN",)
 
     async def give(self, requester=SYSTEM):
-        await self.cloud.ways_in.add(self.toys.pins, "ada", "1234", requester)
+        await self.cloud.credential_issuer.add(self.toys.pins, "ada", "1234", requester)
 
     async def right(self):
         return Pin("ada", "1234")
@@ -354,7 +354,9 @@ class AppPasswordTests(Contract, CloudCase):
 
     async def give(self):
         new = NewAppPassword("Phone")
-        self.password = await self.cloud.ways_in.add(self.portal.app_passwords, "ada", new, SYSTEM)
+        self.password = await self.cloud.credential_issuer.add(
+            self.portal.app_passwords, "ada", new, SYSTEM
+        )
 
     async def right(self):
         return SentAppPassword("ada", self.password)
@@ -411,7 +413,7 @@ class PasskeyTests(Contract, CloudCase):
         self.passkey = SoftwarePasskey(ORIGIN)
         options = await self.cloud.passkeys.creation_options("ada", ORIGIN, "browser", "Cloud")
         new = NewPasskey("Key", self.passkey.create(options), ORIGIN, "browser")
-        await self.cloud.ways_in.add(self.cloud.passkeys, "ada", new, SYSTEM)
+        await self.cloud.credential_issuer.add(self.cloud.passkeys, "ada", new, SYSTEM)
 
     async def right(self, client="browser"):
         options = await self.cloud.passkeys.login_options(ORIGIN, "browser")

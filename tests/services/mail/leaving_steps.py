@@ -26,14 +26,14 @@ async def add(world, owner, folder_id, content, **fields):
     await world.mail.mailbox(owner).additions.add(folder_id, new_entry)
 
 
-async def lock(world, owner, heir=""):
+async def lock(world, owner, new_owner=""):
     await world.table.put(b"deletions", b"owner/" + owner.encode(), b"")
-    await world.accounts.lock(owner, heir)
+    await world.accounts.lock(owner, new_owner)
 
 
-async def leave(mail, owner, heir=""):
-    if heir:
-        await mail.hand_over(owner, heir)
+async def leave(mail, owner, new_owner=""):
+    if new_owner:
+        await mail.hand_over(owner, new_owner)
     await mail.delete(owner)
 
 

@@ -306,19 +306,19 @@ class InterruptionTests(LeavingCase):
             text = text if folder.role else text.replace(folder.id, folder.name)
         return sorted(text[2:-2].split("), ("))
 
-    async def check(self, heir):
+    async def check(self, new_owner):
         await self.fill()
-        await lock(self.world, "bob", heir)
+        await lock(self.world, "bob", new_owner)
         whole = self.restarted(self.world)
-        await leave(whole.mail, "bob", heir)
+        await leave(whole.mail, "bob", new_owner)
         expected, writes = self.contents(whole), whole.table.version - self.world.table.version
         for done in range(writes):
             world = self.restarted(self.world)
             world.table.mutations_left = done
             with self.assertRaises(Unavailable):
-                await leave(world.mail, "bob", heir)
+                await leave(world.mail, "bob", new_owner)
             world = self.restarted(world)
-            await leave(world.mail, "bob", heir)
+            await leave(world.mail, "bob", new_owner)
             self.assertEqual(self.contents(world), expected, f"after {done} writes")
 
     async def test_transfer_is_completed_after_any_write(self):
@@ -331,11 +331,11 @@ class InterruptionTests(LeavingCase):
 class QueuedMailTests(RunnerCase):
     """Alice has sent a message that waits in the queue, or for the time in which she can undo that."""
 
-    async def send_then_leave(self, owner, heir, *recipients, delay_s=10.0):
+    async def send_then_leave(self, owner, new_owner, *recipients, delay_s=10.0):
         submission = evolve(self.world.submission(*recipients), delay_s=delay_s)
         await self.world.outbox.send("t", submission)
-        await lock(self.world, owner, heir)
-        await leave(self.world.mail, owner, heir)
+        await lock(self.world, owner, new_owner)
+        await leave(self.world.mail, owner, new_owner)
         await self.world.accounts.delete(owner)
         self.runner()
         self.pass_time(15)

@@ -49,7 +49,7 @@ class DisabledUserTests(RightsCase):
         self.assertEqual(list(route.users), ["alice"])
 
     async def test_gets_no_mail_that_was_on_its_way_to_a_deleted_user(self):
-        await self.delete_user("alice", heir="carol")
+        await self.delete_user("alice", new_owner="carol")
         await self.accounts.set_enabled("carol", False)
         with self.assertRaises(RecipientsLeft):
             await deliver(self.cloud, "alice", b"Subject: Late\r\n\r\ntext\r\n")

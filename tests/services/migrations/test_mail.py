@@ -97,15 +97,15 @@ class OldMailboxTests(MailCase):
         await self.check()
 
     async def test_owner_who_is_leaving(self):
-        for owner, heir in (("bob", "carol"), ("alice", "")):
+        for owner, new_owner in (("bob", "carol"), ("alice", "")):
             id_ = (await store(self.world, letter("old"), owner)).id
             entry = Entry(id_, "0", id_, "a@x", owner, "old", START_S, "", 40, "<old@x>")
             row, position = b"mail/" + owner.encode(), b"%016x" % 1
             await self.world.table.put(row, b"inbox/" + position, msgspec.json.encode(entry))
             await self.world.table.put(row, b"at/%b/i%b" % (id_.encode(), position), b"")
-            await lock(self.world, owner, heir)
+            await lock(self.world, owner, new_owner)
             await self.convert(owner)
-            await leave(self.world.mail, owner, heir)
+            await leave(self.world.mail, owner, new_owner)
         self.assertEqual((await subjects(self.world, "carol"))["bob/INBOX"], ["old"])
         self.assertEqual(self.world.rows(b"mail/"), [b"mail/carol"])
         self.assertEqual(len(self.world.rows(b"message/")), 1)

@@ -139,11 +139,11 @@ class FailureTests(SynchronousTestCase):
     def test_coordinator_without_a_leader_misses_nobody(self):
         cloud = TracedCluster(coordinators=3)
         cloud.trace()
-        heir, other, leader = sorted(
+        new_owner, other, leader = sorted(
             cloud.cluster.coordinators, key=lambda host: host.node.raft.is_leader
         )
-        leader.process.execute(lambda: leader.node.raft.transfer_leadership(heir.name))
-        cloud.until(lambda: heir.node.raft.is_leader)
+        leader.process.execute(lambda: leader.node.raft.transfer_leadership(new_owner.name))
+        cloud.until(lambda: new_owner.node.raft.is_leader)
         leader.kill(power=False)
         other.kill(power=False)
         cloud.run(5)

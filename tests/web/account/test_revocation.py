@@ -309,7 +309,7 @@ class InterruptionTests(RevocationCase):
     async def test_app_password_that_is_added_during_a_revocation_ends(self):
         async def add():
             with contextlib.suppress(AccessChanged):
-                await self.cloud.ways_in.add(
+                await self.cloud.credential_issuer.add(
                     self.cloud.authenticator.app_passwords, "ada", NewAppPassword("late"), session
                 )
 
@@ -321,7 +321,11 @@ class InterruptionTests(RevocationCase):
             self.assertEqual(await self.cloud.authenticator.app_passwords.all("ada"), [], calls)
 
     async def test_late_requests_add_no_means_of_recovery(self):
-        accounts, ways_in, address = self.cloud.accounts, self.cloud.ways_in, "eve@example.net"
+        accounts, ways_in, address = (
+            self.cloud.accounts,
+            self.cloud.credential_issuer,
+            "eve@example.net",
+        )
         account = await accounts.set_recovery_address("ada", address)
         session = await self.cloud.sessions.start(account)
         await self.revoke()
@@ -336,7 +340,7 @@ class InterruptionTests(RevocationCase):
         account = await self.cloud.accounts.get("ada")
         await self.cloud.accounts.set_quota("ada", 10**9)
         self.assertTrue(
-            await self.cloud.ways_in.add(
+            await self.cloud.credential_issuer.add(
                 self.cloud.authenticator.app_passwords, "ada", NewAppPassword("phone"), account
             )
         )

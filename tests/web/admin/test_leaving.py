@@ -62,7 +62,7 @@ class LeavingPagesTests(FrontendCase):
     async def test_pages_tell_what_an_heir_does_not_get(self):
         self.cloud.features.append(Notes(self.frontend.table))
         before = await self.admin.get("/admin/deletions/ann")
-        await self.admin.post("/admin/deletions/ann", {"confirm": "ann", "heir": "bob"})
+        await self.admin.post("/admin/deletions/ann", {"confirm": "ann", "new_owner": "bob"})
         await self.cloud.deletions.complete("ann")
         for page in (before, await self.admin.get("/admin/deletions")):
             self.assertRegex(
@@ -115,8 +115,8 @@ class LeavingPagesTests(FrontendCase):
     async def test_refusals_keep_the_account(self):
         for fields, reason in (
             ({"confirm": "bob"}, "Type the name ann"),
-            ({"confirm": "ann", "heir": "<b>"}, "no account &lt;b&gt;"),
-            ({"confirm": "ann", "heir": ","}, "not the name of a user"),
+            ({"confirm": "ann", "new_owner": "<b>"}, "no account &lt;b&gt;"),
+            ({"confirm": "ann", "new_owner": ","}, "not the name of a user"),
         ):
             answer = await self.admin.post("/admin/deletions/ann", fields)
             self.assertEqual(answer.status, 400)
@@ -130,7 +130,9 @@ class LeavingPagesTests(FrontendCase):
     async def test_failing_transfer_is_shown_and_can_be_cancelled(self):
         notes = Notes(self.frontend.table)
         self.cloud.features.append(notes)
-        await self.admin.post("/admin/deletions/ann", {"confirm": "ann", "heir": "bob@penncloud"})
+        await self.admin.post(
+            "/admin/deletions/ann", {"confirm": "ann", "new_owner": "bob@penncloud"}
+        )
         notes.problem = "bob has too many notes"
         with self.assertRaises(PennCloudError):
             await self.cloud.deletions.complete("ann")

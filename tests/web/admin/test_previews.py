@@ -24,8 +24,8 @@ class PageTests(FrontendCase):
     async def test_the_preview_follows_the_new_owner(self):
         path = "/admin/deletions/ann"
         self.assertIn("treasurer@penncloud is rejected", await self.text(path))
-        self.assertIn("treasurer@penncloud goes to bob", await self.text(f"{path}?heir=Bob"))
-        self.assertIn("There is no account nobody", await self.text(f"{path}?heir=nobody"))
+        self.assertIn("treasurer@penncloud goes to bob", await self.text(f"{path}?new_owner=Bob"))
+        self.assertIn("There is no account nobody", await self.text(f"{path}?new_owner=nobody"))
 
     async def test_disabling_offers_to_keep_the_mail_and_stores_a_forward(self):
         path = "/admin/users/ann/disable"

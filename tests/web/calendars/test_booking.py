@@ -296,7 +296,7 @@ class OwnerTests(BookingCase):
         await self.new_page()
         secret = (await self.booked()).rpartition("/")[2]
         disabling = Action("disable", "ada")
-        actions = disabling, Action("delete", "ada", heir="grace"), Action("delete", "ada")
+        actions = disabling, Action("delete", "ada", new_owner="grace"), Action("delete", "ada")
         self.assertEqual([await is_listed(each) for each in actions], [True, True, False])
         await self.feature.bookings.cancel(await self.feature.bookings.open("ada", secret))
         self.assertFalse(await is_listed(disabling))

@@ -13,8 +13,8 @@ class HeirTests(TeamCase):
         await super().setUp()
         await self.cloud.groups.update("lab", has_calendar=True)
 
-    async def leave(self, heir):
-        await self.cloud.deletions.start("ann", heir, actor="admin", erase_now=True)
+    async def leave(self, new_owner):
+        await self.cloud.deletions.start("ann", new_owner, actor="admin", erase_now=True)
         await self.cloud.deletions.complete("ann")
 
     async def test_a_group_gets_no_birthdays(self):
@@ -23,11 +23,11 @@ class HeirTests(TeamCase):
         await self.cloud.feature(ContactsFeature).copy_birthdays("lab")
         self.assertEqual([x.key for x in await self.cloud.calendars.owned_by("lab")], ["default"])
 
-    async def leave_meeting(self, heir):
+    async def leave_meeting(self, new_owner):
         attendees = [{"address": f"bob@{self.cloud.cluster.domain}"}]
         body = {"title": "Review", "start": "2023-12-04T10:00:00Z", "attendees": attendees}
         await self.api("ann").call("POST", "/calendars/default/events", body)
-        await self.leave(heir)
+        await self.leave(new_owner)
 
     async def linked_events(self, user, address="/calendar?view=agenda&date=2023-12-04"):
         page = await (await self.pages(user)).get(address)

@@ -45,10 +45,10 @@ class DocumentsCase(TeamCase):
                 names.append(user)
         return " ".join(names)
 
-    async def delete(self, user, heir=""):
+    async def delete(self, user, new_owner=""):
         deletions = self.cloud.deletions
         start = deletions.start if await self.cloud.accounts.exists(user) else deletions.start_group
-        await start(user, heir, actor="admin", erase_now=True)
+        await start(user, new_owner, actor="admin", erase_now=True)
         for _ in range(5):
             self.now += 600
             await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
@@ -56,10 +56,10 @@ class DocumentsCase(TeamCase):
     async def run_jobs(self):
         await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
 
-    async def replace(self, user, heir=""):
+    async def replace(self, user, new_owner=""):
         """Delete a user, and give the name to somebody else."""
-        await self.delete(user, heir)
-        if heir:
+        await self.delete(user, new_owner)
+        if new_owner:
             await self.cloud.mail.aliases.delete(user)
         await self.cloud.deletions.release(user, actor="admin")
         await self.cloud.accounts.create(user, PASSWORD)

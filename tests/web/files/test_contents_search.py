@@ -242,7 +242,7 @@ class UpkeepTests(SearchCase):
         await self.put("sam", "a.txt", b"helium")
         await self.put("bob", "b.txt", b"argon")
         await self.wait()
-        await self.cloud.deletions.start("sam", heir="bob", actor="admin", erase_now=True)
+        await self.cloud.deletions.start("sam", new_owner="bob", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("sam")
         self.assertEqual(await self.paths("bob", "helium"), ["sam/a.txt"])
         self.assertEqual(await self.cells(b"file-words/sam"), [])

@@ -363,9 +363,9 @@ class LifetimeTests(TeamCase):
         await super().setUp()
         self.client = await self.admin()
 
-    async def delete_lab(self, heir=None):
+    async def delete_lab(self, new_owner=None):
         await self.client.call(
-            "POST", "/groups/lab/deletion", {"transfer_to": heir, "erase_now": True}
+            "POST", "/groups/lab/deletion", {"transfer_to": new_owner, "erase_now": True}
         )
         await self.cloud.deletions.complete("lab")
 
@@ -384,7 +384,7 @@ class LifetimeTests(TeamCase):
     async def test_page_gives_the_files_of_a_leaver_to_a_team_folder(self):
         await self.dav("sam", 201, "PUT", "cv", b"1")
         console = await self.pages("admin")
-        await console.post("/admin/deletions/sam", {"heir": "Lab", "confirm": "sam"})
+        await console.post("/admin/deletions/sam", {"new_owner": "Lab", "confirm": "sam"})
         await self.cloud.deletions.complete("sam")
         self.assertEqual(await self.names("rita", "lab/sam"), ["cv"])
 

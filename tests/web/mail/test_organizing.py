@@ -195,9 +195,9 @@ class LabelTests(OrganizingCase):
         self.assertEqual(
             await self.tags(f"/mail/@info/{views.label_view(label.keyword)}"), ["工作"]
         )
-        heir = self.cloud.mail.mailbox("alice")
-        await MailTransfer(self.cloud.mail.mailbox("info"), heir).run()
-        self.assertEqual(await heir.labels(), [label])
+        new_owner = self.cloud.mail.mailbox("alice")
+        await MailTransfer(self.cloud.mail.mailbox("info"), new_owner).run()
+        self.assertEqual(await new_owner.labels(), [label])
 
     async def test_search_finds_labels_and_still_folders(self):
         await self.add(1, "$label4", "taxes")

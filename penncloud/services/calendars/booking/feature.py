@@ -58,7 +58,9 @@ class BookingFeature(Feature):
         return {MAINTENANCE: self._maintenance.run}
 
     def secrets(self) -> Sequence[Secret]:
-        of_pages = StolenLinks(self._table, self._common.ways_in, self.links, "/calendar/booking")
+        of_pages = StolenLinks(
+            self._table, self._common.credential_issuer, self.links, "/calendar/booking"
+        )
         links = StolenBookingLinks(self._common, of_pages)
         effect = (
             "The links of booking pages are deleted. Their owners have to share new ones. Bookings stay,"
@@ -111,16 +113,18 @@ class BookingFeature(Feature):
             return found
         for page in await self.pages.owned_by(action.name):
             title = page.settings.title
-            if action.heir:
+            if action.new_owner:
                 text = tr(
-                    "{heir} gets the booking page “{title}”, and can make a new link for it.",
-                    heir=action.heir,
+                    "{new_owner} gets the booking page “{title}”, and can make a new link for it.",
+                    new_owner=action.new_owner,
                     title=title,
                 )
             else:
                 text = tr("The booking page “{title}” is deleted.", title=title)
             found.append(
-                Consequence("change" if action.heir else "loss", "booking_page", page.key, text)
+                Consequence(
+                    "change" if action.new_owner else "loss", "booking_page", page.key, text
+                )
             )
         return found
 
@@ -132,7 +136,7 @@ class BookingFeature(Feature):
             if not action.deletes(group.name)
         }
         # A deletion without a transfer cancels the events, which the calendars report.
-        if action.verb == "disable" or action.heir:
+        if action.verb == "disable" or action.new_owner:
             hosts_by_owner[action.name] = None
         for owner, hosts in hosts_by_owner.items():
             if count := await self.bookings.count_changeable(owner, hosts):
@@ -147,8 +151,8 @@ class BookingFeature(Feature):
     def inheritance(self) -> Inheritance:
         return Inheritance(given=(trc("data of a deleted account", "booking pages"),))
 
-    async def hand_over(self, owner: str, heir: str) -> None:
-        await self.pages.hand_over(owner, heir)
+    async def hand_over(self, owner: str, new_owner: str) -> None:
+        await self.pages.hand_over(owner, new_owner)
 
     async def delete(self, owner: str) -> None:
         await super().delete(owner)

@@ -217,18 +217,20 @@ class BookingPages:
                     return view.require(Manage) if _takes_bookings(view) else None
         return None
 
-    async def hand_over(self, owner: str, heir: str) -> None:
-        """Copy an owner's pages to the heir, without their links. They book into the default calendar."""
+    async def hand_over(self, owner: str, new_owner: str) -> None:
+        """Copy an owner's pages without their links. The copies book into the default calendar."""
         if not (given := await self.owned_by(owner)):
             return
-        calendar = (await self._calendars.as_owner(heir)).collection.id
-        copies = [replace(x, owner=heir, calendar=calendar, secret="", host=UNKNOWN) for x in given]
+        calendar = (await self._calendars.as_owner(new_owner)).collection.id
+        copies = [
+            replace(x, owner=new_owner, calendar=calendar, secret="", host=UNKNOWN) for x in given
+        ]
 
         def add(pages: list[BookingPage] | None) -> list[BookingPage]:
             present = {each.id for each in pages or ()}
             return [*(pages or ()), *(each for each in copies if each.id not in present)]
 
-        await self._row(heir).update(PAGES, add)
+        await self._row(new_owner).update(PAGES, add)
 
     @retry_on_conflict
     async def _change(

@@ -124,8 +124,8 @@ class NotesRights:
     async def invited(self, item: Item, owner: str) -> tuple[set[str], set[str]]:
         """Return the users among the attendees, and the groups through which some of them are.
 
-        Users who merely inherited an attendee's address are left out. An address passes to an heir, or to a
-        new account or group with the same name.
+        Users who merely inherited an attendee's address are left out. An address passes to a new owner, or to
+        a new account or group with the same name.
         """
         listed = _listed(item.notes)
         users: set[str] = set()

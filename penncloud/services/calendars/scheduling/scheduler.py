@@ -304,7 +304,7 @@ class Scheduling:
                 view, content, change.notes
             )
             is_same = organizer_of(copy.item.content) == organizer_of(content)
-            # An heir can have a meeting, and also the invitation to it.
+            # A new owner can have a meeting, and also the invitation to it.
             if change.old and (INVITED in copy.item.notes) != (INVITED in change.notes):
                 continue
             if is_same and (copy.view.owner == view.owner or is_organized):

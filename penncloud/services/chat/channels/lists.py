@@ -42,7 +42,7 @@ from penncloud.services.chat.model import (
     notification_prefix,
 )
 from penncloud.services.formats.folding import fold
-from penncloud.services.identity.logins.ways_in import announcement_prefix
+from penncloud.services.identity.logins.credential_issuer import announcement_prefix
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import Table
 from penncloud.store.wire.limits import MAX_STAMP_ROWS

@@ -1,8 +1,8 @@
 """Matches the people in a Slack export with accounts, which then get their private conversations.
 
 So a match needs a mapping, an account's own address, or the address at which an administrator has invited it.
-Names and recovery addresses do not count, because users choose them. Aliases do not count, because an heir
-has the address of a deleted user as an alias.
+Names and recovery addresses do not count, because users choose them. Aliases do not count, because a new
+owner has the address of a deleted user as an alias.
 """
 
 from __future__ import annotations

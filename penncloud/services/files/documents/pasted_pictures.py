@@ -262,7 +262,7 @@ class PastedPictures:
         pasted = await row.get(column)
         if pasted is None:
             return None
-        for each in dict.fromkeys((pasted.owner, owner)):  # An heir has it with the same id.
+        for each in dict.fromkeys((pasted.owner, owner)):  # A new owner has it with the same id.
             with suppress(NoSuchEntry):
                 _, file = await trees.tree(each).find_id(pasted.file_id)
                 if pasted.matches(file):

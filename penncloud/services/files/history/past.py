@@ -44,7 +44,7 @@ async def may_see(tree: Tree[Read], file_id: str, moments: Sequence[Moment]) -> 
         if successor := next((passed_on[x] for x in moment.ids if x in passed_on), None):
             placed.append(successor)
         elif owner != tree.user and moment.ids[-1] == file_id:
-            # Only an inheritance keeps the id. The heir gets the past, but its recipients do not.
+            # Only an inheritance keeps the id. The new owner gets the past, but its recipients do not.
             placed.append((tree.user, Moment.for_owner(file_id)))
         else:
             placed.append((owner, moment))

@@ -238,7 +238,7 @@ async def delete_versions(tree: Tree[Edit], versions: Sequence[tuple[str, FileVe
     """Delete versions, given with the ids of their files. Raises Conflict if the tree has changed."""
     for batch in chunks(versions, _DELETED_AT_ONCE):
         steps = [step for each in batch for step in delete_version(*each, tree.blobs)]
-        # The versions of a closed tree can belong to an heir.
+        # The versions of a closed tree can belong to a new owner.
         await tree.mutate([TREE.if_version(await tree.version()), *steps])
 
 

@@ -3,8 +3,8 @@
 It names the owner and the id, so it survives renames and moves within the files of that owner. It gives no
 right: each user reaches the entry through the user's own files, shares and team folders.
 
-An address also survives the deletion of its owner, because one row names the heir of the files.
-A name that was used again can have several heirs. The row keeps only a digest of the name.
+An address also survives the deletion of its owner, because one row names the new owner of the files.
+A name that was used again can have several new owners. The row keeps only a digest of the name.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.services.word.word_files import is_word_file
 from penncloud.store.table import Table
 
-HEIR_ROW: Final = RowKind("file-heirs", "Who has the files of deleted owners.")
-_HEIRS: Final = HEIR_ROW.columns(
+NEW_OWNER_ROW: Final = RowKind("file-heirs", "Who has the files of deleted owners.")
+_NEW_OWNERS: Final = NEW_OWNER_ROW.columns(
     "DIGEST/HEIR", MARK, "HEIR has files of the owner whose name has this SHA-256", key=(TEXT, TEXT)
 )
 
@@ -82,15 +82,15 @@ async def find_address(places: Places, address: Address) -> tuple[Folder, Entry]
     """Return the file or folder that a permalink points to, and its parent folder. Raises NoSuchEntry."""
     for found in await _find_in(places, address.owner, address.entry_id):
         return found
-    # The heir of a deleted owner has the files with the same ids.
+    # The new owner of a deleted owner has the files with the same ids.
     table = places.trees.table
-    for heir in await heirs_of(table, address.owner):
-        for found in await _find_in(places, heir, address.entry_id):
+    for new_owner in await new_owners_of(table, address.owner):
+        for found in await _find_in(places, new_owner, address.entry_id):
             return found
     # The documents of a channel or event move when their owner leaves it. They get new ids each time.
     if moved := await find_moved(table, address.entry_id):
         return await find_address(places, Address(*moved))
-    # Not every deleted owner has a recorded heir. Finding one reads each sharer's tree.
+    # Not every deleted owner has a recorded new owner. Finding one reads each sharer's tree.
     if not any(await both(find_account(table, address.owner), find_group(table, address.owner))):
         for found in await find_ids(places, [address.entry_id]):
             return found
@@ -138,23 +138,23 @@ async def find_readable(
     return readable
 
 
-async def heirs_of(table: Table, owner: str) -> list[str]:
-    return await HEIR_ROW.open(table).keys(_HEIRS.under(_digest(owner)))
+async def new_owners_of(table: Table, owner: str) -> list[str]:
+    return await NEW_OWNER_ROW.open(table).keys(_NEW_OWNERS.under(_digest(owner)))
 
 
-async def add_heir(table: Table, owner: str, heir: str) -> None:
+async def add_new_owner(table: Table, owner: str, new_owner: str) -> None:
     """Record the new owner of a deleted owner's files, including files that this owner had inherited."""
-    row = HEIR_ROW.open(table)
-    earlier = [digest for digest, name in await row.keys(_HEIRS) if name == owner]
+    row = NEW_OWNER_ROW.open(table)
+    earlier = [digest for digest, name in await row.keys(_NEW_OWNERS) if name == owner]
     for digest in (*earlier, _digest(owner)):
-        await row.mark(_HEIRS[digest, heir])
+        await row.mark(_NEW_OWNERS[digest, new_owner])
 
 
-async def remove_heir(table: Table, heir: str) -> None:
-    row = HEIR_ROW.open(table)
-    for digest, name in await row.keys(_HEIRS):
-        if name == heir:
-            await row.delete(_HEIRS[digest, name])
+async def remove_new_owner(table: Table, new_owner: str) -> None:
+    row = NEW_OWNER_ROW.open(table)
+    for digest, name in await row.keys(_NEW_OWNERS):
+        if name == new_owner:
+            await row.delete(_NEW_OWNERS[digest, name])
 
 
 def _digest(name: str) -> str:

@@ -634,7 +634,7 @@ class PartialUploads:
 async def end_uploads_of_others(trees: Trees, owner: str) -> None:
     """Before deleting an owner, settle other users' pending uploads to it: record which created a file.
 
-    Otherwise they would take the parts for their own, and delete them although an heir has the file.
+    Otherwise they would take the parts for their own, and delete them although a new owner has the file.
     """
     received = trees.tree(owner).row.scan(_RECEIVED)
     for user in sorted({each.value async for each in received if each.value}):

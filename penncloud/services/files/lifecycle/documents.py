@@ -58,13 +58,13 @@ class OwnedDocuments:
         async for mark in self._row.scan(MARKS):
             await self._delete(mark)
 
-    async def hand_over(self, heir: str, condition: SubOperation) -> None:
+    async def hand_over(self, new_owner: str, condition: SubOperation) -> None:
         """Reattach collaborative documents to the copies of their files at a new owner. Raises Conflict.
 
-        `condition` says in the heir's row that nobody sees these files yet.
+        `condition` says in the new owner's row that nobody sees these files yet.
         """
         await self._end_moves()
-        target = self._trees.as_owner(heir)
+        target = self._trees.as_owner(new_owner)
         async for mark in self._row.scan(MARKS):
             row = self._documents.row(mark.value.document_id)
             await follow(self._trees, row)
@@ -77,7 +77,7 @@ class OwnedDocuments:
             ):
                 awaited = replace(mark.value, awaited_until=target.now() + MOVING_S)
                 await target.mutate([condition, mark.column.put(awaited)])
-                await row.mutate(slot.replace(pointed_to(head, Address(heir, mark.key))))
+                await row.mutate(slot.replace(pointed_to(head, Address(new_owner, mark.key))))
 
     async def repair_restored(self) -> None:
         """Reset documents' Yjs states after restoring a backup, as editors can have updates that it lacks."""

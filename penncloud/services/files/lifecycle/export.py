@@ -8,7 +8,7 @@
 
 A text file includes the edits that its document has not yet written to it.
 
-Links have neither their tokens nor their passwords, because they keep working for an heir.
+Links have neither their tokens nor their passwords, because they keep working for a new owner.
 """
 
 from __future__ import annotations

@@ -1,19 +1,19 @@
-"""Transfers all files of a departing owner to a new owner (the heir), and deletes the rest.
+"""Transfers all files of a departing owner to a new owner (the new owner), and deletes the rest.
 
-The entries and versions are copied to the heir's row with their ids, and refer to the same blobs. So this
-cannot be undone: from the first step on, the leaver's tree is closed and has the cell `heir`, which keeps
-`delete_owner` away from these blobs. The trash is not handed over.
+The entries and versions are copied to the new owner's row with their ids, and refer to the same blobs. So
+this cannot be undone: from the first step on, the leaver's tree is closed and has a `NewOwner` cell, which
+keeps `delete_owner` away from these blobs. The trash is not handed over.
 
 The copy grows below a folder that has no entry yet, so nobody sees or changes it. Each folder that is not
-completely copied has a mark in the heir's row. A mutation copies some entries and advances their mark, on the
-condition that it is unchanged. So each step takes effect once, whichever servers repeat it. At the end, one
-mutation puts the folder into the heir's root.
+completely copied has a mark in the new owner's row. A mutation copies some entries and advances their mark,
+on the condition that it is unchanged. So each step takes effect once, whichever servers repeat it. At the
+end, one mutation puts the folder into the new owner's root.
 
 For a group, its team folder takes the place of the root, as the source and as the target. Unlike a root, it
 can have shares and links, so the transfer is refused while it has any.
 
-The leaver's row can be kept for weeks, while the heir deletes blobs. So the copied entries are then dropped
-from it, and only the trash remains for exports and backups.
+The leaver's row can be kept for weeks, while the new owner deletes blobs. So the copied entries are then
+dropped from it, and only the trash remains for exports and backups.
 
 A deletion removes the cells that lead to something only after that thing, so it can go on after a crash.
 What the owner has put into the folders of others belongs to them, and stays.
@@ -78,10 +78,10 @@ _COPIED_AT_ONCE: Final = 250 // (4 + MAX_INDEX_CELLS)
 
 
 class CannotTransfer(FilesError):
-    """The heir cannot take the files. The message is for an administrator."""
+    """The new owner cannot take the files. The message is for an administrator."""
 
 
-class Heir(Stored, frozen=True):
+class NewOwner(Stored, frozen=True):
     """The user or group that takes over a departing owner's files, and the id of the folder for them."""
 
     name: str
@@ -96,8 +96,8 @@ class _Progress(Stored, frozen=True, omit_defaults=True):
     versions: int = 0
 
 
-HEIR: Final = FILE_ROWS.column(
-    "heir", json_of(Heir), "who gets the files of this owner, who leaves"
+NEW_OWNER: Final = FILE_ROWS.column(
+    "heir", json_of(NewOwner), "who gets the files of this owner, who leaves"
 )
 _STATES: Final = FILE_ROWS.columns(
     "inheriting/ID", TEXT, "`copying` or `visible`: the folder for the files of an owner who leaves"
@@ -110,30 +110,30 @@ _MARKS: Final = FILE_ROWS.columns(
 )
 
 
-async def find_heir(tree: Tree[Read]) -> Heir | None:
-    return await tree.row.get(HEIR)
+async def find_new_owner(tree: Tree[Read]) -> NewOwner | None:
+    return await tree.row.get(NEW_OWNER)
 
 
-async def check_transfer(trees: Trees, owner: str, heir: str) -> int:
+async def check_transfer(trees: Trees, owner: str, new_owner: str) -> int:
     """Check that an owner's files can be transferred to a new owner, and return their size in bytes.
 
     Raises CannotTransfer if they would be nested too deeply, or be visible to others than the new owner.
     """
     tree = trees.tree(owner)
-    if await _chosen_heir(tree, heir) is not None:
+    if await _chosen_new_owner(tree, new_owner) is not None:
         return 0
     if await has_own_entries(tree):
-        await _check_not_shared(trees.tree(heir), owner)
+        await _check_not_shared(trees.tree(new_owner), owner)
     size_bytes = 0
-    max_depth = MAX_DEPTH - 1 if await find_group(trees.table, heir) else MAX_DEPTH
+    max_depth = MAX_DEPTH - 1 if await find_group(trees.table, new_owner) else MAX_DEPTH
     async for names, entry in tree.descendants(await top_folder_id(tree)):
         if not entry.is_folder:
             size_bytes += entry.size + sum(each.size for each in await tree.versions(entry))
         elif len(names) >= max_depth:
             raise CannotTransfer(
                 tr(
-                    "in a folder of {heir}, “{path}” would be nested more than {limit} deep",
-                    heir=heir,
+                    "in a folder of {new_owner}, “{path}” would be nested more than {limit} deep",
+                    new_owner=new_owner,
                     path="/".join(names),
                     limit=Number(MAX_DEPTH),
                 )
@@ -143,17 +143,17 @@ async def check_transfer(trees: Trees, owner: str, heir: str) -> int:
 
 async def _check_not_shared(target: Tree[Read], owner: str) -> None:
     """Raise CannotTransfer if a share or link of a whole team folder would show an owner's files."""
-    heir, now = target.user, target.now()
-    folder_id, shares = team_folder_id(heir), Shares(target)
+    new_owner, now = target.user, target.now()
+    folder_id, shares = team_folder_id(new_owner), Shares(target)
     grants = [each for each in await shares.grants(folder_id) if not each.terms.has_expired(now)]
     # Suspended and expired links count, because a member can make them work again.
     links = [x for x in await shares.links() if x.entry_id == folder_id and not x.can_upload]
     if links:
         raise CannotTransfer(
             tr(
-                "The team folder of {heir} has a public link, which would show the files of {name}."
+                "The team folder of {new_owner} has a public link, which would show the files of {name}."
                 " Revoke the link, or choose another new owner.",
-                heir=heir,
+                new_owner=new_owner,
                 name=owner,
             )
         )
@@ -161,9 +161,9 @@ async def _check_not_shared(target: Tree[Read], owner: str) -> None:
         addresses = await target.storage.common.guests.addresses(outsiders)
         raise CannotTransfer(
             tr(
-                "The team folder of {heir} is shared with {others}, who would see the files of {name}."
+                "The team folder of {new_owner} is shared with {others}, who would see the files of {name}."
                 " End these shares, or choose another new owner.",
-                heir=heir,
+                new_owner=new_owner,
                 others=Listed.of([addresses.get(each, each) for each in outsiders], ", "),
                 name=owner,
             )
@@ -171,27 +171,29 @@ async def _check_not_shared(target: Tree[Read], owner: str) -> None:
 
 
 @retry_on_conflict
-async def hand_over(trees: Trees, owner: str, heir_name: str) -> None:
+async def hand_over(trees: Trees, owner: str, new_owner_name: str) -> None:
     """Transfer all of an owner's files, shares and links to a new owner, ignoring quota and depth limits.
 
     Raises CannotTransfer if the new owner's team folder has been shared since the check.
     """
-    source, target = trees.as_owner(owner), trees.as_owner(heir_name)
+    source, target = trees.as_owner(owner), trees.as_owner(new_owner_name)
     if not await source.exists():
         return
-    heir = await _chosen_heir(source, heir_name)
-    if heir is None:
+    new_owner = await _chosen_new_owner(source, new_owner_name)
+    if new_owner is None:
         await source.close()
         if not await has_own_entries(source):
             return
-        heir = Heir(heir_name, new_id(trees.environment))
-        await source.writable_row().put_if_version(HEIR, 0, heir)
+        new_owner = NewOwner(new_owner_name, new_id(trees.environment))
+        await source.writable_row().put_if_version(NEW_OWNER, 0, new_owner)
     top_id = await top_folder_id(source)
-    if not heir.is_complete:
-        await _Copy(source, top_id, target, heir.folder_id).complete(OwnedDocuments(trees, owner))
-        await trees.shares(owner).hand_over(heir_name, {top_id: heir.folder_id})
-        complete = msgspec.structs.replace(heir, is_complete=True)
-        await source.writable_row().mutate([HEIR.if_value(heir), HEIR.put(complete)])
+    if not new_owner.is_complete:
+        await _Copy(source, top_id, target, new_owner.folder_id).complete(
+            OwnedDocuments(trees, owner)
+        )
+        await trees.shares(owner).hand_over(new_owner_name, {top_id: new_owner.folder_id})
+        complete = msgspec.structs.replace(new_owner, is_complete=True)
+        await source.writable_row().mutate([NEW_OWNER.if_value(new_owner), NEW_OWNER.put(complete)])
     await trees.shares(owner).delete_all()
     await _drop_contents(source, top_id)
 
@@ -215,21 +217,21 @@ async def _drop_contents(tree: Tree[Edit], folder_id: str) -> None:
             return
 
 
-async def _chosen_heir(tree: Tree[Read], name: str) -> Heir | None:
+async def _chosen_new_owner(tree: Tree[Read], name: str) -> NewOwner | None:
     """Return the new owner to whom these files are already being transferred, or None.
 
     Raises CannotTransfer if that is not `name`.
     """
-    heir = await find_heir(tree)
-    if heir is not None and heir.name != name:
+    new_owner = await find_new_owner(tree)
+    if new_owner is not None and new_owner.name != name:
         raise CannotTransfer(
             tr(
-                "the files of {user} are already being transferred to {heir}",
+                "the files of {user} are already being transferred to {new_owner}",
                 user=tree.user,
-                heir=heir.name,
+                new_owner=new_owner.name,
             )
         )
-    return heir
+    return new_owner
 
 
 async def received_folders(tree: Tree[Read]) -> list[Entry]:
@@ -289,13 +291,13 @@ class _Copy:
         await self._show()
 
     async def _begin(self) -> None:
-        # What the leaver shares with the heir has the same id in the heir's tree as its copy will.
+        # What the leaver shares with the new owner has the same id in the new owner's tree as its copy will.
         owner = self._source.user
         for entry_id, sharer in (await self._target.mounts()).items():
             if sharer == owner:
                 await unmount(self._target, entry_id)
         if owner in (await self._target.mounts()).values():
-            raise Conflict(0, None)  # The heir has changed one at the same time.
+            raise Conflict(0, None)  # The new owner has changed one at the same time.
         start = [self._column.put(_COPYING), self._put_mark(self._top_id, _Progress())]
         await self._target.mutate([self._column.if_missing(), *start])
 
@@ -371,10 +373,10 @@ async def delete_owner(trees: Trees, owner: str) -> None:
     await trees.memory.names.forget(tree)
     if not await tree.exists():
         return
-    heir = await find_heir(tree)
-    if heir is not None:
-        # Only a complete copy tells which blobs are the heir's.
-        await hand_over(trees, owner, heir.name)
+    new_owner = await find_new_owner(tree)
+    if new_owner is not None:
+        # Only a complete copy tells which blobs are the new owner's.
+        await hand_over(trees, owner, new_owner.name)
     await tree.close()
     for sharer in sorted(set((await tree.mounts()).values())):
         await trees.locks(sharer, can_edit=True).remove_user(owner)
@@ -382,10 +384,10 @@ async def delete_owner(trees: Trees, owner: str) -> None:
     await end_uploads_of_others(trees, owner)
     await PartialUploads(trees, owner).delete_all()
     await OwnedDocuments(trees, owner).delete_all()
-    await Trash(tree).delete_all(with_tree=heir is None)
+    await Trash(tree).delete_all(with_tree=new_owner is None)
     row = tree.writable_row()
     # Deleting a joined blob makes garbage of its parts.
     while await trees.blobs.collect(row, grace_s=-math.inf, expire_s=-math.inf):
         pass
-    await row.delete_all_but(HEIR)
-    await row.delete(HEIR)
+    await row.delete_all_but(NEW_OWNER)
+    await row.delete(NEW_OWNER)

@@ -309,13 +309,13 @@ class Shares(Generic[Checked]):
             # The user's clients may have seen the right that has ended. The new ETag makes them sync.
             await recipient.writable_row().mutate(add_to_sizes((await recipient.folder(ROOT), 0)))
 
-    async def hand_over(self: Shares[Manage], heir: str, new_ids: Mapping[str, str]) -> None:
+    async def hand_over(self: Shares[Manage], new_owner: str, new_ids: Mapping[str, str]) -> None:
         """Transfer shares and links to the new owner's copies of the files. This can be repeated.
 
         The copies have the same ids, except those in `new_ids`. The links are paused, because the former
         owner knows their URLs.
         """
-        copies = self._tree_of(heir)
+        copies = self._tree_of(new_owner)
         grants, links = await both(self.grants(), self.links())
         copied = {}
         for entry_id in {grant.entry_id for grant in grants} | {link.entry_id for link in links}:
@@ -323,22 +323,22 @@ class Shares(Generic[Checked]):
                 _, copy = await copies.find_id(new_ids.get(entry_id, entry_id))
                 if not copy.owner:
                     copied[entry_id] = copy.id
-        await self._grants.hand_over(FILES, self._owner, heir, copied)
-        of_heir = Shares(copies)
+        await self._grants.hand_over(FILES, self._owner, new_owner, copied)
+        of_new_owner = Shares(copies)
         for grant in grants:
-            if grant.entry_id not in copied or grant.user == heir:
+            if grant.entry_id not in copied or grant.user == new_owner:
                 continue
             users = await self._users(grant.user, grant.audience)
             if grant.entry_id in new_ids:
                 await _for_each(users, self._unmount, grant.entry_id)
-                await _for_each(users, of_heir.mount_for_member, copied[grant.entry_id])
+                await _for_each(users, of_new_owner.mount_for_member, copied[grant.entry_id])
             else:
-                await _for_each(users, self._redirect, grant.entry_id, heir)
+                await _for_each(users, self._redirect, grant.entry_id, new_owner)
             if grant.audience:
-                old, new = (self._owner, grant.entry_id), (heir, copied[grant.entry_id])
+                old, new = (self._owner, grant.entry_id), (new_owner, copied[grant.entry_id])
                 await replace_folder(self._table, grant.audience, old, new)
                 # Addresses with the name of the former owner are found only through a mount.
-                await _for_each(users, of_heir.mount_for_member, new[1])
+                await _for_each(users, of_new_owner.mount_for_member, new[1])
         group = await find_group(self._table, self._owner)
         for link in links:
             if link.entry_id in copied and not await is_orphaned(
@@ -351,9 +351,9 @@ class Shares(Generic[Checked]):
                     opened_by=(),
                     is_paused=True,
                 )
-                await self._index().mark(INDEXED_LINKS[heir, link.token])
+                await self._index().mark(INDEXED_LINKS[new_owner, link.token])
                 await copies.writable_row().put(LINKS[link.token], moved)
-                await self._pointer(link.token).put(OWNER, heir)
+                await self._pointer(link.token).put(OWNER, new_owner)
 
     async def delete_all(self: Shares[Manage]) -> None:
         """End all of an owner's shares and links, and delete their records unless a new owner has them."""
@@ -542,24 +542,24 @@ class Shares(Generic[Checked]):
             await unmount(recipient, entry_id)
 
     @retry_on_conflict
-    async def _redirect(self: Shares[Manage], entry_id: str, heir: str, user: str) -> None:
+    async def _redirect(self: Shares[Manage], entry_id: str, new_owner: str, user: str) -> None:
         """Point a recipient's reference to a shared item at the item's new owner.
 
         It keeps its name, also in the trash.
         """
         recipient = self._tree_of(user)
-        if user == heir or not await self._is_mounted(entry_id, recipient):
+        if user == new_owner or not await self._is_mounted(entry_id, recipient):
             return
         column = MOUNTS[entry_id]
         operations: list[SubOperation] = [
             column.if_value(self._owner),
-            column.put(heir),
+            column.put(new_owner),
         ]
         with suppress(NoSuchEntry):
             _, entry = await recipient.find_id(entry_id)
             operations += [
                 if_unchanged(entry),
-                *put_entry(msgspec.structs.replace(entry, owner=heir), entry),
+                *put_entry(msgspec.structs.replace(entry, owner=new_owner), entry),
             ]
         await recipient.writable_row().mutate(operations)
 

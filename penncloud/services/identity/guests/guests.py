@@ -31,9 +31,9 @@ from penncloud.services.formats.addresses import BadAddress, ascii_domain, compa
 from penncloud.services.identity.accounts import find_account, find_identity
 from penncloud.services.identity.cloud_settings import find_admitted_guest
 from penncloud.services.identity.guests.codes import GuestCode, GuestCodes
+from penncloud.services.identity.logins.credential_issuer import AccessNotifications
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.logins.ways import Client
-from penncloud.services.identity.logins.ways_in import AccessNotifications
 from penncloud.services.identity.profiles import PROFILE, BadProfile, Person, check_full_name
 from penncloud.services.identity.rows import (
     GUEST,

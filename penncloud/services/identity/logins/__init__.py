@@ -1,6 +1,7 @@
 """Authentication: login methods, sessions, and revoking credentials.
 
-- Start at `authentication` to check credentials, at `ways_in` to add some, and at `revocation` to end all.
+- Start at `authentication` to check credentials, at `credential_issuer` to add some, and at
+  `revocation` to end all.
 - `ways` defines the interface of a login method (a "way"). `typed_passwords`, `app_passwords`, `api_tokens`
   and `passkeys` implement it.
 - `sessions`, `app_logins` and `login_tokens` result from a login, and `two_factor` completes a login.

@@ -41,6 +41,7 @@ from penncloud.services.identity.credentials import (
     StoredToken,
     hash_token,
 )
+from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.requesters import AccessChanged, Requester, account_for
 from penncloud.services.identity.logins.ways import (
     Added,
@@ -51,7 +52,6 @@ from penncloud.services.identity.logins.ways import (
     Proof,
     Theft,
 )
-from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Conflict, StorageFull, Table
 
@@ -143,13 +143,13 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
         table: Table,
         environment: Environment,
         audit: AuditLog,
-        ways_in: CredentialIssuer,
+        credential_issuer: CredentialIssuer,
         features: Sequence[Feature],
     ) -> None:
         self._table = table
         self._environment = environment
         self._audit = audit
-        self._ways_in = ways_in
+        self._credential_issuer = credential_issuer
         self._features = features
 
     @cached_property
@@ -192,7 +192,7 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
             creator=creator.token_id if creator else "",
         )
         login = requester.account if isinstance(requester, Rights) else requester
-        created = await self._ways_in.add(self, name, record, login)
+        created = await self._credential_issuer.add(self, name, record, login)
         if ADMIN_SCOPE in scopes or actor != name:
             await self._audit.record(actor, "create API token", _audit_text(name, created))
         return token, created
@@ -314,7 +314,7 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
         for kind in _FORWARDING_KINDS:
             if settings := [each for each in found if each.kind == kind]:
                 labels = Listed.of([each.label for each in settings])
-                await self._ways_in.announce(
+                await self._credential_issuer.announce(
                     name,
                     tr("Still in effect: {settings}", settings=labels),
                     settings[0].page,

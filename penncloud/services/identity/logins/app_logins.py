@@ -27,8 +27,8 @@ from penncloud.services.identity.logins.app_passwords import (
     AppPasswords,
     NewAppPassword,
 )
+from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.requesters import Requester
-from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.store.table import Conflict, Table
 
 LIFETIME_S: Final = 1200.0
@@ -58,12 +58,12 @@ class AppLogins:
         table: Table,
         environment: Environment,
         tokens: SignedTokens,
-        ways_in: CredentialIssuer,
+        credential_issuer: CredentialIssuer,
     ) -> None:
         self._row = APP_LOGIN_ROW.open(table)
         self._entropy = environment.entropy
         self._tokens = tokens
-        self._ways_in = ways_in
+        self._credential_issuer = credential_issuer
         self._app_passwords = AppPasswords(table, environment)
         self._granted = IdempotencyMarks(self._row, _GRANTED, environment.now)
 
@@ -88,7 +88,9 @@ class AppLogins:
             raise InvalidLogin(tr("This app has already been connected."))
         # The app gets the password as soon as there is a mark, so the password must exist before.
         password = await self._password(login_id)
-        await self._ways_in.add(self._app_passwords, user, NewAppPassword(app, password), requester)
+        await self._credential_issuer.add(
+            self._app_passwords, user, NewAppPassword(app, password), requester
+        )
         try:
             await self._row.mutate(self._granted.put(login_id, user))
         except Conflict as conflict:

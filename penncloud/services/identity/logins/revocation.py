@@ -41,8 +41,8 @@ from penncloud.services.identity.credentials import (
 )
 from penncloud.services.identity.given_access import EVERY_SHARE, PAUSED_PAGE, PAUSED_SHARES
 from penncloud.services.identity.logins.authentication import Authenticator
+from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.ways import LoginMethod
-from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Conflict, Table, Unavailable
 
@@ -105,7 +105,7 @@ class Revocations:
     _accounts: Accounts
     _jobs: Jobs
     _audit: AuditLog
-    _ways_in: CredentialIssuer
+    _credential_issuer: CredentialIssuer
     _authenticator: Authenticator
     _features: Sequence[Feature]
 
@@ -212,7 +212,7 @@ class Revocations:
         if account is not None and account.disabled:
             for feature in self._features:
                 await feature.account_disabled(name)
-        await self._ways_in.announce_postponed(name)
+        await self._credential_issuer.announce_postponed(name)
 
     async def end_administration(self, name: str) -> None:
         """Let each feature revoke what a former administrator issued (the `END_ADMINISTRATION` job)."""
@@ -296,7 +296,7 @@ class Revocations:
         await self._audit.finish(entry, f"ended {self._summary(ended)}")
         await self._tell_user(new.name, ended)
         if new.recovery_address != old.recovery_address:
-            await self._ways_in.tell_listeners(old)
+            await self._credential_issuer.tell_listeners(old)
         return revoked
 
     async def _tell_user(self, name: str, ended: Counter[str]) -> None:
@@ -304,7 +304,7 @@ class Revocations:
             text = tr(
                 "An intruder may have made them. Open this to resume those that you recognize."
             )
-            await self._ways_in.announce(
+            await self._credential_issuer.announce(
                 name, _paused_text(paused), PAUSED_PAGE, text, tells_outside=False
             )
         if set(+ended) - _OF_SESSIONS - {PAUSED_SHARES}:
@@ -313,11 +313,15 @@ class Revocations:
                 "Your password was changed, or your access was reset. Open this to review your shares and"
                 " public links."
             )
-            await self._ways_in.announce(name, title, _SHARES_PAGE, text, tells_outside=False)
+            await self._credential_issuer.announce(
+                name, title, _SHARES_PAGE, text, tells_outside=False
+            )
         for way in self._ending_ways():
             if ended[way.name] and way.revocation_notice:
                 heading, advice = way.revocation_notice
-                await self._ways_in.announce(name, heading, way.page, advice, tells_outside=False)
+                await self._credential_issuer.announce(
+                    name, heading, way.page, advice, tells_outside=False
+                )
 
     async def _name_removed_settings(
         self, name: str, feature: Feature, kept: Collection[str]
@@ -326,7 +330,9 @@ class Revocations:
             if each.page and each.key not in kept:
                 title = tr("Removed: {setting}", setting=each.label)
                 text = tr("Access to your account was reset. If this was yours, set it up again.")
-                await self._ways_in.announce(name, title, each.page, text, tells_outside=False)
+                await self._credential_issuer.announce(
+                    name, title, each.page, text, tells_outside=False
+                )
 
     async def _end_the_rest(self, name: str) -> Counter[str]:
         row, ended = USER_ROWS.open(self._table, name), Counter[str]()

@@ -17,18 +17,22 @@ from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.credentials import RESET_LINK
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.logins.authentication import Authenticator
+from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.ways import Theft
-from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Table
 
 
-async def tell_of_theft(ways_in: CredentialIssuer, user: str, title: str, page: str) -> None:
+async def tell_of_theft(
+    credential_issuer: CredentialIssuer, user: str, title: str, page: str
+) -> None:
     """Notify a user that a credential is being replaced or revoked because a disk was stolen.
 
     Call this before the change, so that an interruption cannot leave the user without a reason.
     """
-    await ways_in.announce(user, title, page, tr("A disk of this cloud was lost or stolen."))
+    await credential_issuer.announce(
+        user, title, page, tr("A disk of this cloud was lost or stolen.")
+    )
 
 
 @frozen
@@ -37,11 +41,11 @@ class LoginSecrets:
     _accounts: Accounts
     _authenticator: Authenticator
     _invitations: Invitations
-    _ways_in: CredentialIssuer
+    _credential_issuer: CredentialIssuer
 
     def all(self) -> list[Secret]:
         key = self._authenticator.tokens.key
-        theft = Theft(self._accounts.names, partial(tell_of_theft, self._ways_in))
+        theft = Theft(self._accounts.names, partial(tell_of_theft, self._credential_issuer))
         return [
             Secret("signing-key", tr("the key that signs cookies"), key.find, key.replace),
             *(each for way in self._authenticator.ways for each in way.secrets(theft)),

@@ -38,10 +38,10 @@ from penncloud.services.identity.accounts import (
     get_account,
 )
 from penncloud.services.identity.groups import Groups, NoSuchGroup
+from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.logins.ways import Checker, Client, Credentials, Proof, Theft
-from penncloud.services.identity.logins.ways_in import CredentialIssuer
 from penncloud.services.identity.oidc.claims import Identity
 from penncloud.store.table import Conflict, Table
 
@@ -128,7 +128,7 @@ class OidcLinks(Checker[OidcCredentials]):
     _accounts: Accounts
     _groups: Groups
     _audit: AuditLog
-    _ways_in: CredentialIssuer
+    _credential_issuer: CredentialIssuer
 
     @property
     def _row(self) -> Row:
@@ -329,7 +329,7 @@ class OidcLinks(Checker[OidcCredentials]):
         account = await self._replace_link(actor, old, link)
         title = tr("New link to {subject}", subject=link.label or link.subject)
         text = tr("Not you? Change your password here.")
-        await self._ways_in.announce(name, title, self.page, text)
+        await self._credential_issuer.announce(name, title, self.page, text)
         return account
 
     async def _replace_link(self, actor: str, old: Account, link: ProviderLink) -> Account:

@@ -159,10 +159,10 @@ class Aliases:
         if not (await self._row.delete(ALIASES[key]) or has_ended):
             raise BadAlias(tr("there is no alias {text}", text=text))
 
-    async def hand_over(self, owner: str, heir: str, emptied: Collection[str] = ()) -> None:
-        """Redirect a departing owner's address in all domains, and aliases that lead to it, to `heir`."""
-        await self._row.put(ALIASES[_parse(owner)], (heir,))
-        await self.replace_target(owner, [heir], emptied)
+    async def hand_over(self, owner: str, new_owner: str, emptied: Collection[str] = ()) -> None:
+        """Redirect a departing owner's address in all domains, and its aliases, to `new_owner`."""
+        await self._row.put(ALIASES[_parse(owner)], (new_owner,))
+        await self.replace_target(owner, [new_owner], emptied)
 
     @retry_on_conflict
     async def replace_target(

@@ -63,12 +63,12 @@ class _AddressesAfter(LocalAddresses):
 
     async def _alias_targets(self, address: Address) -> tuple[str, ...]:
         action = self._action
-        if action.deletes(address.local) and action.heir:
-            return (action.heir,)
+        if action.deletes(address.local) and action.new_owner:
+            return (action.new_owner,)
         targets = await super()._alias_targets(address)
         if action.verb != "delete":
             return targets
-        successors = [action.heir] if action.heir else []
+        successors = [action.new_owner] if action.new_owner else []
         after = after_deletion(targets, action.name, successors, self._emptied)
         if targets and not after and address.domain:
             # An alias for all domains takes the place of the deleted one.
@@ -80,7 +80,7 @@ class _AddressesAfter(LocalAddresses):
         if user == action.name and action.forward_to:
             return action.forward_to
         target = await super()._forward_target(user)
-        return action.heir if action.deletes(target) else target
+        return action.new_owner if action.deletes(target) else target
 
 
 async def address_consequences(

@@ -42,7 +42,7 @@ class LocalRecipient:
     is_disabled: bool = False
     quota: int | None = None  # see `Quotas.can_store`
     group: Group | None = None
-    heir: str = ""  # gets the mail while the user is disabled
+    new_owner: str = ""  # gets the mail while the user is disabled
     mail: MailChoice = "refuse"  # while the user is disabled, see `disabled_users`
     is_kept: bool = False  # The user is disabled, but the mailbox takes the mail.
     is_forwarded: bool = False  # It gets the mail in place of a disabled user.

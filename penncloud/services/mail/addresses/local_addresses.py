@@ -241,9 +241,13 @@ class LocalAddresses:
         if found.is_empty and not found.groups and (key := await self._renamed_key(name)):
             return await self._resolve(key, domain)
         if not found.is_active:
-            heirs = await self._members(each.heir for each in found.recipients if each.heir)
-            if not heirs.is_empty:
-                return evolve(heirs, closed_groups=[*found.closed_groups, *heirs.closed_groups])
+            new_owners = await self._members(
+                each.new_owner for each in found.recipients if each.new_owner
+            )
+            if not new_owners.is_empty:
+                return evolve(
+                    new_owners, closed_groups=[*found.closed_groups, *new_owners.closed_groups]
+                )
             return await redirect(found, self._forward_target, self._members)
         return found
 
@@ -384,7 +388,7 @@ class LocalAddresses:
 
 def _recipient(user: Account) -> LocalRecipient:
     mail = "refuse" if user.is_leaving else user.mail
-    return LocalRecipient(user.name, user.disabled, user.quota, heir=user.heir, mail=mail)
+    return LocalRecipient(user.name, user.disabled, user.quota, new_owner=user.new_owner, mail=mail)
 
 
 def _sends_as(group: Group, user: str) -> bool:

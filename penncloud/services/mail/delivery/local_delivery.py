@@ -130,7 +130,7 @@ class LocalDelivery:
     """Delivers messages. If some mailboxes fail, the others are completed before the first error is raised.
 
     Repeating a call delivers only what is missing. After MessageExpired the message has to be sent again
-    with another id. Mail for a closed mailbox goes to the heir, or raises RecipientsLeft.
+    with another id. Mail for a closed mailbox goes to the new owner, or raises RecipientsLeft.
     """
 
     def __init__(
@@ -232,7 +232,7 @@ class LocalDelivery:
 
             await gather(map(deliver_in_turn, owners))
         for owner in closed:
-            if not await self._to_heirs(owner, entry, folder_id):
+            if not await self._to_new_owners(owner, entry, folder_id):
                 outcome.left.append(owner)
                 address = entry.recipient(owner, self.domain)
                 detail = "The account has been deleted"
@@ -328,22 +328,22 @@ class LocalDelivery:
         if is_new and decision.settings.has_push:
             await self._common.jobs.report_change(PUSH, owner)
 
-    async def _to_heirs(self, owner: str, entry: NewEntry, folder_id: str) -> bool:
+    async def _to_new_owners(self, owner: str, entry: NewEntry, folder_id: str) -> bool:
         """Deliver to the new owners of a closed mailbox's address. Return False if there are none."""
         if await self.mailbox(owner).references.has("inbox", entry.id):
             return True  # An earlier attempt has delivered it.
         found = await self.addresses.find_users(Address(owner, self.domain))
-        heirs = [each.user for each in found if not each.is_disabled and each.user != owner]
+        new_owners = [each.user for each in found if not each.is_disabled and each.user != owner]
         address = entry.recipient(owner, self.domain)
-        entry = evolve(entry, delivered_to=dict.fromkeys(heirs, address))
+        entry = evolve(entry, delivered_to=dict.fromkeys(new_owners, address))
         held = mailbox_reference("inbox", owner)
         arrival = _Arrival(entry, folder_id, may_forward=False)
-        for heir in heirs:
-            if await self.bodies.share(entry.id, held, mailbox_reference("inbox", heir)):
-                await self._to_mailbox(heir, arrival, Outcome())
-        if heirs:
+        for new_owner in new_owners:
+            if await self.bodies.share(entry.id, held, mailbox_reference("inbox", new_owner)):
+                await self._to_mailbox(new_owner, arrival, Outcome())
+        if new_owners:
             await self.bodies.release(entry.id, held)
-        return bool(heirs)
+        return bool(new_owners)
 
     async def _read_settings(self, mailbox: Mailbox[Read]) -> KnownSettings:
         self._settings.discard(mailbox.name)

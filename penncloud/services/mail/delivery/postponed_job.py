@@ -63,7 +63,7 @@ class GroupDeliveryJob:
             raise errors[0]
 
     async def hand_over(self, owner: str) -> None:
-        """Pass what waits for an owner who is being deleted to the heir, or else give it up.
+        """Pass what waits for an owner who is being deleted to the new owner, or else give it up.
 
         Later, the name could belong to somebody else.
         """

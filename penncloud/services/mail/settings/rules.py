@@ -221,7 +221,7 @@ class Rules:
                 )
         for address in sorted(added):
             title = tr("Your mail is forwarded to {address}", address=address)
-            await self._common.ways_in.announce(owner, title, "/mail/settings#forwarding")
+            await self._common.credential_issuer.announce(owner, title, "/mail/settings#forwarding")
 
     async def _addresses(self, owner: str, typed: Sequence[str]) -> tuple[str, ...]:
         """Return the addresses in typed lists, each once. A name without a domain is a local address."""

@@ -1,4 +1,4 @@
-"""Adds credentials ("ways in") to an account, and notifies its user of each addition.
+"""Adds credentials to an account, and notifies its user of each addition.
 
 Examples are app passwords, API tokens and passkeys. `revocation` ends them.
 """
