@@ -14,7 +14,7 @@ from penncloud.platform.i18n.locales import NEUTRAL, Locale, speaking
 from penncloud.platform.text import sizes
 from penncloud.services.applications import redirects
 from penncloud.services.base.text_index.dates import BadDate, parse_period
-from penncloud.services.calendars.booking.hours import BadBookingPage, hours_text, parse_hours
+from penncloud.services.calendars.booking.settings import BadBookingPage, hours_text, parse_hours
 from penncloud.services.contacts.csv_dates import Birthdays
 from penncloud.services.formats.folding import fold
 from penncloud.services.formats.import_notes import ImportNotes

@@ -5,7 +5,6 @@ from pathlib import Path
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.calendars.booking.feature import BookingFeature
-from penncloud.services.calendars.booking.rows import BookingSettings
 from penncloud.services.collections.collections import DEFAULT
 from tests.rights.servers import Servers, Snapshot
 from tests.rights.world import PASSWORD
@@ -28,7 +27,7 @@ class BookingLinkTests(SynchronousTestCase):
         self.wait(self.pages.delete("ada", deleted.key))
 
     def create(self, title):
-        settings = BookingSettings(title=title, time_zone="UTC", hours=("09:00-12:00",) * 7)
+        settings = {"title": title, "time_zone": "UTC", "hours": ("09:00-12:00",) * 7}
         return self.wait(self.pages.create("ada", DEFAULT, settings))
 
     def working_links(self):

@@ -3,13 +3,10 @@
 from datetime import UTC, date, datetime
 from unittest import mock
 
-from msgspec.structs import replace
-
 from penncloud.services.base.trash import CannotRestore
 from penncloud.services.calendars.booking.bookings import Bookings, CannotBook
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.maintenance import KEPT_S
-from penncloud.services.calendars.booking.rows import BookingSettings
 from penncloud.services.calendars.booking.slots import SlotTaken
 from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.calendars.ical.objects import CalendarObject
@@ -20,9 +17,12 @@ from tests.services.calendars.invitations import YEAR, TrashCase, vevent
 
 NINE = int(datetime(2027, 3, 8, 9, tzinfo=UTC).timestamp())
 TEN, ELEVEN = NINE + 3600, NINE + 7200
-SETTINGS = BookingSettings(
-    title="Tea", time_zone="UTC", hours=("9-12", *[""] * 6), duration_minutes=60
-)
+SETTINGS = {
+    "title": "Tea",
+    "time_zone": "UTC",
+    "hours": ("9-12", *[""] * 6),
+    "duration_minutes": 60,
+}
 
 
 class BookingChangeTests(TrashCase):
@@ -124,7 +124,7 @@ class BookingChangeTests(TrashCase):
 
     async def test_a_restored_booking_stays_canceled_until_its_visitor_is_invited_again(self):
         await self.scheduling.rooms.put("root", "aula")
-        page = await self.pages.create("ada", "default", replace(SETTINGS, room="aula"))
+        page = await self.pages.create("ada", "default", dict(SETTINGS, room="aula"))
         await self.book(secret := await self.ask(page), NINE)
         visit = await self.bookings.open("ada", secret)
         self.assertEqual(visit.event[1].content.main.text("LOCATION"), "aula")
@@ -146,9 +146,9 @@ class BookingChangeTests(TrashCase):
     async def test_a_booking_moves_only_to_times_at_which_its_own_room_is_free(self):
         for name in ("old", "new"):
             await self.scheduling.rooms.put("root", name)
-        page = await self.pages.create("ada", "default", replace(SETTINGS, room="old"))
+        page = await self.pages.create("ada", "default", dict(SETTINGS, room="old"))
         await self.book(secret := await self.ask(page), NINE)
-        await self.pages.edit("ada", page.key, "default", replace(SETTINGS, room="new"))
+        await self.pages.edit("ada", page.key, "default", dict(SETTINGS, room="new"))
         await self.put("bob", vevent(*self.people("bob", "room+old"), hour=10))
         with self.assertRaises(SlotTaken):
             await self.book(secret, TEN)
@@ -191,7 +191,7 @@ class BookingChangeTests(TrashCase):
         self.assertEqual(await self.times("ada", "lab~default"), [])
 
     async def test_a_booking_by_the_host_counts_for_the_daily_limit(self):
-        page = await self.pages.create("ada", "default", replace(SETTINGS, daily_limit=1))
+        page = await self.pages.create("ada", "default", dict(SETTINGS, daily_limit=1))
         await self.book(await self.ask(page, self.address("ada")), NINE)
         self.assertEqual(await self.booking.slots.free(page, NINE, ELEVEN), [])
 

@@ -6,11 +6,10 @@ from penncloud.platform.i18n import Locale, speaking
 from penncloud.platform.i18n.locales import choose_locale, language_tag
 from penncloud.services.calendars.booking.bookings import booking_path
 from penncloud.services.calendars.booking.feature import BookingFeature
-from penncloud.services.calendars.booking.rows import BookingSettings
 from tests.services.calendars.invitations import TrashCase
 
 NINE = int(datetime(2027, 3, 8, 9, tzinfo=UTC).timestamp())
-SETTINGS = BookingSettings(title="Tea", time_zone="UTC", hours=("9-12", *[""] * 6))
+SETTINGS = {"title": "Tea", "time_zone": "UTC", "hours": ("9-12", *[""] * 6)}
 
 
 class BookingMailTests(TrashCase):

@@ -15,7 +15,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster
 from penncloud.services.calendars.booking.feature import BookingFeature
-from penncloud.services.calendars.booking.rows import BookingSettings
 from penncloud.services.calendars.booking.slots import CLAIM_S, SlotTaken
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.cloud import Cloud
@@ -137,17 +136,17 @@ class Run:
 
     def new_page(self, owner, calendar, room):
         choice = self.random.choice
-        settings = BookingSettings(
-            title="Hours",
-            time_zone=self.zone,
-            hours=tuple(choice(("0-4, 23-24", "1-2:30", "2:15-5, 22-24")) for _ in range(7)),
-            duration_minutes=choice((30, 45, 60)),
-            buffer_minutes=choice((0, 15)),
-            notice_hours=choice((0, 5)),
-            horizon_days=HORIZON_DAYS,
-            daily_limit=choice((0, 2)),
-            room=room,
-        )
+        settings = {
+            "title": "Hours",
+            "time_zone": self.zone,
+            "hours": tuple(choice(("0-4, 23-24", "1-2:30", "2:15-5, 22-24")) for _ in range(7)),
+            "duration_minutes": choice((30, 45, 60)),
+            "buffer_minutes": choice((0, 15)),
+            "notice_hours": choice((0, 5)),
+            "horizon_days": HORIZON_DAYS,
+            "daily_limit": choice((0, 2)),
+            "room": room,
+        }
         return self.do(self.booking.pages.create(owner, calendar, settings))
 
     def free(self, page, without=None):

@@ -11,8 +11,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.edits import NO_BASE
 from penncloud.services.calendars.booking.feature import BookingFeature
-from penncloud.services.calendars.booking.hours import BadBookingPage, hours_text, parse_hours
 from penncloud.services.calendars.booking.rows import BOOKINGS, MAINTENANCE, OWNER_ROWS, REQUESTS
+from penncloud.services.calendars.booking.settings import BadBookingPage, hours_text, parse_hours
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import EventFields

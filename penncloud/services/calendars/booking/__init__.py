@@ -1,7 +1,8 @@
 """Booking pages: public links at which visitors book a free time in a calendar.
 
 - `rows`: what is stored. The calendar event alone has the time of a booking
-- `hours`: weekly hours, and the slots in them, without I/O
+- `settings`: the fields of a page, and how weekly hours are written
+- `hours`: the slots in weekly hours, without I/O
 - `pages`: what owners do, and whether a link works
 - `slots`: which slots are free, and the claims on rooms
 - `bookings`: what visitors do

@@ -25,6 +25,7 @@ from msgspec.structs import replace
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, reader_locale, tr, translate
 from penncloud.platform.i18n.locales import language_tag
+from penncloud.services.base.fields import clean_line
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.records import Identity, Row, name_of
 from penncloud.services.base.rights import Edit, Level, Manage
@@ -34,7 +35,6 @@ from penncloud.services.calendars.booking.pages import (
     BookingPages,
     NoSuchBookingPage,
     OpenPage,
-    one_line,
 )
 from penncloud.services.calendars.booking.rows import (
     BOOKINGS,
@@ -179,7 +179,7 @@ class Bookings(ReplyListener, SlotGuard):
         Raises BadAddress, CannotBook, SlotTaken and TooManyAttempts.
         """
         common, page = self._common, opened.page
-        name, address = one_line(name), _typed_address(address)
+        name, address = clean_line(name), _typed_address(address)
         if not 0 < len(name) <= MAX_NAME_CHARS:
             raise CannotBook(
                 tr("Enter a name of at most {limit} characters.", limit=MAX_NAME_CHARS)
@@ -550,7 +550,7 @@ def _end_of(page: BookingPage, start_s: int) -> int:
 
 def _typed_address(text: str) -> str:
     """Return the address in a text such as "Kim <kim@example.org>". Raises BadAddress and CannotBook."""
-    text = one_line(text).removeprefix("mailto:")
+    text = clean_line(text).removeprefix("mailto:")
     found = [each.address for each in parse_address_list(text) if each.address]
     if len(found) > 1:
         raise CannotBook(tr("Enter only one email address."))

@@ -1,73 +1,15 @@
-"""Reads weekly hours, and computes the slots in them. Times are Unix seconds."""
+"""Computes the slots in the weekly hours of a booking page. Times are Unix seconds."""
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from datetime import date, datetime, time, timedelta, tzinfo
-from itertools import accumulate, pairwise
-from typing import Final
-from unicodedata import normalize
+from itertools import accumulate
 from zoneinfo import ZoneInfo
 
-from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
-from penncloud.services.calendars.booking.rows import BookingSettings
-
-MAX_HOURS_CHARS: Final = 200
-MAX_PERIODS: Final = 12
-_DAY_MINUTES: Final = 24 * 60
-_TIME: Final = r"([0-9]{1,2})(?:[:.h]([0-5][0-9])?)? ?(?:([ap])\.?(?:m\.?)?)?"
-_PERIOD: Final = re.compile(rf"{_TIME} ?(?:[-~\N{{EN DASH}}\N{{EM DASH}}]|to) ?{_TIME}")
-
-
-class BadBookingPage(PennCloudError):
-    """The settings of a booking page are invalid. The message gives the reason."""
-
-
-def parse_hours(text: str) -> list[tuple[int, int]]:
-    """Return the periods of a text such as "9-12, 1pm-5pm" in minutes of the day. Raises BadBookingPage."""
-    if len(text) > MAX_HOURS_CHARS:
-        raise _not_hours(text)
-    parts = (" ".join(each.split()) for each in re.split("[,;]", normalize("NFKC", text)))
-    periods = sorted(_period(each) for each in parts if each)
-    if len(periods) > MAX_PERIODS:
-        raise BadBookingPage(tr("a day can have at most {limit} periods", limit=MAX_PERIODS))
-    if any(end > start for (_, end), (start, _) in pairwise(periods)):
-        raise BadBookingPage(tr("the hours “{text}” overlap", text=text.strip()))
-    return periods
-
-
-def hours_text(periods: Iterable[tuple[int, int]]) -> str:
-    return ", ".join("-".join(f"{x // 60:02}:{x % 60:02}" for x in each) for each in periods)
-
-
-def _period(text: str) -> tuple[int, int]:
-    match = _PERIOD.fullmatch(text.lower())
-    if match is None:
-        raise _not_hours(text)
-    end = _minutes(match[4], match[5], match[6]) or _DAY_MINUTES
-    start = _minutes(match[1], match[2], match[3])
-    if match[6] == "p" and not match[3] and start + 12 * 60 < end:  # as in 1-5pm
-        start += 12 * 60
-    if not start < end <= _DAY_MINUTES:
-        raise _not_hours(text)
-    return start, end
-
-
-def _minutes(hour: str, minute: str | None, half: str | None) -> int:
-    hours = int(hour)
-    if half and hours <= 12:
-        hours = hours % 12 + (12 if half == "p" else 0)
-    return hours * 60 + int(minute or 0)
-
-
-def _not_hours(text: str) -> BadBookingPage:
-    return BadBookingPage(
-        tr("“{text}” is not a period within one day, such as 9:00-17:00", text=text[:40])
-    )
+from penncloud.services.calendars.booking.settings import BookingSettings, parse_hours
 
 
 def first_instant(day: date, minutes: int, zone: tzinfo) -> int:
@@ -83,7 +25,7 @@ def bookable_period(settings: BookingSettings, now: float) -> tuple[float, float
     """Return the earliest start that the notice allows, and the end of the horizon's last day."""
     zone = ZoneInfo(settings.time_zone)
     last_day = _day(now, zone) + timedelta(settings.horizon_days)
-    return now + settings.notice_hours * 3600, first_instant(last_day, _DAY_MINUTES, zone)
+    return now + settings.notice_hours * 3600, first_instant(last_day, 24 * 60, zone)
 
 
 def free_starts(

@@ -6,9 +6,9 @@ Whoever manages a calendar manages the pages of its owner. A link works while it
 from __future__ import annotations
 
 import hmac
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 from attrs import frozen
 from msgspec.structs import replace
@@ -16,39 +16,29 @@ from msgspec.structs import replace
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.edits import NO_BASE, Base, values_of
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import UNKNOWN, Identity, Row, name_of
 from penncloud.services.base.rights import Manage
-from penncloud.services.calendars.booking.hours import BadBookingPage, hours_text, parse_hours
 from penncloud.services.calendars.booking.rows import (
     LINK_ROW,
     LINKS,
     OWNER_ROWS,
     PAGES,
     BookingPage,
-    BookingSettings,
+)
+from penncloud.services.calendars.booking.settings import (
+    BOOKING_FIELDS,
+    BadBookingPage,
+    check_bookable,
 )
 from penncloud.services.calendars.calendars import FEATURE, Calendars
-from penncloud.services.calendars.ical.components import clean_text
 from penncloud.services.calendars.scheduling.rooms import Room, Rooms
 from penncloud.services.calendars.view import SEPARATOR, BusyTimes, CalendarView
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import find_account, find_identity, is_valid_name
-from penncloud.services.identity.profiles import BadProfile, check_time_zone
 
 MAX_PAGES: Final = 50
-MAX_LINE_CHARS: Final = 200
-MAX_DESCRIPTION_CHARS: Final = 2000
-# The label, the lowest and the highest value of each number in the settings.
-NUMBERS: Final = {
-    "duration_minutes": (tr("Duration in minutes"), 5, 1440),
-    "buffer_minutes": (tr("Buffer before and after, in minutes"), 0, 1440),
-    "notice_hours": (tr("Minimum notice in hours"), 0, 2160),
-    "horizon_days": (tr("Days that can be booked ahead"), 1, 365),
-    "daily_limit": (tr("Bookings per day (0 for no limit)"), 0, 300),
-}
-FIELDS: Final = ("title", "description", "location", "time_zone", "hours", "room", *NUMBERS)
 
 
 class NoSuchBookingPage(PennCloudError):
@@ -96,17 +86,20 @@ class BookingPages:
                     return page
         raise NoSuchBookingPage
 
-    async def create(self, user: str, calendar: str, settings: BookingSettings) -> BookingPage:
+    async def create(self, user: str, calendar: str, values: Mapping[str, Any]) -> BookingPage:
         """Create a page with a link, for the owner of the calendar with this key.
 
         Raises BadBookingPage, NoSuchCollection and NotAllowed.
         """
         view = await self._chosen(user, calendar)
+        settings = BOOKING_FIELDS.create(values)
+        check_bookable(settings)
+        await self._check_room(settings.room)
         page = BookingPage(
             id=self._common.environment.entropy(8).hex(),
             owner=view.owner,
             calendar=view.collection.id,
-            settings=await self._checked(settings),
+            settings=settings,
         )
         page = await self._with_new_link(page, user)
 
@@ -126,18 +119,19 @@ class BookingPages:
         return page
 
     async def edit(
-        self, user: str, key: str, calendar: str, settings: BookingSettings, base: Base = NO_BASE
+        self, user: str, key: str, calendar: str, values: Mapping[str, Any], base: Base = NO_BASE
     ) -> BookingPage:
         """Store the settings that a user has changed. Raises as `create` and `get`, and EditConflict."""
         page, view = await self.get(user, key), await self._chosen(user, calendar)
         if view.owner != page.owner:
             raise BadBookingPage(tr("choose a calendar of {owner}", owner=page.owner))
-        typed = values_of(await self._checked(settings), FIELDS) | {"calendar": view.collection.id}
+        await self._check_room(values.get("room", ""))
 
         def merge(old: BookingPage) -> BookingPage:
-            merged = base.merge(typed, editable_values(old))
-            chosen = merged.pop("calendar")
-            return replace(old, calendar=chosen, settings=replace(old.settings, **merged))
+            settings = BOOKING_FIELDS.merge(values, old.settings, base)
+            check_bookable(settings)
+            chosen = base.merge({"calendar": view.collection.id}, {"calendar": old.calendar})
+            return replace(old, settings=settings, **chosen)
 
         return await self._change(page, merge) or page
 
@@ -153,7 +147,7 @@ class BookingPages:
         host = await find_identity(self._common.table, user)
         if not await self.as_host(host, page.owner, page.calendar):
             raise BadBookingPage(tr("choose another calendar in the settings of the booking page"))
-        await self._checked(page.settings)
+        await self._check_room(page.settings.room)
         new = await self._with_new_link(page, user)
         await self._record(user, "create booking link", page)
         return (
@@ -278,71 +272,13 @@ class BookingPages:
     async def _find_room(self, name: str) -> Room | None:
         return next((each for each in await self._rooms.all() if each.name == name), None)
 
-    async def _checked(self, settings: BookingSettings) -> BookingSettings:
-        if settings.room and not await self._find_room(settings.room):
-            raise BadBookingPage(tr("“{name}” does not exist", name=settings.room[:100]))
-        return _normalized(settings)
+    async def _check_room(self, name: str) -> None:
+        if name and not await self._find_room(name):
+            raise BadBookingPage(tr("“{name}” does not exist", name=name[:100]))
 
     def _row(self, owner: str) -> Row:
         return OWNER_ROWS.open(self._common.table, owner)
 
 
-def editable_values(page: BookingPage) -> dict[str, object]:
-    """Return the fields that `BookingPages.edit` merges."""
-    return values_of(page.settings, FIELDS) | {"calendar": page.calendar}
-
-
-def one_line(text: str) -> str:
-    return " ".join(clean_text(text).split())
-
-
 def _takes_bookings(view: CalendarView[BusyTimes]) -> bool:
     return view.can_manage and view.can_write and "VEVENT" in view.kinds
-
-
-def _normalized(settings: BookingSettings) -> BookingSettings:
-    """Return settings in their stored form. Raises BadBookingPage."""
-    title, location = one_line(settings.title), one_line(settings.location)
-    description = clean_text(settings.description.replace("\r\n", "\n")).strip()
-    if not title:
-        raise BadBookingPage(tr("a booking page needs a title"))
-    for label, text, limit in (
-        (tr("Title"), title, MAX_LINE_CHARS),
-        (tr("Location"), location, MAX_LINE_CHARS),
-        (tr("Description"), description, MAX_DESCRIPTION_CHARS),
-    ):
-        if len(text) > limit:
-            raise BadBookingPage(
-                tr("“{field}” can have at most {limit} characters", field=label, limit=limit)
-            )
-    for name, (label, low, high) in NUMBERS.items():
-        if not low <= getattr(settings, name) <= high:
-            raise BadBookingPage(
-                tr(
-                    "“{field}” must be a number from {low} to {high}",
-                    field=label,
-                    low=low,
-                    high=high,
-                )
-            )
-    if settings.notice_hours >= (settings.horizon_days + 1) * 24:
-        raise BadBookingPage(
-            tr("the minimum notice is longer than the time that can be booked ahead")
-        )
-    try:
-        zone = check_time_zone(settings.time_zone) or "UTC"
-    except BadProfile as error:
-        raise BadBookingPage(*error.args) from error
-    if len(settings.hours) != 7:
-        raise BadBookingPage(tr("give the hours of seven days, from Monday on"))
-    week = [parse_hours(each) for each in settings.hours]
-    if not any(end - start >= settings.duration_minutes for day in week for start, end in day):
-        raise BadBookingPage(tr("no day has hours that are long enough for a booking"))
-    return replace(
-        settings,
-        title=title,
-        location=location,
-        description=description,
-        time_zone=zone,
-        hours=tuple(map(hours_text, week)),
-    )

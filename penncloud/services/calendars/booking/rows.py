@@ -10,6 +10,7 @@ from typing import Final, Literal
 from penncloud.platform.stored import Stored
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import INTEGER, TEXT, UNKNOWN, Identity, RowKind, json_of
+from penncloud.services.calendars.booking.settings import BookingSettings
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.view import BOOKING_PREFIX, SEPARATOR
 
@@ -22,27 +23,6 @@ MAINTENANCE: Final = JobKind(
     delay_s=120.0,
     is_per_owner=True,
 )
-
-
-class BookingSettings(Stored, frozen=True, kw_only=True):
-    """The settings of a booking page.
-
-    `hours` has seven strings from Monday on, such as "09:00-12:00, 13:00-17:00", in `time_zone`.
-    `buffer_minutes` stay free before and after a booking. A `daily_limit` of 0 is no limit.
-    `room` is the short name of a room or an instrument that each booking reserves.
-    """
-
-    title: str
-    time_zone: str
-    hours: tuple[str, ...]
-    description: str = ""
-    location: str = ""
-    duration_minutes: int = 30
-    buffer_minutes: int = 0
-    notice_hours: int = 4
-    horizon_days: int = 60
-    daily_limit: int = 0
-    room: str = ""
 
 
 class BookingPage(Stored, frozen=True, kw_only=True):

@@ -7,18 +7,18 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 
-from penncloud.services.base.edits import values_of
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.booking.feature import BookingFeature
-from penncloud.services.calendars.booking.hours import BadBookingPage
-from penncloud.services.calendars.booking.pages import FIELDS, BookingPages, NoSuchBookingPage
-from penncloud.services.calendars.booking.rows import BookingPage, BookingSettings
+from penncloud.services.calendars.booking.pages import BookingPages, NoSuchBookingPage
+from penncloud.services.calendars.booking.rows import BookingPage
+from penncloud.services.calendars.booking.settings import BOOKING_FIELDS, BadBookingPage
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import DAY_S
 from penncloud.services.collections.collections import DEFAULT, NoSuchCollection
 from penncloud.services.formats.times import utc_time
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.core.fields import with_fields
 
 api: Final = Endpoints("calendars")
 
@@ -32,25 +32,11 @@ _REFUSALS: Final = (
 _SLOT_DAYS: Final = 31
 
 
-class BookingPageFields(Body, frozen=True):
-    """The settings of a booking page. The owner of `calendar` owns the page.
+@with_fields(BOOKING_FIELDS, "body")
+class BookingPageFields(Body, frozen=True, kw_only=True):
+    """The settings of a booking page. The owner of `calendar` owns the page."""
 
-    `hours` has seven strings from Monday on, such as "09:00-12:00, 13:00-17:00", in `time_zone`.
-    A `daily_limit` of 0 is no limit. `room` is the short name of a room or an instrument.
-    """
-
-    title: str
-    time_zone: str
-    hours: tuple[str, ...]
     calendar: str = DEFAULT
-    description: str = ""
-    location: str = ""
-    duration_minutes: int = 30
-    buffer_minutes: int = 0
-    notice_hours: int = 4
-    horizon_days: int = 60
-    daily_limit: int = 0
-    room: str = ""
 
 
 class BookingPageInfo(msgspec.Struct, frozen=True):
@@ -83,14 +69,14 @@ async def list_booking_pages(call: Call, paging: Paging) -> Page[BookingPageInfo
 @api.route("POST", "/booking-pages", *_REFUSALS, status=201)
 async def create_booking_page(call: Call, body: BookingPageFields) -> BookingPageInfo:
     """Create a booking page with a public link."""
-    page = await _pages(call).create(call.user, body.calendar, _settings(body))
+    page = await _pages(call).create(call.user, body.calendar, BOOKING_FIELDS.read(body))
     return await _info(call, page, await _calendar_keys(call))
 
 
 @api.route("PUT", "/booking-pages/{key}", _MISSING, *_REFUSALS)
 async def replace_booking_page(call: Call, key: Name, body: BookingPageFields) -> BookingPageInfo:
     """Replace the settings of a booking page. Its link and its bookings stay."""
-    page = await _pages(call).edit(call.user, key, body.calendar, _settings(body))
+    page = await _pages(call).edit(call.user, key, body.calendar, BOOKING_FIELDS.read(body))
     return await _info(call, page, await _calendar_keys(call))
 
 
@@ -136,10 +122,6 @@ def _pages(call: Call) -> BookingPages:
     return call.cloud.feature(BookingFeature).pages
 
 
-def _settings(fields: BookingPageFields) -> BookingSettings:
-    return BookingSettings(**values_of(fields, FIELDS))
-
-
 async def _calendar_keys(call: Call) -> dict[tuple[str, str], str]:
     return {(x.owner, x.collection.id): x.key for x in await _pages(call).calendars_of(call.user)}
 
@@ -148,6 +130,6 @@ async def _info(
     call: Call, page: BookingPage, calendars: dict[tuple[str, str], str]
 ) -> BookingPageInfo:
     calendar = calendars.get((page.owner, page.calendar), "")
-    fields = BookingPageFields(calendar=calendar, **values_of(page.settings, FIELDS))
+    fields = BookingPageFields(calendar=calendar, **BOOKING_FIELDS.read(page.settings))
     link = await _pages(call).link_state(page)
     return BookingPageInfo(page.key, page.owner, page.path, link, fields)

@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from contextlib import suppress
 from functools import partial
 from typing import Final
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.edits import Base, values_of
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.booking.feature import BookingFeature
-from penncloud.services.calendars.booking.hours import BadBookingPage, hours_text
-from penncloud.services.calendars.booking.pages import (
-    FIELDS,
-    NUMBERS,
-    NoSuchBookingPage,
-    editable_values,
+from penncloud.services.calendars.booking.pages import NoSuchBookingPage
+from penncloud.services.calendars.booking.rows import BookingPage
+from penncloud.services.calendars.booking.settings import (
+    BOOKING_FIELDS,
+    BadBookingPage,
+    BookingSettings,
+    hours_text,
 )
-from penncloud.services.calendars.booking.rows import BookingPage, BookingSettings
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.collections.collections import DEFAULT, NoSuchCollection
 from penncloud.services.identity.profiles import city_zones
@@ -27,6 +24,7 @@ from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
@@ -37,16 +35,7 @@ _DONE: Final = {
     "saved": tr("Booking page saved."),
     "deleted": tr("Booking page deleted. Its bookings stay in the calendar."),
 }
-_LABELS: Final = {
-    "title": tr("Title"),
-    "description": tr("Description"),
-    "location": tr("Location"),
-    "time_zone": tr("Time zone"),
-    "hours": tr("Weekly hours"),
-    "room": tr("Room or instrument"),
-    "calendar": tr("Calendar"),
-    **{name: label for name, (label, _, _) in NUMBERS.items()},
-}
+_LABELS: Final = {**conflict_labels(BOOKING_FIELDS), "calendar": tr("Calendar")}
 
 
 class OwnerPages:
@@ -90,31 +79,21 @@ class OwnerPages:
         return see_other(request, _LIST)
 
     async def show_booking_settings(self, request: WebRequest) -> bytes:
-        page = await self._opened(request)
-        settings = page.settings if page else await self._suggested(request)
-        typed = values_of(settings, FIELDS)
-        typed |= {f"hours-{day}": hours for day, hours in enumerate(settings.hours)}
-        typed["calendar"] = DEFAULT
-        typed["base"] = ""
-        if page:
-            typed["base"] = Base.of(editable_values(page))
-            for view in await self._pages.calendars_of(request.login.name):
-                if (view.owner, view.collection.id) == (page.owner, page.calendar):
-                    typed["calendar"] = view.key
-        return await self._form(request, page, typed)
+        return await self._form(request, await self._opened(request))
 
     async def save_booking_settings(self, request: WebRequest) -> bytes:
         user, form, page = request.login.name, request.form(), await self._opened(request)
-        calendar, settings = form.text("calendar", DEFAULT), _typed_settings(form)
+        calendar = form.text("calendar", DEFAULT)
+        values = BOOKING_FIELDS.parse(form.fields)
+        values["hours"] = _typed_hours(form)
         try:
             if page is None:
-                await self._pages.create(user, calendar, settings)
+                await self._pages.create(user, calendar, values)
             else:
                 with ask_on_conflict(_LABELS, form):
-                    await self._pages.edit(user, page.key, calendar, settings, read_base(form))
+                    await self._pages.edit(user, page.key, calendar, values, read_base(form))
         except BadBookingPage as error:
-            typed = {name: form.text(name, "") for name in form.fields}
-            return await self._form(request, page, typed, sentence(error))
+            return await self._form(request, page, form, sentence(error))
         return see_other(request, f"{_LIST}?done=saved")
 
     async def _opened(self, request: WebRequest) -> BookingPage | None:
@@ -134,10 +113,18 @@ class OwnerPages:
         self,
         request: WebRequest,
         page: BookingPage | None,
-        typed: Mapping[str, object],
+        sent: Form | None = None,
         problem: str = "",
     ) -> bytes:
+        settings = page.settings if page else await self._suggested(request)
+        inputs = Inputs.of(BOOKING_FIELDS, settings, sent)
         calendars = await self._pages.calendars_of(request.login.name)
+        calendar, base = DEFAULT, inputs.base
+        if page:
+            calendars = [each for each in calendars if each.owner == page.owner]
+            calendar = next((x.key for x in calendars if x.collection.id == page.calendar), DEFAULT)
+            base = base.with_defaults({"calendar": page.calendar})
+        rooms = await self._context.cloud.scheduling.rooms.all()
         return self._context.page(
             request,
             "calendars/booking_form.html",
@@ -145,28 +132,15 @@ class OwnerPages:
             422,
             sidebar=await read_sidebar(self._context, request),
             key=page.key if page else "",
-            typed=typed,
-            numbers=NUMBERS,
-            calendars=[each for each in calendars if page is None or each.owner == page.owner],
-            rooms=await self._context.cloud.scheduling.rooms.all(),
+            inputs=inputs,
+            base=base,
+            hours=_typed_hours(sent) if sent else settings.hours,
+            calendar=sent.text("calendar", calendar) if sent else calendar,
+            calendars=calendars,
+            rooms=[(each.name, each.title) for each in rooms],
             zones=city_zones(),
         )
 
 
-def _typed_settings(form: Form) -> BookingSettings:
-    return BookingSettings(
-        title=form.text("title", ""),
-        description=form.text("description", ""),
-        location=form.text("location", ""),
-        time_zone=form.text("time_zone", ""),
-        hours=tuple(form.text(f"hours-{day}", "") for day in range(7)),
-        room=form.text("room", ""),
-        **{name: _number(form.text(name, "")) for name in NUMBERS},
-    )
-
-
-def _number(text: str) -> int:
-    """Parse a typed number. Other text gives -1, which every range check rejects."""
-    with suppress(ValueError):
-        return int(text.strip() or 0)
-    return -1
+def _typed_hours(form: Form) -> tuple[str, ...]:
+    return tuple(form.text(f"hours-{day}", "") for day in range(7))
