@@ -24,7 +24,9 @@ class OpenForm:
         return cls(browser, path, (await browser.get(path)).text, field, selector)
 
     def value(self, name):
-        return next(iter(self.fields[name]), None)
+        """Return the first value of a field, after the empty one that precedes a checkbox."""
+        values = self.fields[name]
+        return next(filter(None, values), values[0] if values else None)
 
     def fill(self, name, value):
         self.fields[name][:1] = [] if value is None else [value]

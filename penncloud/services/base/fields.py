@@ -18,7 +18,8 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, ClassVar, Final, Generic, TypeVar
+from types import NoneType
+from typing import Any, ClassVar, Final, Generic, TypeVar, get_args
 
 import msgspec
 import regex
@@ -220,7 +221,12 @@ class Fields(Mapping[str, Field], Generic[_S]):
     def read(self, source: object) -> dict[str, Any]:
         """Return the values of a record, an API body or a command's arguments, without unset ones."""
         values = values_of(source, self)
-        return {name: value for name, value in values.items() if value is not msgspec.UNSET}
+        return {name: value for name, value in values.items() if self._is_set(name, value)}
+
+    def _is_set(self, name: str, value: object) -> bool:
+        if value is None:  # In a patch, null means "unchanged" for a field that cannot be None.
+            return NoneType in get_args(get_args(self.declarations[name].type)[0])
+        return value is not msgspec.UNSET
 
     def parse(self, sent: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """Return the values that a form has sent. A field that it lacks is left out, and so is unchanged."""

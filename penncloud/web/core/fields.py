@@ -52,17 +52,21 @@ def with_fields(
     use: Literal["body", "patch", "response"],
     *,
     without: Collection[str] = (),
+    has_max_lengths: bool = False,
 ) -> Callable[[type[_Struct]], type[_Struct]]:
     """Return a class decorator that adds declared fields to a struct of the API, as keyword arguments.
 
     A "body" has their defaults. In a "patch", all are optional and unset. A "response" has them all.
+    With `has_max_lengths`, the schema limits the texts, so one that is too long gets the status 400.
     """
 
     def declaration(name: str) -> tuple[str, Any, Any]:
-        declared = fields.declarations[name]
-        kind = Annotated[get_args(declared.type)[0], Meta(description=fields[name].description)]  # type: ignore[valid-type]
+        field, declared = fields[name], fields.declarations[name]
+        max_length = field.max_chars if has_max_lengths and isinstance(field, Text) else None
+        meta = Meta(description=field.description, max_length=max_length)
+        kind = Annotated[get_args(declared.type)[0], meta]  # type: ignore[valid-type]
         if use == "patch":
-            return name, kind | msgspec.UnsetType, msgspec.UNSET
+            return name, kind | msgspec.UnsetType | None, msgspec.UNSET
         return name, kind, declared.default if use == "body" else msgspec.NODEFAULT
 
     def extend(base: type[_Struct]) -> type[Any]:
