@@ -68,6 +68,8 @@ class Field:
     """
 
     kind: ClassVar[str] = "text"  # selects the input in fields.html
+    direction: ClassVar[str] = "auto"  # of the text in it
+    is_list: ClassVar[bool] = False  # `parse` returns a tuple, and the option can be repeated
 
     label: str
     help: str = field(default="", kw_only=True)
@@ -236,6 +238,8 @@ class Fields(Mapping[str, Field], Generic[_S]):
         """Return the values in the form in which they are stored."""
         try:
             return {name: self[name].check(value) for name, value in values.items()}
+        except self._error:
+            raise  # A subclass can have its own code in the API.
         except PennCloudError as error:
             raise self._error(*error.args) from error
 

@@ -53,18 +53,21 @@ def with_fields(
     *,
     without: Collection[str] = (),
     has_max_lengths: bool = False,
+    types: Mapping[str, Any] | None = None,
 ) -> Callable[[type[_Struct]], type[_Struct]]:
     """Return a class decorator that adds declared fields to a struct of the API, as keyword arguments.
 
     A "body" has their defaults. In a "patch", all are optional and unset. A "response" has them all.
     With `has_max_lengths`, the schema limits the texts, so one that is too long gets the status 400.
+    `types` has those that differ from the stored ones, such as with a constraint of the schema.
     """
 
     def declaration(name: str) -> tuple[str, Any, Any]:
         field, declared = fields[name], fields.declarations[name]
         max_length = field.max_chars if has_max_lengths and isinstance(field, Text) else None
         meta = Meta(description=field.description, max_length=max_length)
-        kind = Annotated[get_args(declared.type)[0], meta]  # type: ignore[valid-type]
+        stored = get_args(declared.type)[0]
+        kind = Annotated[(types or {}).get(name, stored), meta]  # type: ignore[valid-type]
         if use == "patch":
             return name, kind | msgspec.UnsetType | None, msgspec.UNSET
         return name, kind, declared.default if use == "body" else msgspec.NODEFAULT
