@@ -11,18 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.releases import LOCK, locked_versions
 from tests.packaging.builds import ROOT, run
-from tests.packaging.requirements import REQUIREMENTS
-
-PINS = [Requirement(line) for line in LOCK.read_text().splitlines() if not line.startswith("#")]
-
-
-def applying(requirements, extras=()):
-    """Return the requirements that apply to this Python."""
-    return [
-        each
-        for each in requirements
-        if not each.marker or any(each.marker.evaluate({"extra": x}) for x in ("", *extras))
-    ]
+from tests.packaging.requirements import PINS, REQUIREMENTS, applying
 
 
 class LockTests(SynchronousTestCase):

@@ -19,10 +19,11 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.releases import LOCK, locked_versions, outdated_libraries
 from tests.packaging.builds import PIP, ROOT, run, wheel
-from tests.packaging.requirements import REQUIREMENTS
+from tests.packaging.requirements import PINS, REQUIREMENTS, applying
 from tests.tiers import second_tier
 
 PHASE = "servers"
+LOCKED = {each.name: locked_versions()[each.name] for each in applying(PINS)}
 
 # Quick tests, and the libraries that the product uses in them.
 TESTS = {
@@ -130,7 +131,7 @@ class LowerBoundTests(SynchronousTestCase):
         pip = (*PIP, "--python", python)
         install = (*pip, "install", "--no-compile", f"{wheel()}[ec2,postgres]")
         bounds = {name: lower_bound(each) for name, each in REQUIREMENTS.items()}
-        for name, locked in locked_versions().items():
+        for name, locked in LOCKED.items():
             # Only a library that came as a wheel has a list of its files.
             is_listed = metadata.distribution(name).read_text("RECORD")
             if is_listed and bounds.get(name, Version(locked)) == Version(locked):
@@ -147,10 +148,10 @@ class LowerBoundTests(SynchronousTestCase):
         (site / "tools.pth").unlink()
 
         (work / "locked").mkdir()
-        for name in locked_versions():
+        for name in LOCKED:
             write_empty_wheel(name, work / "locked")
         run(*install, "-c", LOCK, "--no-index", "--find-links", work / "locked")
         listed = json.loads(run(*pip, "list", "--format=json"))
         installed = {(canonicalize_name(each["name"]), each["version"]) for each in listed}
-        self.assertEqual(locked_versions().items() - installed, set())
+        self.assertEqual(LOCKED.items() - installed, set())
         self.assertEqual(outdated_libraries([site]), [])

@@ -12,13 +12,16 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Any, Generic, TypeVar
 
+import msgspec
 from attrs import define, field, frozen
 
 from penncloud.services.base.consequences import Consequence
 from penncloud.services.base.records import RowKind
+from penncloud.services.base.strictness import stricter, strictness_of
 from penncloud.store.table import PutCell, Table
 
 _V = TypeVar("_V")
+_S = TypeVar("_S", bound=msgspec.Struct)
 # Returns the name that an owner's item with this id has in the backup, or "".
 ItemNamer = Callable[["Comparison", str, str], Awaitable[str]]
 
@@ -75,6 +78,17 @@ class Comparison:
             return False
         self.consequences.append(Consequence("loss", kind, name, f"{text} [{kind}:{name}]"))
         return True
+
+    def restrict(
+        self, saved: _S, present: _S, kind: str, name: str, texts: Mapping[str, str]
+    ) -> _S:
+        """Return the `stricter` record, and report each of its changed fields with its entry in `texts`."""
+        for each in strictness_of(type(saved)):
+            limited = stricter(saved, present, each)
+            text = texts.get(each, f"{name} keeps its present value of `{each}`.")
+            if limited != saved and self.keeps_closed(kind, name, text):
+                saved = limited
+        return saved
 
     def cannot_tell(self, kind: str, name: str, text: str) -> None:
         """Report a difference that the administrator has to check, because it may reopen access."""

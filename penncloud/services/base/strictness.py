@@ -12,7 +12,7 @@ A restore merges the backup's record with the present one in this way, see `acce
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from functools import cache
 from typing import Any, Final, TypeVar
 
@@ -37,7 +37,10 @@ def _earliest(first: float | None, second: float | None) -> float | None:
     return min((each for each in (first, second) if each is not None), default=None)
 
 
-def _intersection(first: tuple[Any, ...], second: tuple[Any, ...]) -> tuple[Any, ...]:
+def intersection(first: Any, second: Container[Any]) -> Any:
+    """Return a dict or tuple with those items of `first` that are in `second`."""
+    if isinstance(first, dict):
+        return {key: value for key, value in first.items() if key in second}
     return tuple(each for each in first if each in second)
 
 
@@ -79,6 +82,6 @@ def ranked(*values: object) -> Stricter:
 BOTH: Final = ranked(True, False)  # for a permission
 EITHER: Final = ranked(False, True)  # for a restriction
 EARLIEST: Final = Stricter(_earliest)  # for an expiry time, where None means never
-INTERSECTION: Final = Stricter(_intersection)  # for a tuple of what is allowed
+INTERSECTION: Final = Stricter(intersection)  # for a tuple or dict of what is allowed
 UNION: Final = Stricter(_union)  # for a tuple of what is denied
 NESTED: Final = Stricter(stricter)  # for a struct with its own declarations

@@ -7,14 +7,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from penncloud.services.base.access_rules import (
-    AccessRule,
-    Comparison,
-    Difference,
-    earlier,
-    intersection,
-)
+from penncloud.services.base.access_rules import AccessRule, Comparison, Difference
 from penncloud.services.base.consequences import Consequence
+from penncloud.services.base.strictness import intersection, stricter
 from penncloud.services.identity.accounts import find_person_account
 from penncloud.services.identity.cloud_settings import SETTINGS_ROW, find_renamed
 from penncloud.services.identity.grants import GRANT_ROWS, Grant
@@ -67,23 +62,14 @@ async def _group(cell: Difference[Group]) -> Group | None:
             text += f" To add them: `penncloud group add {name} {' '.join(saved.members)}`."
         return cell.choose(empty, "group", name, text)
     group = await _with_present_roles(cell.comparison, name, saved, present)
-    keeps_closed = cell.comparison.keeps_closed
-    if (ended := sorted(set(saved.outside) - set(present.outside))) and keeps_closed(
-        "forwarding", name, f"Mail to {name} does not go to {', '.join(ended)}."
-    ):
-        group = replace(group, outside=intersection(saved.outside, present.outside))
-    for switch in _SWITCHES:
-        if getattr(saved, switch) and not getattr(present, switch):
-            part = switch.partition("_")[2]
-            if keeps_closed("setting", name, f"The {part} of {name} stays switched off."):
-                group = replace(group, **{switch: False})
-    if (
-        present.members_only
-        and not saved.members_only
-        and keeps_closed("setting", name, f"{name} still accepts mail only from members.")
-    ):
-        group = replace(group, members_only=True)
-    return group
+    if ended := ", ".join(sorted(set(saved.outside) - set(present.outside))):
+        text = f"Mail to {name} does not go to {ended}."
+        if cell.comparison.keeps_closed("forwarding", name, text):
+            group = stricter(group, present, "outside")
+    texts = {x: f"The {x.partition('_')[2]} of {name} stays switched off." for x in _SWITCHES}
+    texts["members_only"] = f"{name} still accepts mail only from members."
+    settings = replace(present, outside=group.outside)
+    return cell.comparison.restrict(group, settings, "setting", name, texts)
 
 
 async def _with_present_roles(
@@ -153,19 +139,10 @@ async def carry_grant(cell: Difference[Grant], feature: str) -> Grant | None:
     name = f"{cell.owner}/{item[:8]}"
     if present is None:
         return cell.choose(None, "share", name, f"{share} stays ended.")
-    more_denied = [each for each in present.terms.denied if each not in saved.terms.denied]
     # A grant gives nothing to those who have saved it.
     more_makers = sorted(filter(None, present.makers - saved.makers))
     limited = replace(
-        saved,
-        can_edit=saved.can_edit and present.can_edit,
-        is_paused=saved.is_paused or present.is_paused,
-        earlier_makers=(*saved.earlier_makers, *more_makers),
-        terms=replace(
-            saved.terms,
-            expires=earlier(saved.terms.expires, present.terms.expires),
-            denied=(*saved.terms.denied, *more_denied),
-        ),
+        stricter(saved, present), earlier_makers=(*saved.earlier_makers, *more_makers)
     )
     return cell.choose(limited, "share", name, f"{share} keeps its present limits.")
 

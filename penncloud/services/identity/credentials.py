@@ -6,10 +6,11 @@ The modules in `logins` create and check them. `accounts` ends them in the mutat
 from __future__ import annotations
 
 import hashlib
-from typing import Final
+from typing import Annotated, Final
 
 from penncloud.platform.stored import Stored
 from penncloud.services.base.records import BYTES, Codec, json_of
+from penncloud.services.base.strictness import EARLIEST, EITHER, INTERSECTION
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Table
 
@@ -18,7 +19,7 @@ TOKEN_ID_CHARACTERS: Final = 16
 
 class StoredSession(Stored, frozen=True):
     created: float  # Unix seconds
-    expires: float
+    expires: Annotated[float, EARLIEST]
     default_password: bool = False
     administrator: bool = False
     device: str = ""  # for example "Firefox on Linux"
@@ -36,12 +37,12 @@ class StoredAppPassword(Stored, frozen=True):
 class StoredToken(Stored, frozen=True, omit_defaults=True):
     hash: str
     label: str
-    scopes: tuple[str, ...]
+    scopes: Annotated[tuple[str, ...], INTERSECTION]
     created: float  # Unix seconds
-    expires: float | None = None
+    expires: Annotated[float | None, EARLIEST] = None
     used: float | None = None
     creator: str = ""  # id of a token
-    is_revoked: bool = False
+    is_revoked: Annotated[bool, EITHER] = False
 
     @property
     def id(self) -> str:
@@ -70,10 +71,10 @@ class StoredClients(Stored, frozen=True, omit_defaults=True):
     They are keyed by their marks, see `logins.known_clients`.
     """
 
-    browsers: dict[str, KnownClient] = {}
-    networks: dict[str, KnownClient] = {}
+    browsers: Annotated[dict[str, KnownClient], INTERSECTION] = {}
+    networks: Annotated[dict[str, KnownClient], INTERSECTION] = {}
     # Only the previous release reads it. Without it, that one accepts device tokens that are not listed.
-    was_reset: bool = False
+    was_reset: Annotated[bool, EITHER] = False
 
 
 _TIME: Final[Codec[float]] = Codec("Unix seconds", lambda time: str(time).encode(), float)

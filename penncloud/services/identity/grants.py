@@ -25,7 +25,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import compress
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 from attrs import frozen
@@ -52,6 +52,7 @@ from penncloud.services.base.records import (
     valid_until,
 )
 from penncloud.services.base.rights import Right
+from penncloud.services.base.strictness import BOTH, EARLIEST, EITHER, NESTED, UNION, allows_more
 from penncloud.services.identity.accounts import (
     Accounts,
     find_account,
@@ -117,8 +118,10 @@ async def has_lost_right(
 class Terms(Stored, frozen=True, omit_defaults=True):
     """A grant's optional expiry, denied actions, note and label."""
 
-    expires: float | None = None  # Unix seconds
-    denied: tuple[str, ...] = ()  # actions that the right would include; the feature names them
+    expires: Annotated[float | None, EARLIEST] = None  # Unix seconds
+    denied: Annotated[
+        tuple[str, ...], UNION
+    ] = ()  # actions that the right would include; the feature names them
     note: str = ""  # for the grantee
     label: str = ""  # for the owner
 
@@ -126,10 +129,6 @@ class Terms(Stored, frozen=True, omit_defaults=True):
         if self.expires is not None and self.expires > now:
             valid_until(self.expires)
         return self.expires is not None and self.expires <= now
-
-    def lifts_limit_of(self, old: Terms) -> bool:
-        lasts_longer = (self.expires or math.inf) > (old.expires or math.inf)
-        return lasts_longer or not set(old.denied) <= set(self.denied)
 
 
 NO_TERMS: Final = Terms()
@@ -139,18 +138,18 @@ class Grant(Stored, frozen=True, omit_defaults=True):
     """A user's or group's permission on an item. Its column name identifies the item and the grantee."""
 
     created: float  # Unix seconds
-    can_edit: bool = False
+    can_edit: Annotated[bool, BOTH] = False
     owner: str = ""
     item: str = ""
     grantee: str = ""
     is_group: bool = False
     maker: Identity = UNKNOWN  # a member of the owner, or the owner
     earlier_makers: tuple[Identity, ...] = ()  # have saved it before `maker`
-    terms: Terms = NO_TERMS
+    terms: Annotated[Terms, NESTED] = NO_TERMS
     audience: str = ""  # its name, if the grantee is `AUDIENCE`
     # In `INLINE_GRANTS`: the version of the owner's row since which it has existed without a gap.
     since: int = 0
-    is_paused: bool = False
+    is_paused: Annotated[bool, EITHER] = False
     # The Unix time at which a limit was last lifted, or the grant was resumed or put back.
     widened: float = 0.0
 
@@ -455,7 +454,7 @@ class Grants:
         grant = msgspec.structs.replace(grant, terms=terms)
         live = old[0] if old[0] and old[0].is_in_effect(grant.created) else None
         if live and live.can_edit == can_edit and live.terms != grant.terms:
-            widened = grant.created if terms.lifts_limit_of(live.terms) else live.widened
+            widened = grant.created if allows_more(terms, live.terms) else live.widened
             grant = msgspec.structs.replace(grant, created=live.created, widened=widened)
         if live:
             grant = msgspec.structs.replace(grant, since=live.since)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator, Callable, Iterable
 from functools import cached_property
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -31,6 +31,7 @@ from penncloud.services.base.records import (
     valid_until,
     with_digest,
 )
+from penncloud.services.base.strictness import BOTH, EARLIEST, EITHER, INTERSECTION
 from penncloud.store.table import Table
 
 Stage = Literal["locking", "transferring", "handing-over", "deleting", "deleted"]
@@ -54,13 +55,13 @@ class Group(Stored, frozen=True, omit_defaults=True):
     quota: int | None = None  # in bytes, see `quotas`; 0: no limit; None: the default
     readers: tuple[str, ...] = ()  # members who cannot change what the group owns
     managers: tuple[str, ...] = ()  # members who add and remove members
-    outside: tuple[str, ...] = ()  # mail addresses that get the group's mail, and no rights
-    has_folder: bool = False
-    has_mailbox: bool = False  # its mail stays there, and is not copied to the members
-    has_channel: bool = False
-    has_calendar: bool = False
-    members_only: bool = False  # it accepts mail only from members
-    is_list: bool = False  # its mail goes through `mail.lists`
+    outside: Annotated[tuple[str, ...], INTERSECTION] = ()  # addresses that only get its mail
+    has_folder: Annotated[bool, BOTH] = False
+    has_mailbox: Annotated[bool, BOTH] = False  # its mail is not copied to the members
+    has_channel: Annotated[bool, BOTH] = False
+    has_calendar: Annotated[bool, BOTH] = False
+    members_only: Annotated[bool, EITHER] = False  # it accepts mail only from members
+    is_list: Annotated[bool, BOTH] = False  # its mail goes through `mail.lists`
     former_readers: tuple[str, ...] = ()  # were readers when they left, see `Groups.add`
     absent_readers: tuple[str, ...] = ()  # those of them whom no administrator has removed
     former_managers: tuple[str, ...] = ()  # may have made the shares and links that name no maker
@@ -148,7 +149,7 @@ class Guest(Stored, frozen=True, omit_defaults=True):
     address: str
     created: float
     inviter: Identity = UNKNOWN
-    expires: float | None = None
+    expires: Annotated[float | None, EARLIEST] = None
     is_leaving: bool = False  # is being removed, or turned into the user `successor`
     successor: Identity = UNKNOWN
     name: str = ""

@@ -17,6 +17,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.base.jobs.finalization import MIGRATION
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.migrations import MIGRATIONS_ROW
 from penncloud.services.base.records import json_of
@@ -68,8 +69,12 @@ class OldData:
         position = await row.get(POSITION)
         if position is not None and position.is_done:
             return
-        version = (await self._common.migrations.check()).complete
-        await self._common.migrations.exclude_old_releases(self._common.environment.now())
+        stored = await self._common.migrations.check()
+        version = stored.complete
+        if stored.is_from_old_release:
+            # A deadline without its job would look like a rollback, and be postponed by a week.
+            await self._common.jobs.schedule(MIGRATION)
+            await self._common.migrations.exclude_old_releases(self._common.environment.now())
         if position is None:
             await self._convert_or_postpone(_CLOUD, version)
             position = Position()

@@ -6,14 +6,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from penncloud.services.base.access_rules import (
-    AccessRule,
-    Difference,
-    earlier,
-    intersection,
-    keep_present,
-)
+from penncloud.services.base.access_rules import AccessRule, Difference, keep_present
 from penncloud.services.base.consequences import Consequence, MailChoice
+from penncloud.services.base.strictness import intersection, stricter
 from penncloud.services.identity.access_rules import was_deleted
 from penncloud.services.identity.accounts import Account, Revocation, find_account
 from penncloud.services.identity.credentials import (
@@ -153,15 +148,15 @@ async def _second_factors(cell: Difference[SecondFactors]) -> SecondFactors | No
 
 async def _guest(cell: Difference[Guest]) -> Guest | None:
     saved, present = cell.saved, cell.present
-    ends = cell.comparison.now if present is None or present.is_leaving else present.expires
-    closed = replace(saved, expires=earlier(saved.expires, ends))
+    if present is None or present.is_leaving:
+        present = replace(saved, expires=cell.comparison.now)
     text = f"The access of the guest {saved.address} stays ended or shortened."
-    return cell.choose(closed, "guest", saved.address, text)
+    return cell.choose(stricter(saved, present), "guest", saved.address, text)
 
 
 async def _session(cell: Difference[StoredSession]) -> StoredSession | None:
     if cell.present is not None:
-        return replace(cell.saved, expires=min(cell.saved.expires, cell.present.expires))
+        return stricter(cell.saved, cell.present)
     if cell.saved.expires <= cell.comparison.now:
         return None
     text = f"A session of {cell.owner} ({cell.saved.device or 'unknown device'}) stays ended."
@@ -175,14 +170,7 @@ async def _app_password(cell: Difference[StoredAppPassword]) -> StoredAppPasswor
 
 async def _token(cell: Difference[StoredToken]) -> StoredToken | None:
     saved, present = cell.saved, cell.present
-    kept = None
-    if present is not None and present.hash == saved.hash:
-        kept = replace(
-            saved,
-            scopes=intersection(saved.scopes, present.scopes),
-            expires=earlier(saved.expires, present.expires),
-            is_revoked=saved.is_revoked or present.is_revoked,
-        )
+    kept = stricter(saved, present) if present and present.hash == saved.hash else None
     text = f"The API token “{saved.label}” of {cell.owner} stays revoked or limited."
     return cell.choose(kept, "token", cell.owner, text)
 
@@ -196,7 +184,7 @@ async def _reset_link(cell: Difference[ResetLink]) -> ResetLink | None:
 
 async def _unused_codes(cell: Difference[dict[str, float]]) -> dict[str, float] | None:
     """Drop the codes of logins in progress that were used or ended."""
-    return {x: cell.saved[x] for x in intersection(cell.saved, cell.present or {})} or None
+    return intersection(cell.saved, cell.present or {}) or None
 
 
 async def _trusted_devices(cell: Difference[dict[str, float]]) -> dict[str, float] | None:
@@ -205,13 +193,7 @@ async def _trusted_devices(cell: Difference[dict[str, float]]) -> dict[str, floa
 
 
 async def _known_clients(cell: Difference[StoredClients]) -> StoredClients:
-    saved, present = cell.saved, cell.present or StoredClients(was_reset=True)
-    return replace(
-        saved,
-        browsers={x: saved.browsers[x] for x in intersection(saved.browsers, present.browsers)},
-        networks={x: saved.networks[x] for x in intersection(saved.networks, present.networks)},
-        was_reset=saved.was_reset or present.was_reset,
-    )
+    return stricter(cell.saved, cell.present or StoredClients(was_reset=True))
 
 
 async def _revocation(cell: Difference[Any]) -> Any:
