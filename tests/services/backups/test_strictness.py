@@ -46,6 +46,7 @@ EXCEPTIONS = {
     "StoredSession.administrator": "the account decides that at each request",
     "Design.is_public": "the secret of the link gives the access",
     "ResetLink.expires": "it never changes for one token",
+    "Login.scopes": "every restore revokes the tokens of applications",
     "Entry.is_closed": "the user has only hidden a conversation",
     "Invitation.expires": "an invitation is never edited",
 }
