@@ -16,12 +16,12 @@ from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, Size, tr
-from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.declarations import Feature
-from penncloud.services.base.records import USED, Column, RowKind, Slot
+from penncloud.services.base.records import USED
 from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.groups import find_owner
-from penncloud.store.table import Conflict, LimitExceeded, PutCell, SubOperation, Table
+from penncloud.store.table import SubOperation, Table
 from penncloud.store.wire.limits import MAX_COUNTER
 
 _V = TypeVar("_V")
@@ -152,52 +152,6 @@ class Quotas:
         """
         quota = await self._settings.default_quota_bytes() if quota is None else quota
         return not quota or (await self.usage_within(owner, quota)).can_store(size_bytes)
-
-    @retry_on_conflict
-    async def write(self, kind: RowKind, owner: str, cells: Mapping[Column[_V], _V | None]) -> int:
-        """Write cells to a row that counts toward an owner's quota, in one mutation; return its version.
-
-        None deletes a cell. The sizes of the values count, less those of the values that they replace.
-        Raises QuotaExceeded, unless the row does not grow.
-        """
-        row = kind.open(self._table, owner)
-        usage, found = await both(self.usage(owner), row.read_many(list(cells)))
-        return await self._replace(kind, owner, {old: cells[old.column] for old in found}, usage)
-
-    async def replace(
-        self,
-        kind: RowKind,
-        owner: str,
-        cells: Mapping[Slot[_V], _V | None],
-        more: Sequence[SubOperation] = (),
-    ) -> int:
-        """Replace already read cells of a row that counts toward a quota, checking the quota like `write`.
-
-        The `more` operations are not counted.
-
-        Raises Conflict if a cell has changed, a condition fails, or another write has taken the space.
-        """
-        return await self._replace(kind, owner, cells, await self.usage(owner), more)
-
-    async def _replace(
-        self,
-        kind: RowKind,
-        owner: str,
-        cells: Mapping[Slot[_V], _V | None],
-        usage: Usage,
-        more: Sequence[SubOperation] = (),
-    ) -> int:
-        operations = [each for old, new in cells.items() for each in old.replace(new)]
-        written = sum(len(each.value) for each in operations if isinstance(each, PutCell))
-        added = written - sum(old.size for old in cells)
-        if added > 0:
-            usage.check(added)
-        [feature] = [each.name for each in self._features if kind in each.rows]
-        operations += add_to_used(added, usage.maximum(feature))
-        try:
-            return (await kind.open(self._table, owner).mutate([*more, *operations])).version
-        except LimitExceeded as error:
-            raise Conflict(0, None) from error  # Another write has taken the space.
 
     async def _parts(self, owner: str) -> dict[str, int]:
         rows = [

@@ -5,7 +5,7 @@
 - `context`: what a feature's `mount` gets
 - `forms`, `rendering`, `compiled_templates`, `statics`: pages
 - `languages`, `translations`, `time_zones`: the reader's language and time
-- `people_field`, `encodings`, `group_members`, `shared_items`: parts that several pages share
+- `people_field`, `encodings`, `group_members`, `fields`: parts that several pages share
 - `api`, `endpoints`: the JSON API
 - `topics`, `events`, `websocket`: live updates
 """

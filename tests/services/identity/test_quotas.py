@@ -13,10 +13,11 @@ from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.quotas import (
     QuotaExceeded,
+    add_to_used,
 )
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.sending.outbox import MailboxesFull
-from penncloud.store.table import Conflict
+from penncloud.store.table import LimitExceeded
 from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import SCANS, WRITES, Request
 from tests.services.files.case import ROW, FilesCase
@@ -190,20 +191,22 @@ class NewFeatureTests(FilesCase):
         self.cloud = cloud_on(self.world.table, self.world.environment, QUOTA)
         self.cloud.features.append(NotesFeature(self.world.table))
 
-    def write(self, owner="ann", **notes):
-        cells = {CONTENTS[name]: text for name, text in notes.items()}
-        return self.cloud.quotas.write(NOTES, owner, cells)
+    async def write(self, owner="ann", **notes):
+        size = sum(map(len, notes.values()))
+        usage = await self.cloud.quotas.usage(owner)
+        usage.check(size)
+        puts = [CONTENTS[name].put(text) for name, text in notes.items()]
+        counting = add_to_used(size, usage.maximum("notes"))
+        await NOTES.open(self.world.table, owner).mutate([*puts, *counting])
 
     def usage(self, owner="ann"):
         return self.run_now(self.cloud.quotas.usage(owner))
 
-    def test_written_replaced_and_deleted_cells_are_counted(self):
+    def test_written_cells_are_counted(self):
         self.run_now(self.write(a=bytes(100), b=bytes(50)))
         self.assertEqual({x: y for x, y in self.usage().parts.items() if y}, {"notes": 150})
-        self.run_now(self.write(a=bytes(30), b=None, missing=None))
-        self.assertEqual(self.usage().total, 30)
         space = self.run_now(Space(self.cloud.files.as_owner("ann")).use())
-        self.assertEqual(space.parts["notes"], 30)
+        self.assertEqual(space.parts["notes"], 150)
 
     def test_features_share_the_quota(self):
         home = self.cloud.files.home("ann")
@@ -216,26 +219,13 @@ class NewFeatureTests(FilesCase):
         )
         self.assertIsNone(self.run_now(self.world.table.get(NOTES.row("ann"), b"b")))
 
-    def test_full_owner_can_replace_and_delete(self):
-        self.run_now(self.write(a=bytes(QUOTA)))
-        self.run_now(self.write(a=b"x" * QUOTA))
-        self.run_now(self.write(a=None))
-        self.assertEqual(self.usage().total, 0)
-
-    def test_replacement_does_not_bring_back_a_deleted_cell(self):
-        self.run_now(self.write(a=b"old"))
-        old = self.run_now(NOTES.open(self.world.table, "ann").read(CONTENTS["a"]))
-        self.run_now(self.write(a=None))
-        self.fails(self.cloud.quotas.replace(NOTES, "ann", {old: b"newer"}), Conflict)
-        self.assertEqual(self.usage().total, 0)
-
     def test_space_is_taken_after_the_usage_was_read(self):
         def overtake(_):
             overtaking.stop()
             self.run_now(self.write(a=bytes(600)))
 
         overtaking = self.world.table.before(WRITES, overtake)
-        self.fails(self.write(b=bytes(600)), QuotaExceeded)
+        self.fails(self.write(b=bytes(600)), LimitExceeded)
 
     def test_group_has_a_quota_of_its_own(self):
         self.run_now(self.cloud.groups.create("lab"))
