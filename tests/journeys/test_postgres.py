@@ -235,7 +235,9 @@ class PostgresJourney(Journey):
         fern, finn = self.users("fern", "finn")
         fern.go("/forms")
         fern.submit("Create form", title="Fair")
-        fern.submit("Save", places="1", waiting="on", **{"title-a": "Photo", "kind-a": "file"})
+        fern.submit(
+            "Save", places="1", has_waiting_list="on", **{"title-a": "Photo", "kind-a": "file"}
+        )
         fern.follow("Fill out")
         self.assertIn("you have a spot", fern.submit("Submit", **{"q-a": b"of Fern"}))
         finn.go(fern.path)

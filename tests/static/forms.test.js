@@ -30,6 +30,18 @@ test("the editor keeps its draft, shows what it has merged, and saves again", as
   });
 });
 
+test("the editor switches a setting off", async (t) => {
+  const [user, path] = await create(t);
+  await user.api("PATCH", path, { design: { title: "Fair", questions: [NOTE], is_public: true, shows_results: true } });
+  const tab = await user.open(`/${path}/edit`);
+  (await tab.find("#form-editor[data-ready] [type=checkbox][name=is_public]")).click();
+  await tab.click("Save");
+  await eventually(async () => {
+    const { design } = await user.api("GET", path);
+    assert.deepEqual([design.is_public, design.shows_results], [false, true]);
+  });
+});
+
 test("an answer keeps both texts, and a withdrawn one has to be sent again", async (t) => {
   const [user, path] = await create(t);
   const tab = await user.open(`/${path}`);

@@ -5,7 +5,8 @@ import re
 from penncloud.platform.config import Cluster
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.forms.feature import FormsFeature
-from penncloud.services.forms.questions import Design, Option, Question
+from penncloud.services.forms.questions import DESIGN_FIELDS, Design, Option, Question
+from tests.edits.open_form import OpenForm
 from tests.services.sheets import workbooks
 from tests.web.api.case import ApiCase
 
@@ -13,15 +14,15 @@ DESIGN = {
     "title": "Fair 1/2 <b>",
     "title-s": "Shift",
     "kind-s": "dropdown",
-    "required-s": "on",
-    "option-s-a": "Early",
+    "is_required-s": "on",
+    "label-s-a": "Early",
     "places-s-a": "1",
-    "option-s-b": "Late",
-    "option-s-c": "",
+    "label-s-b": "Late",
+    "label-s-c": "",
     "title-n": "Note",
     "kind-n": "paragraph",
     "title-spare": "",
-    "public": "on",
+    "is_public": "on",
 }
 
 
@@ -210,14 +211,14 @@ class FormsTests(ApiCase):
         self.assertRegex(table.text, r"\n[\d-]{10} [\d:]{8},Eve,.*,2030-01-01,1900-02-28,\r")
 
     async def test_visible_results_have_no_texts(self):
-        await self.make(results="on")
+        await self.make(shows_results="on")
         await self.send(**{"q-n": "my essay"})
         page = (await self.visitor.get(f"{self.link}/results")).text
         self.assertIn("1 (100%)", page)
         self.assertNotIn("my essay", page)
 
     async def test_a_user_changes_an_anonymous_answer_only_with_its_link(self):
-        await self.make(anonymous="on", **{"places-s-a": ""})
+        await self.make(is_anonymous="on", **{"places-s-a": ""})
         await self.visitor.log_in("grace")
         own = (await self.send(anonymous="1")).header("location")
         self.assertIn("Edit response", (await self.visitor.get(own)).text)
@@ -228,6 +229,43 @@ class FormsTests(ApiCase):
         self.assertEqual(
             (await self.owner.get(f"{self.path}/answers.csv")).text, "\ufeffShift,Note\r\nLate,\r\n"
         )
+
+    async def test_the_editor_has_an_input_for_each_setting_and_saves_it_unchanged(self):
+        await self.make(
+            description="In May\nor June", places="0", last_day="2030-01-01", shows_results="on"
+        )
+        before = await self.ada.call("GET", self.path)
+        editor = await OpenForm.load(self.owner, f"{self.path}/edit", "revision")
+        self.assertEqual(DESIGN_FIELDS.keys() - editor.fields.keys(), {"closes_s"})
+        self.assertEqual((await editor.submit()).status, 303)
+        self.assertEqual(await self.ada.call("GET", self.path), before)
+
+    async def test_the_editor_names_an_invalid_field_and_keeps_the_texts(self):
+        await self.make()
+        for name, text, problem in (
+            ("title", "\N{ZERO WIDTH SPACE}", "Fill in the field “Title”"),
+            ("confirmation", "x" * 10_001, "“Confirmation message” can have up to"),
+            ("places", "many", "“Total spots” must be a number"),
+            ("title-s", "x" * 301, "“Question” can have up to 300"),
+            ("label-s-a", "x" * 301, "“Option” can have up to 300"),
+            ("places-s-a", "10001", "“Spots” must be a number"),
+        ):
+            page = await self.owner.post(
+                f"{self.path}/edit", DESIGN | {name: text, "description": "my essay"}
+            )
+            self.assertEqual(page.status, 422)
+            self.assertRegex(page.text, f"(?s)my essay.*{problem}")
+
+    async def test_the_api_applies_the_limits_of_the_editor(self):
+        question = {"kind": "choice", "title": "Shift", "options": [{"label": "A", "places": -1}]}
+        for design in (
+            {"title": " "},
+            {"places": 10_001},
+            {"closes": "1969-01-01T00:00:00Z"},
+            {"questions": [question]},
+        ):
+            body = {"design": {"title": "Fair", **design}}
+            self.assertEqual(await self.ada.refusal("POST", "/forms", body), (409, "bad_form"))
 
     async def test_an_outdated_editor_is_warned_and_keeps_its_texts(self):
         await self.make()
@@ -250,7 +288,7 @@ class FormsTests(ApiCase):
         )
 
     async def test_the_api_takes_back_its_design_and_moves_people_up(self):
-        await self.make(waiting="on", last_day="2030-01-01")
+        await self.make(has_waiting_list="on", last_day="2030-01-01")
         grace, answer = await self.with_token("grace", "forms"), f"{self.path}/answer"
         self.assertEqual(
             await grace.refusal("PUT", answer, {"values": {"s": ["b"], "x": []}}),

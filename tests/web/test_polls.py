@@ -182,8 +182,8 @@ class DatePollTests(ApiCase):
             "title": "Retreat",
             "time": "2030-10-28T09:00",
             "zone": "Europe/Berlin",
-            "public": "on",
-            "results": "on",
+            "is_public": "on",
+            "shows_results": "on",
         }
         for week in ("2030-10-27", "2030-11-03"):
             self.assertRegex(

@@ -30,6 +30,7 @@ from penncloud.platform.i18n.locales import NEUTRAL, reader_locale
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.blobs import BlobWriter
 from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.fields import clean_line
 from penncloud.services.base.records import UNKNOWN, Identity, name_of
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.base.throttle import Limit, TooManyAttempts
@@ -45,7 +46,6 @@ from penncloud.services.forms.questions import (
     Values,
     checked_address,
     checked_values,
-    tidy,
 )
 from penncloud.services.forms.rows import (
     ANSWERED,
@@ -599,11 +599,7 @@ def id_for(form: Form, user: Identity) -> str:
 def _file_name(sent: str) -> str:
     """Return the name of an upload without its folders. A long one keeps its end, with the extension."""
     last_part = re.split(r"[/\\]", sent)[-1]
-    return _one_line(last_part)[-_MAX_FILE_NAME_CHARS:].strip(". ") or "file"
-
-
-def _one_line(text: str) -> str:
-    return " ".join(tidy(text).split())
+    return clean_line(last_part)[-_MAX_FILE_NAME_CHARS:].strip(". ") or "file"
 
 
 def _with_file_names(
@@ -624,7 +620,7 @@ def _with_file_names(
 def _checked_contact(design: Design, sent: Submission) -> tuple[str, str, dict[str, str]]:
     """Return the name and mail address of somebody without a login, and their problems."""
     problems: dict[str, str] = {}
-    name = _one_line(sent.name)[:MAX_LINE_CHARS]
+    name = clean_line(sent.name)[:MAX_LINE_CHARS]
     if not name:
         problems["-name"] = tr("Enter your name.")
     address = ""

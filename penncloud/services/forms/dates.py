@@ -6,21 +6,23 @@ repeated, and the job of the form completes them if the request fails.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
-from typing import Final
+from typing import Annotated, Any, Final
 
+import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
+from penncloud.services.base.fields import Fields, Switch
 from penncloud.services.base.records import name_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.common import Common
 from penncloud.services.cooperation import CannotPlan, PlannedEvent, Planner
 from penncloud.services.forms.forms import Access, Change, Forms
-from penncloud.services.forms.questions import BadForm, Design, Option, Question
+from penncloud.services.forms.questions import DESIGN_FIELDS, BadForm, Design, Option, Question
 from penncloud.services.forms.rows import ANSWERS, Answer, ChosenEvent, Form
 from penncloud.services.identity.accounts import find_account, find_identity
 from penncloud.services.identity.profiles import find_zone
@@ -31,6 +33,20 @@ MAX_TIMES: Final = 60
 MAX_COPIES: Final = 100
 YEARS: Final = range(1971, 3000)
 _MAX_DAYS: Final = 31
+
+
+class DatePollSettings(msgspec.Struct, frozen=True):
+    """The fields of a `Design` that the creator of a date poll chooses."""
+
+    title: Annotated[str, DESIGN_FIELDS["title"]]
+    description: Annotated[str, DESIGN_FIELDS["description"]] = ""
+    is_public: Annotated[bool, Switch(tr("Anyone with the link can respond"))] = False
+    shows_results: Annotated[
+        bool, Switch(tr("Participants can see the names and responses of others"))
+    ] = True
+
+
+DATE_POLL_FIELDS: Final = Fields(DatePollSettings, BadForm)
 
 
 def offered_time(start: str, zone: tzinfo, minutes: int = 60, days: int = 1) -> Option:
@@ -94,19 +110,24 @@ class DatePolls:
     _forms: Forms
 
     async def create(
-        self, user: str, settings: Design, times: Collection[Option], zone: tzinfo, token: str
+        self,
+        user: str,
+        settings: Mapping[str, Any],
+        times: Collection[Option],
+        zone: tzinfo,
+        token: str,
     ) -> Access[Edit]:
-        """Create a poll whose options are numbered from 1 by their times. Raises like `Forms.create`."""
+        """Create a poll whose options are numbered from 1 by their times. Raises like `Forms.create`.
+
+        `settings` has the values of `DATE_POLL_FIELDS`.
+        """
         ordered = sorted(dict.fromkeys(times), key=lambda each: span_of(each, zone))
         if not 0 < len(ordered) <= MAX_TIMES:
             raise BadForm(tr("Propose 1 to {limit} times.", limit=MAX_TIMES))
-        if not settings.title.strip():
-            raise BadForm(tr("Enter a title."))
+        checked = DATE_POLL_FIELDS.create(settings)
         options = tuple(replace(each, id=str(number)) for number, each in enumerate(ordered, 1))
-        design = replace(
-            settings,
-            questions=(Question("times", settings.title, options, WHEN, is_required=True),),
-        )
+        question = Question("times", checked.title, options, WHEN, is_required=True)
+        design = Design(questions=(question,), **DATE_POLL_FIELDS.read(checked))
         return await self._forms.create(
             user, design, kind="date", token=token and f"date {token}", zone=str(zone)
         )

@@ -12,13 +12,18 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from penncloud.platform.stored import without_unknown
-from penncloud.services.base.edits import Base, values_of
-from penncloud.services.forms.questions import Design, Question, Values
+from penncloud.services.base.edits import Base
+from penncloud.services.forms.questions import (
+    DESIGN_FIELDS,
+    QUESTION_FIELDS,
+    Design,
+    Question,
+    Values,
+)
 from penncloud.services.forms.rows import Answer
 
 ORDER_FIELD: Final = "order"
 EXISTS_FIELD: Final = "-exists"
-_SETTINGS: Final = tuple(each for each in Design.__struct_fields__ if each != "questions")
 
 
 def design_base(design: Design) -> Base:
@@ -26,7 +31,7 @@ def design_base(design: Design) -> Base:
 
     The names of a question's fields are `PART-ID`.
     """
-    values = values_of(design, _SETTINGS)
+    values = DESIGN_FIELDS.read(design)
     for name, question in _questions(design).items():
         values |= {name: question, **_parts(question)}
     return Base.of(values)
@@ -40,7 +45,7 @@ def merge_designs(base: Base, typed: Design, stored: Design) -> Design:
     seen_order = [each for each in base.names if each in shared]
 
     def fields_of(design: Design, questions: Mapping[str, Question]) -> dict[str, Any]:
-        values = values_of(design, _SETTINGS)
+        values = DESIGN_FIELDS.read(design)
         for name in mine | theirs:
             if name in shared:
                 values |= _parts(questions[name])
@@ -55,7 +60,7 @@ def merge_designs(base: Base, typed: Design, stored: Design) -> Design:
     order = _with_additions(merged[ORDER_FIELD], list(mine))
     order = _with_additions(order, list(theirs))
     questions = tuple(merged[name] for name in order if merged[name])
-    return Design(questions=questions, **{name: merged[name] for name in _SETTINGS})
+    return Design(questions=questions, **{name: merged[name] for name in DESIGN_FIELDS})
 
 
 def _questions(design: Design) -> dict[str, Question]:
@@ -64,24 +69,14 @@ def _questions(design: Design) -> dict[str, Question]:
 
 
 def _parts(question: Question) -> dict[str, Any]:
-    return {
-        f"title-{question.id}": question.title,
-        f"help-{question.id}": question.help,
-        f"required-{question.id}": question.is_required,
-        f"kind-{question.id}": (question.kind, question.options),
-    }
+    parts = QUESTION_FIELDS.read(question) | {"kind": (question.kind, question.options)}
+    return {f"{name}-{question.id}": value for name, value in parts.items()}
 
 
 def _from_parts(key: str, parts: Mapping[str, Any]) -> Question:
     kind, options = parts[f"kind-{key}"]
-    return Question(
-        kind=kind,
-        title=parts[f"title-{key}"],
-        options=options,
-        id=key,
-        help=parts[f"help-{key}"],
-        is_required=parts[f"required-{key}"],
-    )
+    values = {name: parts[f"{name}-{key}"] for name in QUESTION_FIELDS}
+    return Question(kind=kind, options=options, id=key, **values)
 
 
 def _with_additions(order: Sequence[str], edited: Sequence[str]) -> list[str]:

@@ -10,12 +10,13 @@ from attrs import frozen
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import Base, EditConflict
+from penncloud.services.base.fields import clean_line
 from penncloud.services.base.rights import Read
 from penncloud.services.cooperation import BadPoll, Poll, Polls
 from penncloud.services.forms.answers import AnswerChanged, AnswerIsGone, Answers, Submission
 from penncloud.services.forms.forms import Access, Forms
 from penncloud.services.forms.merging import answer_base
-from penncloud.services.forms.questions import BadForm, Design, Option, Question, tidy
+from penncloud.services.forms.questions import BadForm, Design, Option, Question
 from penncloud.services.forms.rows import POLL_ROW, POLLS
 from penncloud.store.table import Conflict, Table
 
@@ -30,7 +31,7 @@ class AudiencePolls(Polls):
     _forms: Forms
 
     async def create(self, user: str, audience: str, poll: Poll, token: str) -> str:
-        labels = dict.fromkeys(filter(None, (tidy(" ".join(x.split())) for x in poll.options)))
+        labels = dict.fromkeys(filter(None, map(clean_line, poll.options)))
         if not _MIN_OPTIONS <= len(labels) <= _MAX_OPTIONS:
             raise BadPoll(tr("A poll needs 2 to {limit} different options.", limit=_MAX_OPTIONS))
         options = tuple(Option(label, str(number)) for number, label in enumerate(labels, 1))

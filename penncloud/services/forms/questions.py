@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from decimal import Decimal
-from typing import Final, Literal, TypeAlias, TypeVar
+from typing import Annotated, Final, Literal, TypeAlias, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -20,6 +20,15 @@ from msgspec.structs import replace
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr, translate
 from penncloud.platform.stored import Stored, keep_unknown
+from penncloud.services.base.fields import (
+    Field,
+    Fields,
+    Integer,
+    Switch,
+    Text,
+    clean_line,
+    clean_text,
+)
 from penncloud.services.formats.addresses import BadAddress, parse_plain_address
 from penncloud.services.formats.times import day_message, period_message
 
@@ -40,7 +49,6 @@ _NUMBER: Final = re.compile(
 _THOUSANDS: Final = re.compile(r"[-+]?[1-9][0-9]{0,2},[0-9]{3}")
 # Other numbers, such as 007 or +4930123, would lose something in a spreadsheet.
 _AMOUNT: Final = re.compile(r"-?(?!0[0-9])[0-9.]{1,15}")
-_CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f\ud800-\udfff]")
 
 QuestionKind: TypeAlias = Literal[
     "text",
@@ -62,6 +70,16 @@ CHOICE_KINDS: Final = frozenset({"choice", "checkboxes", "dropdown"})
 # An answered question can change its kind only within one of these.
 _SIMILAR_KINDS: Final = (CHOICE_KINDS, frozenset({"text", "paragraph"}))
 
+_PUBLIC_HINT: Final = tr(
+    "People without an account are asked for their name and email address, unless the form is anonymous."
+)
+_ANONYMOUS_HINT: Final = tr(
+    "Responses are stored without a name or a time, and are shown only after the form has closed. "
+    "This cannot be changed after the first response."
+)
+_RESULTS_HINT: Final = tr("They see the charts, but no names or text answers.")
+_WAITING_HINT: Final = tr("When a spot opens up, the next person gets it and is notified.")
+
 
 class BadForm(PennCloudError):
     """The questions or settings cannot be stored. The message tells why."""
@@ -79,6 +97,12 @@ class BadAnswer(PennCloudError):
         self.problems = problems
 
 
+def _check_deadline(unix_s: float | None) -> float | None:
+    if not 0 <= (unix_s or 0) < _MAX_UNIX_S:
+        raise BadForm(tr("The last day is not a valid date."))
+    return unix_s
+
+
 class Option(Stored, frozen=True, omit_defaults=True):
     """One choice of a question. `places` limits how many answers can pick it. An empty `id` is filled in.
 
@@ -86,9 +110,9 @@ class Option(Stored, frozen=True, omit_defaults=True):
     What `is_removed` is no longer offered, and is kept for the answers that have it.
     """
 
-    label: str = ""
+    label: Annotated[str, Text(tr("Option"), MAX_LINE_CHARS)] = ""
     id: str = ""
-    places: int | None = None
+    places: Annotated[int | None, Integer(tr("Spots"), 0, MAX_ANSWERS, empty=None)] = None
     start_s: int = 0
     end_s: int = 0
     is_all_day: bool = False
@@ -117,11 +141,11 @@ class Question(Stored, frozen=True, omit_defaults=True):
     """A question of a form. `id` and `is_removed` are as in `Option`."""
 
     kind: QuestionKind
-    title: str
+    title: Annotated[str, Text(tr("Question"), MAX_LINE_CHARS, is_required=True)]
     options: tuple[Option, ...] = ()
     id: str = ""
-    help: str = ""
-    is_required: bool = False
+    help: Annotated[str, Text(tr("Help text (optional)"), MAX_TEXT_CHARS, rows=1)] = ""
+    is_required: Annotated[bool, Switch(tr("Required"))] = False
     is_removed: bool = False
 
     @property
@@ -162,21 +186,24 @@ class Question(Stored, frozen=True, omit_defaults=True):
 class Design(Stored, frozen=True, omit_defaults=True):
     """A form's questions and settings: everything that its editors choose.
 
-    is_public: whoever has the link can answer without a login.
-    shows_results: those who can answer see the totals; in a poll, also who has chosen what.
-    closes_s: the Unix time from which it takes no answers. places: limits all answers.
+    shows_results: in a poll, it also shows who has chosen what.
+    closes_s: the Unix time from which it takes no answers.
     """
 
-    title: str
+    title: Annotated[str, Text(tr("Title"), MAX_LINE_CHARS, is_required=True)]
     questions: tuple[Question, ...] = ()
-    description: str = ""
-    confirmation: str = ""
-    is_public: bool = False
-    is_anonymous: bool = False
-    shows_results: bool = False
-    closes_s: float | None = None
-    places: int | None = None
-    has_waiting_list: bool = False
+    description: Annotated[str, Text(tr("Description"), MAX_TEXT_CHARS, rows=2)] = ""
+    confirmation: Annotated[str, Text(tr("Confirmation message"), MAX_TEXT_CHARS, rows=2)] = ""
+    is_public: Annotated[
+        bool, Switch(tr("Anyone with the link can respond"), hint=_PUBLIC_HINT)
+    ] = False
+    is_anonymous: Annotated[bool, Switch(tr("Anonymous"), hint=_ANONYMOUS_HINT)] = False
+    shows_results: Annotated[
+        bool, Switch(tr("Show the results summary to respondents"), hint=_RESULTS_HINT)
+    ] = False
+    closes_s: Annotated[float | None, Field(tr("Last day"), clean=_check_deadline)] = None
+    places: Annotated[int | None, Integer(tr("Total spots"), 0, MAX_ANSWERS, empty=None)] = None
+    has_waiting_list: Annotated[bool, Switch(tr("Waiting list"), hint=_WAITING_HINT)] = False
 
     @property
     def asked(self) -> list[Question]:
@@ -203,28 +230,21 @@ class Design(Stored, frozen=True, omit_defaults=True):
         return ("", *values, *(f"{x}/{value}" for x in tallied for value in values.get(x, ())))
 
 
+OPTION_FIELDS: Final = Fields(Option, BadForm)
+QUESTION_FIELDS: Final = Fields(Question, BadForm)
+DESIGN_FIELDS: Final = Fields(Design, BadForm)
+
 _Part = TypeVar("_Part", Option, Question)
+_Record = TypeVar("_Record", bound=Stored)
 
 
 def checked_design(design: Design, new_id: Callable[[], str]) -> Design:
     """Validate a design: trim its texts, fill in ids, and drop empty options. Raises BadForm."""
     questions = _with_ids([_checked_question(x, new_id) for x in design.asked], new_id)
-    design = replace(
-        design,
-        title=_line(design.title),
-        description=_text(design.description),
-        confirmation=_text(design.confirmation),
-        questions=questions,
-    )
+    design = replace(_checked(DESIGN_FIELDS, design), questions=questions)
     files = sum(each.kind == "file" for each in questions)
-    if not design.title:
-        raise BadForm(tr("Enter a title."))
     if files > MAX_FILE_QUESTIONS:
         raise BadForm(tr("A form can ask for at most {limit} files.", limit=MAX_FILE_QUESTIONS))
-    if not all(0 <= each <= MAX_ANSWERS for each in design.limits.values()):
-        raise bad_places()
-    if not 0 <= (design.closes_s or 0) < _MAX_UNIX_S:
-        raise BadForm(tr("The last day is not a valid date."))
     if design.is_anonymous and (files or design.has_waiting_list or design.limits.keys() - {""}):
         raise BadForm(
             tr(
@@ -233,10 +253,6 @@ def checked_design(design: Design, new_id: Callable[[], str]) -> Design:
             )
         )
     return _within_limits(design)
-
-
-def bad_places() -> BadForm:
-    return BadForm(tr("The number of spots must be from 0 to {limit}.", limit=Number(MAX_ANSWERS)))
 
 
 def revised(old: Design, new: Design, tallies: Collection[str]) -> Design:
@@ -285,7 +301,7 @@ def checked_values(
     values: Values = {}
     problems: dict[str, str] = {}
     for question in design.asked:
-        texts = dict.fromkeys(filter(None, map(tidy, given.get(question.id, ()))))
+        texts = dict.fromkeys(filter(None, map(clean_text, given.get(question.id, ()))))
         try:
             if len(texts) > 1 and question.kind not in ("checkboxes", "times"):
                 raise BadForm(tr("Give only one answer."))
@@ -306,10 +322,6 @@ def checked_address(text: str) -> str:
         return str(parse_plain_address(text.strip()))
     except BadAddress as error:
         raise BadForm(tr("Enter an email address, such as name@example.org.")) from error
-
-
-def tidy(text: str) -> str:
-    return _CONTROLS.sub("", text).strip()
 
 
 def _checked_value(question: Question, text: str) -> str:
@@ -333,7 +345,9 @@ def _checked_value(question: Question, text: str) -> str:
                 raise BadForm(tr("Enter a date, such as 2030-12-31.")) from error
         case "email":
             return checked_address(text)
-    return _text(text) if question.kind == "paragraph" else _line(text)
+        case "paragraph":
+            return _limited(text, MAX_TEXT_CHARS)
+    return _limited(clean_line(text), MAX_LINE_CHARS)
 
 
 def _is_offered(question: Question, value: str) -> bool:
@@ -346,24 +360,24 @@ def _is_offered(question: Question, value: str) -> bool:
     return any(each.id == value and not each.is_removed for each in question.options)
 
 
+def _checked(fields: Fields[_Record], record: _Record) -> _Record:
+    return replace(record, **fields.check(fields.read(record)))
+
+
 def _checked_question(question: Question, new_id: Callable[[], str]) -> Question:
-    title = _line(question.title)
-    if not title:
-        raise BadForm(tr("Each question needs a title."))
+    question = _checked(QUESTION_FIELDS, question)
     options: list[Option] = []
     if question.kind == "times":
-        options = [replace(x, label=_line(x.label), places=None) for x in question.offered]
+        options = [replace(each, places=None) for each in question.offered]
         if not all(0 <= each.start_s < each.end_s < _MAX_UNIX_S for each in options):
             raise BadForm(tr("A proposed time must end after it begins."))
     elif question.has_options:
-        options = [
-            Option(_line(x.label), x.id, x.places) for x in question.offered if tidy(x.label)
-        ]
+        labeled = (each for each in question.offered if clean_line(each.label))
+        options = [Option(id=each.id, **OPTION_FIELDS.read(each)) for each in labeled]
     if question.has_options and not options:
-        raise BadForm(tr("“{question}” needs at least one option.", question=title))
-    return replace(
-        question, title=title, help=_text(question.help), options=_with_ids(options, new_id)
-    )
+        raise BadForm(tr("“{question}” needs at least one option.", question=question.title))
+    options = [_checked(OPTION_FIELDS, each) for each in options]
+    return replace(question, options=_with_ids(options, new_id))
 
 
 def _with_ids(parts: Sequence[_Part], new_id: Callable[[], str]) -> tuple[_Part, ...]:
@@ -390,12 +404,7 @@ def _within_limits(design: Design) -> Design:
     return design
 
 
-def _line(text: str) -> str:
-    return _text(" ".join(text.split()), MAX_LINE_CHARS)
-
-
-def _text(text: str, limit: int = MAX_TEXT_CHARS) -> str:
-    text = tidy(text)
+def _limited(text: str, limit: int) -> str:
     if len(text) > limit:
         raise BadForm(
             tr(

@@ -14,15 +14,16 @@ from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.cooperation import CannotPlan
 from penncloud.services.formats.times import utc_time
 from penncloud.services.forms.answers import CannotAnswer, NoSuchAnswer, Submission
-from penncloud.services.forms.dates import offered_time
+from penncloud.services.forms.dates import DATE_POLL_FIELDS, offered_time
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.forms.forms import Access, FormChanged, NoSuchForm
-from penncloud.services.forms.questions import BadAnswer, BadForm, Design, Question
+from penncloud.services.forms.questions import DESIGN_FIELDS, BadAnswer, BadForm, Design, Question
 from penncloud.services.forms.rows import Answer, FormKind
 from penncloud.services.forms.totals import NoPlace
 from penncloud.services.identity.profiles import find_zone
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, FileResponse, IdempotencyKey, Page, Paging, Refusal
+from penncloud.web.core.fields import with_fields
 from penncloud.web.forms._results import ResultPages, open_answers
 
 api: Final = Endpoints("forms")
@@ -36,19 +37,12 @@ _CHANGED: Final = Refusal(409, "form_changed", FormChanged)
 _CANNOT_ANSWER: Final = Refusal(409, "cannot_answer", CannotAnswer)
 
 
+@with_fields(DESIGN_FIELDS, "body", without=["closes_s"])
 class FormDesign(Body, frozen=True):
     """The questions and settings of a form. It accepts no answers after the time `closes`."""
 
-    title: str
     questions: tuple[Question, ...] = ()
-    description: str = ""
-    confirmation: str = ""
-    is_public: bool = False
-    is_anonymous: bool = False
-    shows_results: bool = False
     closes: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
-    places: int | None = None
-    has_waiting_list: bool = False
 
 
 class NewForm(Body, frozen=True):
@@ -92,18 +86,15 @@ class OfferedTime(Body, frozen=True):
     days: int = 1
 
 
+@with_fields(DATE_POLL_FIELDS, "body")
 class NewDatePoll(Body, frozen=True):
     """A date poll to create.
 
     `time_zone` applies to the event and to times without an offset, and defaults to your zone.
     """
 
-    title: str
     times: list[OfferedTime]
-    description: str = ""
     time_zone: str = ""
-    is_public: bool = False
-    shows_results: bool = True
 
 
 class DateChoice(Body, frozen=True):
@@ -205,12 +196,7 @@ async def create_date_poll(
     )
     if zone is None:
         raise BadForm(f"The time zone “{body.time_zone[:100]}” is unknown.")
-    settings = Design(
-        body.title,
-        description=body.description,
-        is_public=body.is_public,
-        shows_results=body.shows_results,
-    )
+    settings = DATE_POLL_FIELDS.read(body)
     times = [offered_time(x.start, zone, x.minutes, x.days) for x in body.times]
     return _public(
         await _feature(call).dates.create(call.user, settings, times, zone, idempotency_key)

@@ -15,14 +15,23 @@ from penncloud.platform.i18n import Listed, Moment, tr
 from penncloud.services.base.rights import Edit
 from penncloud.services.formats.times import day_message
 from penncloud.services.forms.answers import MAX_DATE_ANSWERS
-from penncloud.services.forms.dates import MAX_TIMES, YEARS, offered_time, option_of, span_of
+from penncloud.services.forms.dates import (
+    DATE_POLL_FIELDS,
+    MAX_TIMES,
+    YEARS,
+    DatePollSettings,
+    offered_time,
+    option_of,
+    span_of,
+)
 from penncloud.services.forms.feature import FormsFeature
-from penncloud.services.forms.questions import BadForm, Design, Option
+from penncloud.services.forms.questions import BadForm, Option
 from penncloud.services.identity.profiles import find_zone
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import sentence
+from penncloud.web.core.fields import Inputs
 from penncloud.web.core.forms import Form as Fields
 from penncloud.web.core.forms import parse_number, uid_of
 from penncloud.web.core.request import WebRequest
@@ -47,18 +56,13 @@ class DatePages:
     _feature: FormsFeature
 
     async def show_offer(self, request: WebRequest) -> bytes:
-        return await self._offer_page(request, Fields({"results": ["on"]}))
+        return await self._offer_page(request, Fields({}))
 
     async def offer(self, request: WebRequest) -> bytes:
         """Create a date poll. The `show` buttons only switch the displayed week, and keep the input."""
         fields = request.form()
         zone = _zone(request, fields)
-        settings = Design(
-            fields.text("title", ""),
-            description=fields.text("description", ""),
-            is_public="public" in fields.fields,
-            shows_results="results" in fields.fields,
-        )
+        settings = DATE_POLL_FIELDS.parse(fields.fields)
         try:
             times = [offered_time(each, zone, _minutes(fields)) for each in _chosen(fields)]
             if "show" in fields.fields:
@@ -92,7 +96,7 @@ class DatePages:
             "forms/date_offer.html",
             problem,
             422,
-            entered=fields,
+            inputs=Inputs.of(DATE_POLL_FIELDS, DatePollSettings(""), fields),
             chosen=chosen,
             minutes=_minutes(fields),
             zone=zone,

@@ -1,30 +1,33 @@
 """The page that lists a user's forms (surveys), and the form editor.
 
-The editor's fields are `title-Q`, `kind-Q`, `help-Q`, `required-Q`, `option-Q-O` and `places-Q-O`, with the
-ids of a question and an option. Their order is that of the form.
+The inputs of a question are `kind-Q` and `FIELD-Q`, and those of an option `FIELD-Q-O`, with the names of
+their declared fields and their ids. Their order is that of the form.
 """
 
 from __future__ import annotations
 
 from datetime import date, tzinfo
-from typing import Final
+from typing import Any, Final
 
 from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.fields import Fields
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.base.trash import KEPT_DAYS
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.forms.forms import Access, FormChanged, Forms
 from penncloud.services.forms.merging import design_base
 from penncloud.services.forms.questions import (
+    DESIGN_FIELDS,
+    OPTION_FIELDS,
+    QUESTION_FIELDS,
     BadForm,
     Design,
     Option,
     Question,
-    bad_places,
 )
 from penncloud.services.forms.trash import FormTrash
 from penncloud.services.identity.quotas import QuotaExceeded
@@ -32,8 +35,8 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
-from penncloud.web.core.forms import Form as Fields
-from penncloud.web.core.forms import parse_number, uid_of
+from penncloud.web.core.fields import Inputs
+from penncloud.web.core.forms import Form, parse_number, uid_of
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.core.undo_deletion import with_undo
@@ -176,6 +179,9 @@ class EditorPages:
             problem,
             status=status,
             draft=draft,
+            inputs=Inputs.of(DESIGN_FIELDS, draft),
+            question_fields=QUESTION_FIELDS,
+            option_fields=OPTION_FIELDS,
             base=base,
             sent_base=sent_base,
             revision=revision or "",
@@ -190,54 +196,41 @@ def _last_day(design: Design, zone: tzinfo) -> str:
     return "" if design.closes_s is None else day_ending_at(design.closes_s, zone).isoformat()
 
 
-def _read_design(fields: Fields, old: Design, zone: tzinfo) -> Design:
-    """Read a form's questions and settings from the editor's fields.
+def _read_design(sent: Form, old: Design, zone: tzinfo) -> Design:
+    """Return a design with the questions and settings that the editor has sent. Raises BadForm."""
+    values = DESIGN_FIELDS.parse(sent.fields)
+    # An editor in another zone does not move the end by saving.
+    values["closes_s"], day = old.closes_s, sent.text("last_day", "")
+    if day != _last_day(old, zone):
+        try:
+            values["closes_s"] = end_of_day(date.fromisoformat(day), zone) if day else None
+        except (ValueError, OverflowError) as error:
+            raise BadForm(tr("The last day is not a valid date.")) from error
+    return replace(old, questions=_read_questions(sent), **values)
 
-    Raises BadForm for input that a browser would not send.
-    """
+
+def _read_questions(sent: Form) -> tuple[Question, ...]:
+    """Return the questions that the editor has sent, without the blank ones."""
     options: dict[str, list[Option]] = {}
     question_ids: list[str] = []
-    for name, (value, *_) in fields.fields.items():
+    for name, (value, *_) in sent.fields.items():
         match name.split("-"):
             case ["title", question_id]:
                 question_ids.append(question_id)
-            case ["option", question_id, option_id] if value.strip():
-                places = _places(fields.text(f"places-{question_id}-{option_id}", ""))
-                options.setdefault(question_id, []).append(Option(value, option_id, places))
+            case ["label", question_id, option_id] if value.strip():
+                values = _read_part(sent, OPTION_FIELDS, f"{question_id}-{option_id}")
+                options.setdefault(question_id, []).append(Option(id=option_id, **values))
     questions = (
         Question(
-            next((x for x in KINDS if x == fields.text(f"kind-{each}", "")), "text"),
-            fields.text(f"title-{each}"),
-            tuple(options.get(each, ())),
-            each,
-            fields.text(f"help-{each}", ""),
-            is_required=f"required-{each}" in fields.fields,
+            kind=next((x for x in KINDS if x == sent.text(f"kind-{each}", "")), "text"),
+            options=tuple(options.get(each, ())),
+            id=each,
+            **_read_part(sent, QUESTION_FIELDS, each),
         )
         for each in question_ids
     )
-    # An editor in another zone does not move the end by saving.
-    closes_s, day = old.closes_s, fields.text("last_day", "")
-    if day != _last_day(old, zone):
-        try:
-            closes_s = end_of_day(date.fromisoformat(day), zone) if day else None
-        except (ValueError, OverflowError) as error:
-            raise BadForm(tr("The last day is not a valid date.")) from error
-    return Design(
-        fields.text("title"),
-        tuple(x for x in questions if x.title.strip() or (x.has_options and x.options)),
-        fields.text("description", ""),
-        fields.text("confirmation", ""),
-        is_public="public" in fields.fields,
-        is_anonymous="anonymous" in fields.fields,
-        shows_results="results" in fields.fields,
-        closes_s=closes_s,
-        places=_places(fields.text("places", "")),
-        has_waiting_list="waiting" in fields.fields,
-    )
+    return tuple(x for x in questions if x.title.strip() or (x.has_options and x.options))
 
 
-def _places(text: str) -> int | None:
-    places = parse_number(text.strip())
-    if places is None and text.strip():
-        raise bad_places()
-    return places
+def _read_part(sent: Form, fields: Fields[Any], key: str) -> dict[str, Any]:
+    return fields.parse({name: sent.all(f"{name}-{key}") for name in fields})

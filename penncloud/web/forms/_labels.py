@@ -7,11 +7,21 @@ from datetime import tzinfo
 from functools import partial
 from typing import Final
 
+from attrs import evolve
+
 from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.formats.times import local_message
 from penncloud.services.forms.merging import ORDER_FIELD
-from penncloud.services.forms.questions import Design, Option, Question, QuestionKind
+from penncloud.services.forms.questions import (
+    DESIGN_FIELDS,
+    QUESTION_FIELDS,
+    Design,
+    Option,
+    Question,
+    QuestionKind,
+)
 from penncloud.web.core.edits import Shown
+from penncloud.web.core.fields import conflict_labels
 
 KINDS: Final[dict[QuestionKind, str]] = {
     "text": tr("Short text"),
@@ -31,22 +41,15 @@ def design_labels(typed: Design, stored: Design, zone: tzinfo) -> dict[str, str 
     questions = (*stored.questions, *typed.questions)
     titles = {f"question-{each.id}": each.title for each in questions}
     labels: dict[str, str | Shown] = {
-        "title": tr("Title"),
-        "description": Shown(tr("Description"), is_long=True),
-        "confirmation": Shown(tr("Confirmation message"), is_long=True),
-        "is_public": tr("Anyone with the link can respond"),
-        "is_anonymous": tr("Anonymous"),
-        "shows_results": tr("Show the results summary to respondents"),
+        **conflict_labels(DESIGN_FIELDS),
         "closes_s": Shown(tr("Last day"), lambda end: local_message(end - 1, zone) if end else ""),
-        "places": tr("Total spots"),
-        "has_waiting_list": tr("Waiting list"),
         ORDER_FIELD: Shown(tr("Question order"), lambda x: "\n".join(titles[name] for name in x)),
     }
     for each in questions:
         labels[f"question-{each.id}"] = Shown(tr("Question"), _question_text)
-        labels[f"title-{each.id}"] = tr("Question")
-        labels[f"help-{each.id}"] = Shown(each.title, is_long=True)
-        labels[f"required-{each.id}"] = tr("Required")
+        for name, shown in conflict_labels(QUESTION_FIELDS).items():
+            label = shown.label if name == "title" else each.title
+            labels[f"{name}-{each.id}"] = evolve(shown, label=label)
         labels[f"kind-{each.id}"] = Shown(each.title, lambda value: _kind_text(*value))
     return labels
 

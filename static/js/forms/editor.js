@@ -59,7 +59,7 @@ function questionsFor(entries) {
   for (const [kind, questionId, optionId] of entries.map(([name]) => name.split("-"))) {
     if (kind === "title" && questionId) {
       made.push(newQuestion(questionId));
-    } else if (kind === "option") {
+    } else if (kind === "label") {
       addOption(made[made.length - 1], optionId);
     }
   }
@@ -160,7 +160,9 @@ function adoptSaved(page, sent) {
  * @param {Entries} entries @param {boolean} replacesOthers
  */
 async function save(entries, replacesOthers) {
-  const body = new URLSearchParams([["revision", replacesOthers ? "" : revision.value], ["base", base.value], ...entries]);
+  // A switch that is off has no entry, and a missing setting would keep its value.
+  const blanks = fieldsIn(form).filter(({ type }) => type === "checkbox").map(({ name }) => [name, ""]);
+  const body = new URLSearchParams([["revision", replacesOthers ? "" : revision.value], ["base", base.value], ...blanks, ...entries]);
   const response = await request(form.action, { method: "POST", isRepeatable: true, body });
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   revision.value = find("[name='revision']", page).value;
@@ -217,7 +219,7 @@ form.addEventListener("keydown", (event) => {
 form.addEventListener("paste", (event) => {
   const field = /** @type {HTMLInputElement} */ (event.target);
   const [first, ...others] = (event.clipboardData?.getData("text/plain") ?? "").split(/[\r\n]+/).filter((line) => line.trim());
-  if (field.matches("[name^='option-']") && field.parentElement && others.length) {
+  if (field.matches("[name^='label-']") && field.parentElement && others.length) {
     event.preventDefault();
     field.setRangeText(first);
     insertOptions(field.parentElement, others);

@@ -13,7 +13,7 @@ from penncloud.services.calendars.ical.fields import EventFields, attendees_of
 from penncloud.services.cooperation import CalendarMailer, CannotPlan
 from penncloud.services.forms.dates import offered_time
 from penncloud.services.forms.feature import FormsFeature
-from penncloud.services.forms.questions import BadForm, Design
+from penncloud.services.forms.questions import BadForm
 from penncloud.store.table import Unavailable
 from tests.harness.jobs import run_due_jobs
 from tests.services.forms.case import FormsCase
@@ -38,7 +38,7 @@ class DateCase(FormsCase):
         times = [offered_time(each, BERLIN) for each in starts]
         self.form = self.do(
             self.dates.create(
-                "ada", Design("Retreat", is_public=True, **settings), times, BERLIN, ""
+                "ada", {"title": "Retreat", "is_public": True, **settings}, times, BERLIN, ""
             )
         ).form
 
