@@ -1,7 +1,11 @@
-"""Limits the backup plan in the table to the rights that an administrator has confirmed. No I/O.
+"""Decides what the backup process may do with the backup plan. No I/O.
 
-Every frontend can read and write that plan, and the process has greater rights: it reads the configuration,
-has the machine's credentials, and deletes backups. It uses them only as far as the confirmed plan allows.
+There are two copies of the plan. Every frontend can change the *stored* plan, which is in the table. Only an
+administrator can write the *confirmed* plan, see `confirmations`.
+
+The backup process can do more than a frontend: it reads the configuration, uses the machine's credentials,
+and deletes backups. It follows the stored plan, but uses these rights only as far as the confirmed plan
+allows. So an attacker who controls a frontend does not gain them by editing the plan.
 """
 
 from __future__ import annotations
@@ -37,9 +41,9 @@ def endpoint_of(target: str) -> str:
 
 @frozen
 class Permission:
-    """Decides what the backup process may do, by comparing the stored plan with the confirmed plan.
+    """Compares the stored plan with the confirmed plan.
 
-    `stored` is the plan in the table. `confirmed` has its key only if an administrator has supplied it.
+    `confirmed` has the recovery key only if an administrator has supplied or seen it.
     """
 
     stored: StoredPlan
@@ -47,80 +51,80 @@ class Permission:
 
     @property
     def is_key_confirmed(self) -> bool:
-        confirmed = self.confirmed
-        return bool(
-            confirmed and confirmed.has_key and confirmed.fingerprint == self.stored.fingerprint
-        )
+        if self.confirmed is None:
+            return False
+        return self.confirmed.has_key and self.confirmed.fingerprint == self.stored.fingerprint
 
     @property
     def is_target_confirmed(self) -> bool:
         if self.confirmed is None:
             return False
         target = self.confirmed.plan.target
-        own_folder = key_folder(target, key_id(self.confirmed.fingerprint))
-        return self.stored.plan.target in (target, own_folder)
+        folder_of_key = key_folder(target, key_id(self.confirmed.fingerprint))
+        return self.stored.plan.target in (target, folder_of_key)
 
     @property
     def may_save_secrets(self) -> bool:
         """Whether backups may include the secrets of the configuration.
 
-        A matching key is not enough, because it may have been read while it was in the table.
+        The target must be confirmed too, because an attacker may have read the key while it was in the table.
         """
         return self.is_key_confirmed and self.is_target_confirmed
 
     @property
     def with_secrets(self) -> StoredPlan:
-        """The stored plan, with the confirmed secrets that it refers to filled in."""
+        """The stored plan, with the secrets from the confirmed plan. It reverses `without_secrets`."""
         plan, confirmed = self.stored, self.confirmed
-        if confirmed and self.is_key_confirmed:
+        if confirmed is None:
+            return plan
+        if self.is_key_confirmed:
             plan = replace(plan, secret=confirmed.secret)
-        if (
-            confirmed
-            and confirmed.credentials
-            and plan.credentials == (confirmed.credentials[0], "")
-        ):
+        if plan.credentials == _only_id(confirmed.credentials):
             plan = replace(plan, credentials=confirmed.credentials)
         return plan
 
     @property
     def without_secrets(self) -> StoredPlan:
-        """The plan as written to the table, with references in place of the confirmed secrets."""
+        """The plan for the table: only the fingerprint and the ID of the keys that are confirmed."""
         plan, confirmed = self.stored, self.confirmed
         if self.is_key_confirmed:
             plan = replace(plan, secret=plan.fingerprint)
-        if confirmed and plan.credentials and plan.credentials == confirmed.credentials:
-            plan = replace(plan, credentials=(plan.credentials[0], ""))
+        if confirmed and plan.credentials == confirmed.credentials:
+            plan = replace(plan, credentials=_only_id(plan.credentials))
         return plan
 
     @property
     def saved(self) -> StoredPlan:
-        """The form of the plan that is saved inside backups encrypted with the plan's key."""
-        whole = self.with_secrets
-        return whole if self.may_save_secrets else replace(self.stored, secret=whole.secret)
+        """The plan to save in a backup. It has the confirmed access key only if `may_save_secrets`."""
+        if self.may_save_secrets:
+            return self.with_secrets
+        return replace(self.stored, secret=self.with_secrets.secret)
 
     def key(self) -> RecoveryKey:
-        """The recovery key that encrypts the backups. Raises NotConfirmed."""
+        """Return the recovery key that encrypts the backups. Raises NotConfirmed."""
         if not self.with_secrets.has_key:
             raise NotConfirmed("the cloud does not have the recovery key")
         return self.with_secrets.key
 
     def credentials(self, blobs: str) -> tuple[str, str] | None:
-        """Return the access key for the target, or None for that of the machine. Raises NotConfirmed.
+        """Return the ID and secret of the target's access key, or None to use the machine's credentials.
 
-        A server gets signatures and the token of a session, which it can use elsewhere. So a key that the
-        table lacks goes only to Amazon, to the confirmed server, and to that of `blobs` in [store].
+        A server could reuse the signatures and the session token that it receives. So only a key that is
+        whole in the table goes to any server. Other credentials go only to Amazon, to the confirmed target's
+        server, and to the server of `blobs` in [store]. Raises NotConfirmed, ConfigurationError.
         """
-        own, found = self.stored.credentials, self.with_secrets.credentials
-        if own and all(own):
-            return own
-        if found and not all(found):
+        if self.stored.credentials and all(self.stored.credentials):
+            return self.stored.credentials
+        credentials = self.with_secrets.credentials
+        if credentials and not all(credentials):
             raise ConfigurationError(
                 "the cloud does not have the secret access key: save it in the plan again"
             )
-        known = filter(None, (blobs, self.confirmed.plan.target if self.confirmed else ""))
-        if endpoint_of(self.stored.plan.target) not in ("", *map(endpoint_of, known)):
+        confirmed_target = self.confirmed.plan.target if self.confirmed else ""
+        trusted = {"", *(endpoint_of(each) for each in (blobs, confirmed_target) if each)}
+        if endpoint_of(self.stored.plan.target) not in trusted:
             raise NotConfirmed("this endpoint needs an access key of its own, or a confirmation")
-        return found
+        return credentials
 
     def names_to_remove(self, names: Sequence[str]) -> list[str]:
         """Return the backups that neither the stored plan nor the confirmed plan retains."""
@@ -138,8 +142,13 @@ class Permission:
         if withheld and not self.may_save_secrets:
             texts.append(LACKING + ", ".join(withheld))
         if self.confirmed and self.is_key_confirmed:
-            plan, confirmed = self.stored.plan, self.confirmed.plan
+            stored, confirmed = self.stored.plan, self.confirmed.plan
             counts = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly")
-            if any(getattr(plan, each) < getattr(confirmed, each) for each in counts):
+            if any(getattr(stored, each) < getattr(confirmed, each) for each in counts):
                 texts.append(str(KEPT_AS_BEFORE))
         return tuple(texts)
+
+
+def _only_id(credentials: tuple[str, str] | None) -> tuple[str, str] | None:
+    """Return an access key without its secret."""
+    return (credentials[0], "") if credentials else None
