@@ -5,7 +5,7 @@ import io
 from pathlib import Path
 
 from penncloud.services.formats.addresses import parse_address
-from penncloud.services.mail.lists.management import MAX_PREFIX_CHARS, PrefixTooLong
+from penncloud.services.mail.lists.rows import BadListSettings
 from penncloud.services.mail.sending.outbox import Submission
 from tests.harness.memory_connector import MemoryConnector
 from tests.web.api.case import ApiCase
@@ -62,13 +62,21 @@ class MailDefaultsTests(ApiCase):
         )
 
     async def test_long_subject_prefix_is_refused(self):
-        prefix = "x" * (MAX_PREFIX_CHARS + 1)
-        answer = await self.page.post(f"{LIST}/settings", {"posters": "", "subject_prefix": prefix})
+        prefix = "x" * 41
+        answer = await self.page.post(f"{LIST}/settings", {"subject_prefix": prefix})
         self.assertEqual(answer.status, 400)
-        await self.ada.refusal("PATCH", LIST, {"subject_prefix": prefix})
-        with self.assertRaises(PrefixTooLong):
+        self.assertIn(f'value="{prefix}"', answer.text)
+        refusal = await self.ada.refusal("PATCH", LIST, {"subject_prefix": prefix})
+        self.assertEqual(refusal, (400, "invalid_request"))
+        with self.assertRaises(BadListSettings):
             await self.command("list", "set", "club", f"--subject-prefix={prefix}")
         self.assertEqual((await self.ada.call("GET", LIST))["settings"]["subject_prefix"], "")
+
+    async def test_null_leaves_a_setting_of_a_list_unchanged(self):
+        await self.ada.call("PATCH", LIST, {"posters": "managers"})
+        changed = await self.ada.call("PATCH", LIST, {"posters": None, "subject_prefix": "[a]"})
+        expected = {"posters": "managers", "public": False, "subject_prefix": "[a]"}
+        self.assertEqual(changed["settings"], expected)
 
     async def test_forwarding_keeps_a_copy(self):
         page = (await self.page.get("/mail/settings?section=forwarding")).text

@@ -70,7 +70,7 @@ class ReceiverTests(TestCase):
         await world.cloud.groups.update("team", is_list=True, outside=["ann@x.org"])
         managed = await world.cloud.feature(ListsFeature).manage(SYSTEM, "team", "test")
         await managed.add(b"bob@penncloud")
-        await managed.change(posters=None, public=None, subject_prefix="[team]")
+        await managed.change({"subject_prefix": "[team]"})
         inbound = InboundDelivery(
             world.environment, world.local_delivery, world.outbox, "mx.club.org", self.dns
         )

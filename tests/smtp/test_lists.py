@@ -60,8 +60,8 @@ class ListCase(ForwardingCase):
         await managed.add(f"{ANN}\n{KIM}".encode())
         return managed
 
-    async def choose(self, posters=None, public=None, subject_prefix=None):
-        await self.list.change(posters=posters, public=public, subject_prefix=subject_prefix)
+    async def choose(self, posters=None, **values):
+        await self.list.change(values | {"posters": posters} if posters else values)
 
     async def distribute(self, name="team"):
         run, now = self.lists.jobs()[DISTRIBUTION], self.world.environment.now

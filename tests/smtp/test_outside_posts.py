@@ -127,7 +127,7 @@ class OutsidePostTests(TestCase):
 
     async def test_the_groups_rules_apply_to_verified_subscribers(self):
         await self.world.cloud.groups.update("choir", outside=[KIM], members_only=True)
-        await self.list.change(posters="members", public=None, subject_prefix=None)
+        await self.list.change({"posters": "members"})
         await self.send(KIM, signed(post(KIM, "member")))
         await self.send(ANN, signed(post(ANN, "subscriber")))
         with self.assertRaisesRegex(smtplib.SMTPDataError, "550"):

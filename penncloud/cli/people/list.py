@@ -6,7 +6,7 @@ import argparse
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, get_args
+from typing import Any
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
@@ -20,13 +20,14 @@ from penncloud.cli._command import (
     read_input,
 )
 from penncloud.cli._encoding import add_encoding_option, choose_codec
+from penncloud.cli._fields import add_field_options
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.list_feature import ListsFeature
 from penncloud.services.mail.lists.management import AddedSubscribers, ManagedList
 from penncloud.services.mail.lists.member_files import MAX_FILE_BYTES
-from penncloud.services.mail.lists.rows import Posters
+from penncloud.services.mail.lists.rows import LIST_FIELDS
 
 _Action = Callable[[ManagedList, argparse.Namespace], Awaitable[int | None]]
 
@@ -41,18 +42,7 @@ def add_to(commands: Any) -> None:
         return parser
 
     add_json_option(add("show", "show the settings and the held posts", _show))
-    set_ = add("set", "choose who may post and subscribe", _set)
-    set_.add_argument(
-        "--posters",
-        choices=get_args(Posters),
-        help="who can post without approval; use `managers` for a newsletter",
-    )
-    set_.add_argument(
-        "--public",
-        action=argparse.BooleanOptionalAction,
-        help="anybody can subscribe, and then receives all new mail sent to the group",
-    )
-    set_.add_argument("--subject-prefix", metavar="TEXT", help='such as "[club]"; "" for none')
+    add_field_options(add("set", "choose who may post and subscribe", _set), LIST_FIELDS)
     for parser in (
         add("add", "subscribe addresses, without asking them", _add),
         add("remove", "remove addresses", _remove),
@@ -102,19 +92,20 @@ async def _show(managed: ManagedList, arguments: argparse.Namespace) -> None:
     if arguments.json:
         print(format_json(list=found))
         return
-    print(f"address: {found.address}\nposters: {found.settings.posters}")
-    print(f"public: {'yes' if found.settings.public else 'no'}")
-    print(f"subject-prefix: {found.settings.subject_prefix or '-'}")
+    print(f"address: {found.address}")
+    for name, value in LIST_FIELDS.read(found.settings).items():
+        text = ("yes" if value else "no") if isinstance(value, bool) else str(value)
+        print(f"{name.replace('_', '-')}: {text or '-'}")
     print(f"subscribers: {found.subscribers}\nsending: {found.sending}\nheld: {len(found.held)}")
     if rows := [(each.id, each.reason, each.sender, each.subject) for each in found.held]:
         print(format_table(("ID", "REASON", "SENDER", "SUBJECT"), rows))
 
 
 async def _set(managed: ManagedList, arguments: argparse.Namespace) -> None:
-    changes = {x: getattr(arguments, x) for x in ("posters", "public", "subject_prefix")}
-    if all(each is None for each in changes.values()):
+    changes = LIST_FIELDS.read(arguments)
+    if not changes:
         raise ConfigurationError("name a setting, such as --posters; `list show` lists them")
-    await managed.change(**changes)
+    await managed.change(changes)
 
 
 async def _add(managed: ManagedList, arguments: argparse.Namespace) -> int:

@@ -12,18 +12,16 @@ from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.formats.csv_tables import NotATable
 from penncloud.services.mail.list_feature import ListsFeature
 from penncloud.services.mail.lists.management import (
-    MAX_PREFIX_CHARS,
     AddedSubscribers,
     HeldPost,
     ManagedList,
     NoSuchPost,
     NoSuchSubscriber,
-    PrefixTooLong,
 )
 from penncloud.services.mail.lists.member_files import MAX_FILE_BYTES
 from penncloud.services.mail.lists.notifications import REASONS
 from penncloud.services.mail.lists.roster import TooManySubscribers
-from penncloud.services.mail.lists.rows import NoSuchList, Posters, Request
+from penncloud.services.mail.lists.rows import LIST_FIELDS, BadListSettings, NoSuchList, Request
 from penncloud.services.mail.lists.subscriptions import BadLink
 from penncloud.web.core.application import (
     FORM_BYTES,
@@ -33,9 +31,11 @@ from penncloud.web.core.application import (
     send_download,
 )
 from penncloud.web.core.context import Pages, WebContext
-from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
+from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.encodings import TextUpload
 from penncloud.web.core.errors import sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
+from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 
 _PAGE_SIZE: Final = 100
@@ -44,19 +44,7 @@ _ERRORS: Final[ErrorStatuses] = {
     NoSuchPost: 404,
     NoSuchSubscriber: 404,
     NotAllowed: 403,
-    PrefixTooLong: 400,
     TooManySubscribers: 409,
-}
-_POSTERS: Final[Mapping[Posters, str]] = {
-    "subscribers": tr("Subscribers and members"),
-    "members": tr("Members of the group"),
-    "managers": tr("Managers (a newsletter)"),
-    "anybody": tr("Anybody"),
-}
-_SETTINGS: Final = {
-    "posters": Shown(tr("Who may post without approval"), _POSTERS.__getitem__),
-    "public": Shown(tr("Anybody can subscribe")),
-    "subject_prefix": Shown(tr("Subject prefix")),
 }
 _DONE: Final = {
     "settings": tr("Settings saved."),
@@ -114,10 +102,10 @@ class _PublicPages(Pages):
     async def request_link(self, request: WebRequest, name: str) -> bytes:
         mailing_list = await self._subscriptions.open(name)
         form = request.form()
-        wish: Request = "unsubscribe" if form.text("action", "") == "unsubscribe" else "subscribe"
+        action: Request = "unsubscribe" if form.text("action", "") == "unsubscribe" else "subscribe"
         try:
             await self._subscriptions.request(
-                mailing_list, wish, form.text("address"), request.client_address
+                mailing_list, action, form.text("address"), request.client_address
             )
         except BadAddress as error:
             return await self.show(request, name, sentence(error))
@@ -166,8 +154,10 @@ class _ManagerPages(Pages):
         name: str,
         problem: str = "",
         added: AddedSubscribers | None = None,
+        sent: Form | None = None,
     ) -> bytes:
         managed = await self._open(request, name)
+        overview = await managed.overview()
         query = request.query
         start = query.text("start", "")[:200]
         subscribers = await managed.subscribers(query.text("after", ""), _PAGE_SIZE + 1, start)
@@ -176,28 +166,25 @@ class _ManagerPages(Pages):
             "mail/list_manage.html",
             problem,
             group=await self._cloud.groups.get(name),
-            list=await managed.overview(),
+            list=overview,
+            inputs=Inputs.of(LIST_FIELDS, overview.settings, sent),
             public_url=f"{self._context.config.lb_url.rstrip('/')}/lists/{name}",
             subscribers=subscribers[:_PAGE_SIZE],
             has_more=len(subscribers) > _PAGE_SIZE,
             start=start,
             added=added,
-            posters=_POSTERS,
             reasons=REASONS,
-            max_prefix_chars=MAX_PREFIX_CHARS,
             done=_DONE.get(query.text("done", ""), ""),
         )
 
     async def change(self, request: WebRequest, name: str) -> bytes:
         managed = await self._open(request, name)
         form = request.form()
-        with ask_on_conflict(_SETTINGS, form):
-            await managed.change(
-                posters=next((each for each in _POSTERS if each == form.text("posters")), None),
-                public="public" in form.fields,
-                subject_prefix=form.text("subject_prefix", ""),
-                base=read_base(form),
-            )
+        try:
+            with ask_on_conflict(conflict_labels(LIST_FIELDS), form):
+                await managed.change(LIST_FIELDS.parse(form.fields), read_base(form))
+        except BadListSettings as error:
+            return await self.show(request, name, sentence(error), sent=form)
         return _back(request, name, "settings")
 
     async def add(self, request: WebRequest, name: str) -> bytes:

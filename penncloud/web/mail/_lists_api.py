@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Final
-
-from msgspec import Meta
+from typing import Final
 
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.formats.csv_tables import NotATable
 from penncloud.services.identity.logins.api_tokens import GROUPS_SCOPE
 from penncloud.services.mail.list_feature import ListsFeature
 from penncloud.services.mail.lists.management import (
-    MAX_PREFIX_CHARS,
     AddedSubscribers,
     ListOverview,
     ListSubscriber,
@@ -20,9 +17,10 @@ from penncloud.services.mail.lists.management import (
     NoSuchSubscriber,
 )
 from penncloud.services.mail.lists.roster import TooManySubscribers
-from penncloud.services.mail.lists.rows import NoSuchList, Posters
+from penncloud.services.mail.lists.rows import LIST_FIELDS, BadListSettings, NoSuchList
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.core.fields import with_fields
 
 api = Endpoints(GROUPS_SCOPE)
 
@@ -35,12 +33,9 @@ _NO_SUBSCRIBER: Final = Refusal(404, "no_such_subscriber", NoSuchSubscriber)
 _NO_POST: Final = Refusal(404, "no_such_post", NoSuchPost)
 
 
+@with_fields(LIST_FIELDS, "patch", has_max_lengths=True)
 class ListChange(Body, frozen=True):
-    """Changes to a mailing list's settings (see `ListSettings`). Omitted fields stay unchanged."""
-
-    posters: Posters | None = None
-    public: bool | None = None
-    subject_prefix: Annotated[str, Meta(max_length=MAX_PREFIX_CHARS)] | None = None
+    """Changes to a mailing list's settings. Omitted fields stay unchanged."""
 
 
 class NewSubscribers(Body, frozen=True):
@@ -58,13 +53,11 @@ async def get_mailing_list(call: Call, name: Name) -> ListOverview:
     return await (await _open(call, name)).overview()
 
 
-@api.route("PATCH", _LIST, *_REFUSALS)
+@api.route("PATCH", _LIST, *_REFUSALS, Refusal(409, "bad_list_settings", BadListSettings))
 async def change_mailing_list(call: Call, name: Name, body: ListChange) -> ListOverview:
     """Change who may post and subscribe to a mailing list."""
     managed = await _open(call, name)
-    await managed.change(
-        posters=body.posters, public=body.public, subject_prefix=body.subject_prefix
-    )
+    await managed.change(LIST_FIELDS.read(body))
     return await managed.overview()
 
 

@@ -7,11 +7,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.services.base.access_rules import AccessRule, Difference
+from penncloud.services.base.strictness import stricter
 from penncloud.services.identity.groups import find_group
 from penncloud.services.mail.lists.rows import LIST_ROWS, ListSettings, Subscriber
-
-# From the most open to the most closed.
-_POSTERS: Final = ("anybody", "subscribers", "members", "managers")
 
 
 async def _subscriber(cell: Difference[Subscriber]) -> Subscriber | None:
@@ -31,18 +29,12 @@ async def _settings(cell: Difference[ListSettings | None]) -> ListSettings | Non
     present, name, comparison = cell.present, cell.owner, cell.comparison
     if present is None or await find_group(comparison.saved, name) is None:
         return cell.saved
-    settings = saved = cell.saved or ListSettings()
-    if (
-        saved.public
-        and not present.public
-        and comparison.keeps_closed("setting", name, f"Strangers still cannot subscribe to {name}.")
-    ):
-        settings = replace(settings, public=False)
-    if _POSTERS.index(present.posters) > _POSTERS.index(saved.posters):
-        text = f"Still only {present.posters} can post to {name} without approval."
-        if comparison.keeps_closed("setting", name, text):
-            settings = replace(settings, posters=present.posters)
-    return cell.saved if settings == saved else settings
+    saved = cell.saved or ListSettings()
+    closed = stricter(saved, present)
+    if closed == saved:
+        return cell.saved
+    text = f"The list {name} stays restricted to fewer posters or subscribers."
+    return cell.choose(closed, "setting", name, text)
 
 
 ACCESS_RULES: Final = (

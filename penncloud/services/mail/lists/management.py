@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
-from typing import Final
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from typing import Any, Final
 
 import msgspec
 from attrs import frozen
@@ -21,6 +21,7 @@ from penncloud.services.mail.lists.member_files import read_members, write_membe
 from penncloud.services.mail.lists.roster import MAX_SUBSCRIBERS, TooManySubscribers
 from penncloud.services.mail.lists.rows import (
     ACTIVE,
+    LIST_FIELDS,
     POSTS,
     SETTINGS,
     SUBSCRIBERS,
@@ -28,15 +29,12 @@ from penncloud.services.mail.lists.rows import (
     ListSettings,
     MailingList,
     Post,
-    Posters,
     State,
 )
 from penncloud.services.mail.lists.subscriptions import Subscriptions
 from penncloud.services.mail.message import contents, mime
-from penncloud.services.mail.message.headers import clean_text
 from penncloud.services.mail.storage.bodies import Bodies
 
-MAX_PREFIX_CHARS: Final = 40
 _MAX_PROBLEMS: Final = 50
 _SHOWN_CHARS: Final = 50_000
 
@@ -49,13 +47,6 @@ class NoSuchPost(PennCloudError):
 class NoSuchSubscriber(PennCloudError):
     def __init__(self, address: str) -> None:
         super().__init__(tr("{address} is not on the list", address=address[:100]))
-
-
-class PrefixTooLong(PennCloudError):
-    def __init__(self) -> None:
-        super().__init__(
-            tr("a subject prefix can have at most {limit} characters", limit=MAX_PREFIX_CHARS)
-        )
 
 
 class ListSubscriber(msgspec.Struct, frozen=True):
@@ -118,29 +109,11 @@ class ManagedList:
             [_public(x) for x in sorted(posts, key=lambda x: x.time) if x.stage == "held"],
         )
 
-    async def change(
-        self,
-        *,
-        posters: Posters | None,
-        public: bool | None,
-        subject_prefix: str | None,
-        base: Base = NO_BASE,
-    ) -> None:
-        """Change the settings that are not None. Raises EditConflict, PrefixTooLong."""
-        prefix = subject_prefix and clean_text(subject_prefix).strip()
-        if prefix and len(prefix) > MAX_PREFIX_CHARS:
-            raise PrefixTooLong
-
-        def change(stored: ListSettings | None) -> ListSettings:
-            old = stored or ListSettings()
-            typed = ListSettings(
-                posters or old.posters,
-                old.public if public is None else public,
-                old.subject_prefix if prefix is None else prefix,
-            )
-            return base.merge_fields(typed, old, ("posters", "public", "subject_prefix"))
-
-        await self._list.row.update(SETTINGS, change)
+    async def change(self, values: Mapping[str, Any], base: Base = NO_BASE) -> None:
+        """Change some of the `LIST_FIELDS`. Raises BadListSettings, EditConflict."""
+        await self._list.row.update(
+            SETTINGS, lambda old: LIST_FIELDS.merge(values, old or ListSettings(), base)
+        )
         await self._record("change settings of list")
 
     async def subscribers(self, after: str, limit: int, start: str = "") -> list[ListSubscriber]:

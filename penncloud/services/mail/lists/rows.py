@@ -6,14 +6,16 @@ Only the on/off switch is in the cell of the group, which every request reads.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Locale, tr
 from penncloud.platform.stored import Stored
+from penncloud.services.base.fields import Choice, Fields, Switch, Text
 from penncloud.services.base.idempotency import DAY_AND_ID, IdempotencyMarks
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind
 from penncloud.services.base.records import COUNTER, MARK, TEXT, RowKind, json_of
+from penncloud.services.base.strictness import BOTH, ranked
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import Group
@@ -40,12 +42,42 @@ class NoSuchList(PennCloudError):
         super().__init__(tr("there is no such mailing list"))
 
 
+class BadListSettings(PennCloudError):
+    """A setting of a mailing list is invalid. The message gives the reason."""
+
+
 class ListSettings(Stored, frozen=True):
     """A list's settings. Posts by `posters` need no approval. With `public`, anybody can subscribe."""
 
-    posters: Posters = "subscribers"
-    public: bool = False
-    subject_prefix: str = ""
+    posters: Annotated[
+        Posters,
+        Choice(
+            tr("Who may post without approval"),
+            {
+                "subscribers": tr("Subscribers and members"),
+                "members": tr("Members of the group"),
+                "managers": tr("Managers (a newsletter)"),
+                "anybody": tr("Anybody"),
+            },
+            help="who can post without approval; use `managers` for a newsletter",
+        ),
+        ranked("anybody", "subscribers", "members", "managers"),
+    ] = "subscribers"
+    public: Annotated[
+        bool,
+        Switch(
+            tr("Anybody can subscribe"),
+            help="anybody can subscribe, and then receives all new mail sent to the group",
+            hint=tr("Strangers can then get all new mail to this group, without your approval."),
+        ),
+        BOTH,
+    ] = False
+    subject_prefix: Annotated[
+        str, Text(tr("Subject prefix"), 40, help='such as "[club]"; "" for none')
+    ] = ""
+
+
+LIST_FIELDS: Final = Fields(ListSettings, BadListSettings)
 
 
 class Subscriber(Stored, frozen=True, omit_defaults=True):
