@@ -8,7 +8,6 @@ import time
 from functools import partial
 from unittest import mock
 
-from attrs import evolve
 from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 from twisted.internet.defer import Deferred
@@ -145,11 +144,11 @@ class OtherAccountTests(TestCase):
 
     def typed(self, address=ADDRESS, password=dovecot.PASSWORD, smtp="submission", imap=0):
         return TypedAccount(
-            address,
-            f"127.0.0.1:{imap or self.dovecot.tls_port}",
-            f"127.0.0.1:{self.postfix.ports[smtp]}",
-            "alice",
-            Password(password),
+            address=address,
+            imap_server=f"127.0.0.1:{imap or self.dovecot.tls_port}",
+            smtp_server=f"127.0.0.1:{self.postfix.ports[smtp]}",
+            username="alice",
+            login=Password(password),
         )
 
     async def connect(self):
@@ -373,9 +372,12 @@ class OtherAccountTests(TestCase):
             (self.typed(smtp="anonymous"), "offers no login"),
             (self.typed(smtp="plain"), "does not offer STARTTLS"),
             (self.typed("Bob <bob@PennCloud>"), "address of this cloud"),
-            (evolve(self.typed(), imap_server=f"localhost:{self.dovecot.tls_port}"), "certificate"),
             (
-                evolve(self.typed(), smtp_server=f"localhost:{self.postfix.ports['submission']}"),
+                replace(self.typed(), imap_server=f"localhost:{self.dovecot.tls_port}"),
+                "certificate",
+            ),
+            (
+                replace(self.typed(), smtp_server=f"localhost:{self.postfix.ports['submission']}"),
                 "certificate",
             ),
         ):
@@ -436,7 +438,7 @@ class OtherAccountTests(TestCase):
         self.enterContext(mock.patch.object(OutsideHttp, "request", local_request))
         pending = await self.accounts.consent("example.org", "app")
         login = await self.accounts.consent("example.org", "app", pending.user_code)
-        typed = evolve(self.typed("ada@uni.test"), username="ada", login=login)
+        typed = replace(self.typed("ada@uni.test"), username="ada", login=login)
         self.account_id = (await self.accounts.connect(typed)).id
         await self.send("ada@uni.test", sender="ada@uni.test")
         await self.arrives("ada", there=1)
@@ -482,7 +484,7 @@ class OtherAccountTests(TestCase):
         self.patch(other_servers, "_PROBE_TIMEOUTS", Timeouts(greeting=0.01))
         server = f"127.0.0.1:{port.getHost().port}"
         with self.assertRaisesRegex(BadAccount, f"{server} is not responding"):
-            await self.accounts.connect(evolve(self.typed(), smtp_server=server))
+            await self.accounts.connect(replace(self.typed(), smtp_server=server))
 
     async def test_idle_checks_need_no_new_connection(self):
         await self.connect()

@@ -8,15 +8,17 @@ from typing import Final
 from attrs import asdict
 
 from penncloud.platform.i18n import message_of, tr
+from penncloud.services.base.edits import NO_BASE
+from penncloud.services.base.fields import Field
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import ascii_domain
 from penncloud.services.identity.logins.requesters import Requester
 from penncloud.services.mail.imports.logins import Password, PendingConsent
 from penncloud.services.mail.other_accounts.accounts import (
+    ACCOUNT_FIELDS,
     NoSuchOtherAccount,
     OtherAccounts,
-    TypedAccount,
 )
 from penncloud.services.mail.other_accounts.credentials import AccountLogin
 from penncloud.services.mail.other_accounts.feature import OtherAccountsFeature
@@ -25,19 +27,16 @@ from penncloud.services.mail.other_accounts.servers import BadAccount
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.fields import Inputs
 from penncloud.web.core.request import WebRequest
 
 _REFUSALS: Final = (BadAccount, TooManyAttempts)
 # A refused form shows these fields again, but never the password.
-_FIELDS: Final = (
-    "address",
-    "username",
-    "imap_server",
-    "smtp_server",
-    "method",
-    "client_id",
-    "tenant",
-)
+_FIELDS: Final = {
+    **ACCOUNT_FIELDS,
+    "client_id": Field(tr("Application (client) ID")),
+    "tenant": Field(tr("Directory (tenant) ID")),
+}
 _DONE: Final = {
     "connect": tr("The account is connected. New mail arrives within a minute."),
     "test": tr("Both servers have accepted the login."),
@@ -124,7 +123,7 @@ class _Pages:
 
     async def connect(self, request: WebRequest) -> bytes:
         form, accounts = request.form(), self._accounts(request)
-        values = {name: form.text(name, "") for name in _FIELDS}
+        values = {name: form.text(name, "") for name in ("method", *_FIELDS)}
         login: AccountLogin | PendingConsent = Password(form.text("other_password", ""))
         try:
             if values["method"] == "oauth":
@@ -135,8 +134,7 @@ class _Pages:
                     problem = tr("Microsoft does not have your consent yet.") if is_early else ""
                     return self._form(request, values, problem, login)
             assert not isinstance(login, PendingConsent)
-            servers = values["imap_server"], values["smtp_server"]
-            typed = TypedAccount(values["address"], *servers, values["username"], login)
+            typed = ACCOUNT_FIELDS.create(ACCOUNT_FIELDS.parse(form.fields), login=login)
             await accounts.connect(typed)
         except _REFUSALS as error:
             return self._form(request, values, message_of(error))
@@ -150,4 +148,5 @@ class _Pages:
         consent: PendingConsent | None = None,
     ) -> bytes:
         template = "mail/other_account_form.html"
-        return self._context.page(request, template, problem, 409, entered=values, consent=consent)
+        inputs = Inputs(_FIELDS, dict.fromkeys(_FIELDS, "") | values, NO_BASE)
+        return self._context.page(request, template, problem, 409, inputs=inputs, consent=consent)

@@ -8,14 +8,15 @@ from penncloud.platform.i18n import tr
 from penncloud.services.identity.logins.api_tokens import FORWARDING_SCOPE
 from penncloud.services.mail.imports.logins import MicrosoftUser, Password
 from penncloud.services.mail.other_accounts.accounts import (
+    ACCOUNT_FIELDS,
     AccountStatus,
     NoSuchOtherAccount,
     OtherAccounts,
-    TypedAccount,
 )
 from penncloud.services.mail.other_accounts.servers import BadAccount, FoundServers
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.core.fields import with_fields
 from penncloud.web.mail._other_accounts import accounts_of
 
 api = Endpoints("mail")
@@ -34,16 +35,10 @@ class MicrosoftConsent(Body, frozen=True):
     refresh_token: str
 
 
-class NewOtherAccount(Body, frozen=True):
-    """An account with either `password` or `microsoft`.
+@with_fields(ACCOUNT_FIELDS, "body")
+class NewOtherAccount(Body, frozen=True, kw_only=True):
+    """An account with either `password` or `microsoft`."""
 
-    The servers are `HOST` or `HOST:PORT`. The default `username` is the address.
-    """
-
-    address: str
-    imap_server: str
-    smtp_server: str
-    username: str = ""
     password: str = ""
     microsoft: MicrosoftConsent | None = None
 
@@ -72,7 +67,7 @@ async def connect_other_account(call: Call, body: NewOtherAccount) -> AccountSta
         if body.password:
             raise BadAccount(tr("give either a password or an OAuth login"))
         login = MicrosoftUser(consent.tenant, consent.client_id, consent.refresh_token)
-    typed = TypedAccount(body.address, body.imap_server, body.smtp_server, body.username, login)
+    typed = ACCOUNT_FIELDS.create(ACCOUNT_FIELDS.read(body), login=login)
     return await _accounts(call).connect(typed)
 
 

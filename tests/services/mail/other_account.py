@@ -15,7 +15,12 @@ from penncloud.services.mail.other_accounts.rows import FetchPosition
 async def connect(cloud, user):
     """Connect the account USER@uni.test."""
     accounts = cloud.feature(OtherAccountsFeature).of(user, SYSTEM, mock.AsyncMock())
-    typed = TypedAccount(f"{user}@uni.test", "mail.uni.test", "mail.uni.test", "", Password("x"))
+    typed = TypedAccount(
+        address=f"{user}@uni.test",
+        imap_server="mail.uni.test",
+        smtp_server="mail.uni.test",
+        login=Password("x"),
+    )
     provider = mock.AsyncMock(return_value=FetchPosition(1, 0, 0.0))
     with mock.patch.object(OtherAccounts, "_try", provider):
         return await accounts.connect(typed)

@@ -80,11 +80,25 @@ class OtherAccountTests(FrontendCase):
 
         requester = await self.cloud.accounts.get("ada")
         accounts = self.cloud.feature(OtherAccountsFeature).of("ada", requester, mock.AsyncMock())
-        typed = TypedAccount(ADDRESS, "mail.uni.test", "mail.uni.test", "", Password(SECRET))
+        typed = TypedAccount(
+            address=ADDRESS,
+            imap_server="mail.uni.test",
+            smtp_server="mail.uni.test",
+            login=Password(SECRET),
+        )
         hook = self.frontend.table.before(WRITES, take_last_attempt)
         with self.assertRaises(TooManyAttempts):
             await accounts.connect(typed)
         self.provider.assert_not_called()
+
+    async def test_a_refused_form_keeps_its_input_without_the_password(self):
+        await self.log_in()
+        typed = FORM | {"username": "ada\N{ZERO WIDTH SPACE}"}
+        answer = await self.browser.post("/mail/accounts/connect", typed)
+        self.assertEqual((answer.status, self.provider.await_count), (409, 0))
+        self.assertIn("invisible characters", answer.text)
+        self.assertIn(f'value="{FORM["smtp_server"]}"', answer.text)
+        self.assertNotIn(SECRET, answer.text)
 
     async def test_login_reaches_no_other_server(self):
         await self.connect()

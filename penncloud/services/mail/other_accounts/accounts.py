@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextlib import closing
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 import msgspec
-from attrs import field, frozen
+from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
+from penncloud.services.base.fields import Field, Fields, Text
 from penncloud.services.base.jobs.queue import MARGIN_S
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
@@ -69,15 +70,29 @@ class NoSuchOtherAccount(PennCloudError):
         super().__init__(tr("this account is not connected"))
 
 
-@frozen
-class TypedAccount:
-    """An account as a user has entered it. An empty `username` stands for the address."""
+def _check_username(text: str) -> str:
+    if not text.strip().isprintable():
+        raise BadAccount(tr("the username contains invisible characters"))
+    return text.strip()
 
-    address: str
-    imap_server: str
-    smtp_server: str
-    username: str
-    login: AccountLogin = field(repr=False)
+
+class TypedAccount(msgspec.Struct, frozen=True, kw_only=True):
+    """An account as a user has entered it. `login` is no declared field, so no page or response gets it."""
+
+    address: Annotated[str, Field(tr("Email address"))]
+    imap_server: Annotated[
+        str, Text(tr("Incoming server (IMAP)"), _MAX_TEXT_CHARS, help="`HOST` or `HOST:PORT`")
+    ]
+    smtp_server: Annotated[
+        str, Text(tr("Outgoing server (SMTP)"), _MAX_TEXT_CHARS, help="`HOST` or `HOST:PORT`")
+    ]
+    username: Annotated[
+        str, Field(tr("Username"), help="by default, the address", clean=_check_username)
+    ] = ""
+    login: AccountLogin
+
+
+ACCOUNT_FIELDS: Final = Fields(TypedAccount, BadAccount)
 
 
 class AccountStatus(msgspec.Struct, frozen=True):
@@ -314,14 +329,12 @@ class OtherAccounts:
 
 
 def _checked_servers(typed: TypedAccount, address: str) -> AccountServers:
-    username = typed.username.strip() or address
+    username = typed.username or address
     password = typed.login.password if isinstance(typed.login, Password) else None
     if password == "":
         raise BadAccount(tr("enter the password of the account"))
     if max(len(username), len(password or "")) > _MAX_TEXT_CHARS:
         raise BadAccount(tr("the address or the credentials are too long"))
-    if not username.isprintable():
-        raise BadAccount(tr("the username contains invisible characters"))
     return AccountServers(
         username,
         typed_server(typed.imap_server, IMAP_PORT),
