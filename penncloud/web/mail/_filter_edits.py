@@ -18,8 +18,7 @@ from penncloud.services.mail.mailbox.folder_labels import folder_label
 from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.mailbox import Overview
 from penncloud.services.mail.settings.filters import ACTIONS, MailFilter
-from penncloud.services.mail.settings.mail_settings import MAX_FILTERS
-from penncloud.services.mail.settings.rules import BadRule
+from penncloud.services.mail.settings.mail_settings import MAX_FILTERS, BadRule
 from penncloud.web.core.edits import Shown
 
 _EFFECTS: Final = (*ACTIONS, "continues")

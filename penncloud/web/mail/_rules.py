@@ -28,11 +28,16 @@ from penncloud.services.mail.settings.filters import (
     MailFilter,
     Test,
 )
-from penncloud.services.mail.settings.mail_settings import MAX_FILTERS, read_settings
-from penncloud.services.mail.settings.rules import BadRule
+from penncloud.services.mail.settings.mail_settings import (
+    FORWARDING_FIELDS,
+    MAX_FILTERS,
+    BadRule,
+    read_settings,
+)
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.fields import conflict_labels
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._filter_edits import (
@@ -59,25 +64,18 @@ class RulePages(SettingsPages):
     """
 
     async def change_forwarding(self, request: WebRequest) -> bytes:
-        """Forward to `addresses`, with a copy if `keep_copy` is not empty, or switch forwarding `off`."""
+        """Change the `FORWARDING_FIELDS`, or switch forwarding `off`."""
         form, user = request.form(), request.login.name
         typed = "" if form.text("off", "") else form.text("addresses", "")
         mailbox = place_of(request).access.require(Manage)
-        keep_copy = bool(form.text("keep_copy", ""))
+        values = FORWARDING_FIELDS.parse(form.fields)
         try:
-            with ask_on_conflict(
-                {"addresses": tr("Forward to"), "keep_copy": tr("Keep a copy")}, form
-            ):
+            with ask_on_conflict(conflict_labels(FORWARDING_FIELDS), form):
                 await self._cloud.mail.rules.set_forwarding(
-                    user,
-                    mailbox,
-                    [typed],
-                    keep_copy=keep_copy,
-                    requester=request.login,
-                    base=read_base(form),
+                    user, mailbox, [typed], requester=request.login, base=read_base(form), **values
                 )
         except BadRule as error:
-            return await self.show(request, sentence(error), entered=form)
+            return await self.show(request, sentence(error), sent_forwarding=form)
         return to_settings(request, "forwarding")
 
     async def edit_filter(self, request: WebRequest) -> bytes:

@@ -9,10 +9,11 @@ from penncloud.services.identity.logins.api_tokens import FORWARDING_SCOPE
 from penncloud.services.mail.junk.learning import JunkStatus
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.settings.filters import TypedAddresses
-from penncloud.services.mail.settings.mail_settings import AutoForward
-from penncloud.services.mail.settings.rules import BadRule, MailFilters
+from penncloud.services.mail.settings.mail_settings import FORWARDING_FIELDS, AutoForward, BadRule
+from penncloud.services.mail.settings.rules import MailFilters
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Refusal
+from penncloud.web.core.fields import with_fields
 from penncloud.web.mail._mailbox_api import MAILBOX, NOT_FOUND, READ_ONLY, open_mailbox
 
 api = Endpoints("mail")
@@ -21,6 +22,7 @@ changes_api = Endpoints(FORWARDING_SCOPE)
 _BAD_RULE: Final = Refusal(409, "bad_rule", BadRule)
 
 
+@with_fields(FORWARDING_FIELDS, "body", without=["addresses"])
 class NewForwarding(Body, frozen=True):
     """The forwarding to set.
 
@@ -28,7 +30,6 @@ class NewForwarding(Body, frozen=True):
     """
 
     addresses: TypedAddresses
-    keep_copy: bool = True
 
 
 class SpamFilterChange(Body, frozen=True):
@@ -44,13 +45,9 @@ async def get_forwarding(call: Call) -> AutoForward:
 @changes_api.route("PUT", "/mail/forwarding", _BAD_RULE)
 async def set_forwarding(call: Call, body: NewForwarding) -> AutoForward:
     """Forward your new mail, except junk, or stop forwarding."""
-    rules = call.cloud.mail.rules
-    return await rules.set_forwarding(
-        call.user,
-        _own(call),
-        body.addresses,
-        keep_copy=body.keep_copy,
-        requester=call.rights.account,
+    values = FORWARDING_FIELDS.read(body)
+    return await call.cloud.mail.rules.set_forwarding(
+        call.user, _own(call), values.pop("addresses"), requester=call.rights.account, **values
     )
 
 

@@ -3,23 +3,21 @@
 from __future__ import annotations
 
 from datetime import date, datetime, time, tzinfo
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr, trc
-from penncloud.platform.stored import known_fields
-from penncloud.services.base.edits import Base, EditConflict, FieldConflict, values_of
-from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.identity.profiles import MAX_FULL_NAME_CHARS, BadProfile
 from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK
-from penncloud.services.mail.message.typed_addresses import read_typed
 from penncloud.services.mail.settings.mail_settings import (
-    MAX_VACATION_ADDRESSES,
-    MailSettings,
+    FORWARDING_FIELDS,
+    VACATION_FIELDS,
+    BadRule,
     Vacation,
-    change_settings,
+    base_of_vacation,
+    set_vacation,
 )
 from penncloud.services.mail.settings.signatures import (
     BadSignature,
@@ -29,6 +27,7 @@ from penncloud.services.mail.settings.signatures import (
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section, current_section
@@ -37,7 +36,6 @@ from penncloud.web.mail._layout import MailPages
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._signatures import save_signature
 
-_MAX_TEXT_CHARS: Final = 10_000
 _DAY_S: Final = 86400
 _SECTIONS: Final = (
     Section("signature", tr("Signature"), ("signature",)),
@@ -58,36 +56,20 @@ _SHARED_SECTIONS: Final = (
 )
 
 
-class _VacationForm(NamedTuple):
-    text: str
-    first_day: str
-    last_day: str
-    sender: str
-    addresses: str
-
-    @staticmethod
-    def of(vacation: Vacation | None, now: float, zone: tzinfo) -> _VacationForm:
-        """Return the form values for a vacation reply. An expired reply is offered again with new dates."""
-        if vacation is None or vacation.until <= now:
-            vacation = replace(vacation or Vacation("", 0), since=None, until=now + 7.5 * _DAY_S)
-        first = "" if vacation.since is None else day_ending_at(vacation.since + _DAY_S, zone)
-        last, addresses = day_ending_at(vacation.until, zone), ", ".join(vacation.addresses)
-        return _VacationForm(vacation.text, str(first), str(last), vacation.sender, addresses)
-
-
 class SettingsPages(MailPages):
     async def show(
         self,
         request: WebRequest,
         problem: str = "",
-        entered: Form | None = None,
-        entered_vacation: _VacationForm | None = None,
+        sent_forwarding: Form | None = None,
+        sent_vacation: Form | None = None,
         **values: Any,
     ) -> bytes:
-        """Show the settings with one section open. After a problem, the `entered` forms keep the input."""
+        """Show the settings with one section open. After a problem, the sent form keeps its input."""
         mailbox = self._editable(request)
         settings, signatures = await read_with_signatures(mailbox)
         sections = _SHARED_SECTIONS if place_of(request).is_shared else _OWN_SECTIONS
+        senders = await self._cloud.mail.addresses.local_sender_addresses(mailbox.name)
         vacation = settings.vacation
         today = self._context.environment.now()
         return self._context.page(
@@ -102,23 +84,20 @@ class SettingsPages(MailPages):
             junk=await self._cloud.mail.junk_filter(mailbox).status(),
             min_junk=MIN_JUNK,
             min_good=MIN_GOOD,
-            entered=entered,
-            is_vacation_entered=entered_vacation is not None,
+            sent_forwarding=sent_forwarding,
+            forwarding=Inputs.of(FORWARDING_FIELDS, settings.forwarding, sent_forwarding),
+            sent_vacation=sent_vacation,
             is_away=vacation is not None and vacation.includes(today),
             has_vacation=vacation is not None and today < vacation.until,
-            vacation=entered_vacation or _VacationForm.of(vacation, today, time_zone(request)),
-            senders=await self._cloud.mail.addresses.local_sender_addresses(mailbox.name),
+            vacation=_vacation_inputs(vacation, sent_vacation, today, time_zone(request)),
+            senders=senders,
+            sender_options=[(each, each) for each in senders],
             problem=problem,
             problem_status=409,
-            max_text_chars=_MAX_TEXT_CHARS,
             max_sender_name_chars=MAX_FULL_NAME_CHARS,
             sender_name=await self._cloud.mail.sender_names.get(mailbox.name),
             signatures=signatures,
             base_of_signature=base_of_signature,
-            vacation_base=read_base(request.form()) if entered_vacation else _base_of(vacation),
-            forwarding_base=read_base(entered)
-            if entered
-            else Base.of(known_fields(settings.forwarding)),
         )
 
     async def change_name(self, request: WebRequest) -> bytes:
@@ -160,111 +139,68 @@ class SettingsPages(MailPages):
         return to_settings(request, "signature")
 
     async def change_vacation(self, request: WebRequest) -> bytes:
-        """Set or turn off the vacation reply.
-
-        It is active from `first_day`, or now, to `last_day` in the user's time zone, and has the body `text`.
-        """
-        form, zone = request.form(), time_zone(request)
-        if form.text("off", ""):
-            return await self._set_vacation(request, None)
-        entered = _VacationForm(
-            form.text("text", "").strip(),
-            form.text("first_day", "").strip(),
-            form.text("last_day", "").strip(),
-            form.text("sender", "").strip(),
-            form.text("addresses", "").strip(),
-        )
-        first, last = _day(entered.first_day), _day(entered.last_day)
-        addresses, owner = _addresses(entered.addresses), self._editable(request).name
-        own = (
-            await self._cloud.mail.addresses.local_sender_addresses(owner) if entered.sender else []
-        )
-        if last is None:
-            problem = tr("Enter the last day of your vacation.")
-        elif end_of_day(last, zone) <= self._context.environment.now():
-            problem = tr("The last day has passed. Enter today or a later day.")
-        elif entered.first_day and (first is None or first > last):
-            problem = tr("Enter a first day that is not after the last day.")
-        elif not 0 < len(entered.text) <= _MAX_TEXT_CHARS:
-            problem = tr("Enter the text of the reply.")
-        elif entered.sender and entered.sender not in own:
-            problem = tr("Choose one of your addresses as the sender.")
-        elif addresses is None:
-            problem = tr(
-                "Enter up to {limit} complete email addresses.", limit=MAX_VACATION_ADDRESSES
-            )
-        else:
-            since = datetime.combine(first, time(), zone).timestamp() if first else None
-            vacation = Vacation(
-                entered.text, end_of_day(last, zone), since, entered.sender, addresses
-            )
-            return await self._set_vacation(request, vacation)
-        return await self.show(request, problem, entered_vacation=entered)
-
-    async def _set_vacation(self, request: WebRequest, vacation: Vacation | None) -> bytes:
-        form = request.form()
-
-        def change(old: MailSettings) -> MailSettings:
-            return replace(old, vacation=_merge(read_base(form), vacation, old.vacation))
-
-        with ask_on_conflict(_vacation_labels(time_zone(request)), form):
-            await change_settings(self._editable(request), change)
+        """Change the `VACATION_FIELDS`, or turn the vacation reply `off`."""
+        form, mailbox = request.form(), self._editable(request)
+        try:
+            values = None if form.text("off", "") else await self._vacation_values(request)
+            with ask_on_conflict(_vacation_labels(time_zone(request)), form):
+                await set_vacation(mailbox, values, read_base(form))
+        except BadRule as error:
+            return await self.show(request, sentence(error), sent_vacation=form)
         return to_settings(request, "vacation")
 
+    async def _vacation_values(self, request: WebRequest) -> dict[str, Any]:
+        """Read the form, whose `first_day` and `last_day` are in the user's time zone. Raises BadRule."""
+        form, zone = request.form(), time_zone(request)
+        values = VACATION_FIELDS.parse(form.fields)
+        last = _day(form.text("last_day", ""))
+        if last is None:
+            raise BadRule(tr("Enter the last day of your vacation."))
+        values["until"] = end_of_day(last, zone)
+        if values["until"] <= self._context.environment.now():
+            raise BadRule(tr("The last day has passed. Enter today or a later day."))
+        first = _day(form.text("first_day", ""))
+        if first is None and form.text("first_day", "").strip():
+            raise BadRule(tr("Enter a first day that is not after the last day."))
+        values["since"] = datetime.combine(first, time(), zone).timestamp() if first else None
+        if sender := values.get("sender"):
+            owner = self._editable(request).name
+            if sender not in await self._cloud.mail.addresses.local_sender_addresses(owner):
+                raise BadRule(tr("Choose one of your addresses as the sender."))
+        return values
 
-def _values(vacation: Vacation) -> dict[str, Any]:
-    days = vacation.since, vacation.until
-    return values_of(vacation, ("text", "sender", "addresses")) | {"days": days}
 
-
-def _base_of(vacation: Vacation | None) -> Base:
-    return Base.of(_values(vacation or Vacation("", 0)) | {"reply": vacation})
-
-
-def _merge(base: Base, typed: Vacation | None, stored: Vacation | None) -> Vacation | None:
-    """Merge an edit of the vacation reply with concurrent changes.
-
-    Switching the reply off deletes it, which conflicts with any other change.
-    """
-    if typed is None or stored is None:
-        chosen: Vacation | None = base.merge({"reply": typed}, {"reply": stored})["reply"]
-        return chosen
-    values = base.merge(_values(typed), _values(stored))
-    if len(values["text"]) > _MAX_TEXT_CHARS:
-        raise EditConflict([FieldConflict("text", typed.text, stored.text)])  # Both do not fit.
-    since, until = values.pop("days")
-    return replace(stored, **values, since=since, until=until)
+def _vacation_inputs(
+    stored: Vacation | None, sent: Form | None, now: float, zone: tzinfo
+) -> Inputs:
+    """Return the inputs for a vacation reply. An expired reply is offered again with new dates."""
+    shown = stored or Vacation("", 0)
+    if shown.until <= now:
+        shown = replace(shown, since=None, until=now + 7.5 * _DAY_S)
+    inputs = Inputs.of(VACATION_FIELDS, shown, sent)
+    days = {
+        "first_day": _first_day(shown.since, zone),
+        "last_day": str(day_ending_at(shown.until, zone)),
+    }
+    base = inputs.base if sent else base_of_vacation(stored)
+    return Inputs(VACATION_FIELDS, {**days, **inputs.texts}, base)
 
 
 def _vacation_labels(zone: tzinfo) -> dict[str, Shown]:
-    def days_text(days: tuple[float | None, float]) -> str:
-        since, until = days
-        first = "" if since is None else day_ending_at(since + _DAY_S, zone)
-        return f"{first} \N{EN DASH} {day_ending_at(until, zone)}"
-
-    return {
+    return conflict_labels(VACATION_FIELDS) | {
         "reply": Shown(tr("Reply automatically"), lambda each: each.text if each else tr("No")),
-        "text": Shown(tr("Text"), is_long=True),
-        "days": Shown(tr("First and last day"), days_text),
-        "sender": Shown(trc("mail header", "From")),
-        "addresses": Shown(tr("Email addresses")),
+        "since": Shown(VACATION_FIELDS["since"].label, lambda x: _first_day(x, zone)),
+        "until": Shown(VACATION_FIELDS["until"].label, lambda x: str(day_ending_at(x, zone))),
     }
 
 
-def _addresses(text: str) -> tuple[str, ...] | None:
-    """Return the typed addresses, or None if one is wrong or they are too many."""
-    typed = read_typed(text)
-    if len(typed.entries) > MAX_VACATION_ADDRESSES or any(not x.word for x in typed.questions):
-        return None
-    try:
-        return tuple(str(parse_address(each.address)) for each in typed.entries)
-    except BadAddress:
-        return None
+def _first_day(since: float | None, zone: tzinfo) -> str:
+    return "" if since is None else str(day_ending_at(since + _DAY_S, zone))
 
 
 def _day(text: str) -> date | None:
     try:
-        return datetime.fromisoformat(text).date()
+        return datetime.fromisoformat(text.strip()).date()
     except ValueError:
         return None
 

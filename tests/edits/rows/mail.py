@@ -33,8 +33,8 @@ ROWS = [
     _setting(
         "forwarding",
         ("addresses", "b@far.org", "c@far.org"),
-        ("keep_copy", "yes"),
-        first={"addresses": "a@far.org"},
+        ("keep_copy", "on"),
+        first={"addresses": "a@far.org", "keep_copy": ""},
     ),
     _setting("folders", ("name", "Club", "Choir"), first={"name": "New"}, having=":has([name=id])"),
     _setting(

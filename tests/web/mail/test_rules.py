@@ -58,7 +58,8 @@ class RulesCase(ApiCase):
 class ForwardingTests(RulesCase):
     async def test_page_and_api_have_the_same_setting(self):
         browser, path = await self.browser(), "/mail/settings/forwarding"
-        await browser.post(path, {"addresses": "Ada L <Ada@far.org>; mailto:ada@far.org\nGrace"})
+        typed = "Ada L <Ada@far.org>; mailto:ada@far.org\nGrace"
+        await browser.post(path, {"addresses": typed, "keep_copy": ""})
         expected = {"addresses": ["ada@far.org", "grace@penncloud"], "keep_copy": False}
         self.assertEqual(await self.ada.call("GET", "/mail/forwarding"), expected)
         await self.client(basic("grace")).call("POST", "/mail/send", {"to": ["ada"]})

@@ -86,6 +86,18 @@ class SettingEditTests(MailCase):
         await OpenForm(self.bob, form.action, question.text, "base").choose("Your").submit()
         self.assertEqual((await self.settings()).vacation.text, "Away")
 
+    async def test_the_days_of_a_vacation_are_merged_unless_they_cross(self):
+        days = {"first_day": "2099-01-01", "last_day": "2099-01-20"}
+        await self.bob.post("/mail/settings/vacation", {"text": "Away\n-- \nBob", **days})
+        phone, computer = await self.forms("/mail/settings", "last_day")
+        await phone.fill("first_day", "2099-01-10").submit()
+        refused = await computer.fill("last_day", "2099-01-05").submit()
+        self.assertIn("not after the last day", refused.text)
+        await computer.fill("last_day", "2099-01-15").submit()
+        saved = await OpenForm.load(self.bob, "/mail/settings", "last_day")
+        values = [saved.value(each) for each in ("first_day", "last_day", "text")]
+        self.assertEqual(values, ["2099-01-10", "2099-01-15", "Away\n-- \nBob"])
+
     async def test_name_of_a_group_and_signature_of_an_address(self):
         await self.create_group(has_mailbox=True)
         for path, field, selector in (

@@ -2,27 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from typing import Final
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import Annotated, Any, Final
 
 import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr, trc
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.fields import Field, Fields, Switch, Text
 from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.records import BYTES, Layout, Slot, json_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.common import Common
+from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.identity.profiles import ProfileChange, check_full_name
 from penncloud.services.mail.mailbox.apart import INBOX_VIEW, PEOPLE, UNMUTED, Category
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox.folders import JUNK
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.message.summary import Summary
+from penncloud.services.mail.message.typed_addresses import read_typed
 from penncloud.services.mail.settings.filters import NO_ACTIONS, MailFilter, apply_filters
 from penncloud.services.mail.settings.legacy import with_old_filters
 from penncloud.store.table import SubOperation
@@ -34,24 +40,56 @@ MAX_VACATION_ADDRESSES: Final = 10
 MAX_IMAGE_SENDERS: Final = 500
 
 
+class BadRule(PennCloudError):
+    """A filter, the forwarding or the vacation reply is not valid. The message says why."""
+
+
+class _Addresses(Field):
+    """The further addresses of a vacation reply."""
+
+    def parse(self, texts: Sequence[str]) -> Sequence[str]:
+        return texts
+
+    def format(self, value: Sequence[str]) -> str:
+        return ", ".join(value)
+
+    def check(self, value: Sequence[str]) -> tuple[str, ...]:
+        typed = read_typed(self.format(value))
+        if len(typed.entries) <= MAX_VACATION_ADDRESSES and all(x.word for x in typed.questions):
+            with suppress(BadAddress):
+                return tuple(str(parse_address(each.address)) for each in typed.entries)
+        raise BadRule(
+            tr("Enter up to {limit} complete email addresses.", limit=MAX_VACATION_ADDRESSES)
+        )
+
+
 class AutoForward(Stored, frozen=True):
     """The addresses to which all new mail goes, except for junk. Without any, it is not forwarded."""
 
-    addresses: tuple[str, ...] = ()
-    keep_copy: bool = True
+    addresses: Annotated[tuple[str, ...], Field(tr("Forward to"))] = ()
+    keep_copy: Annotated[bool, Switch(tr("Keep a copy"))] = True
 
 
 class Vacation(Stored, frozen=True, omit_defaults=True):
     """A vacation reply, active between the Unix times `since` and `until`."""
 
-    text: str
-    until: float
-    since: float | None = None
-    sender: str = ""  # in From, instead of the address that was written to (RFC 3834, 3.1.1)
-    addresses: tuple[str, ...] = ()  # additional ones that count as the owner's (RFC 3834, 2)
+    text: Annotated[str, Text(tr("Text"), 10_000, rows=4, is_required=True)]
+    until: Annotated[float, Field(tr("Last day"))]
+    since: Annotated[float | None, Field(tr("First day (optional)"))] = None
+    # In From, instead of the address that was written to (RFC 3834, 3.1.1).
+    sender: Annotated[str, Field(trc("mail header", "From"))] = ""
+    # They also count as the owner's (RFC 3834, 2).
+    addresses: Annotated[
+        tuple[str, ...],
+        _Addresses(tr("Also reply to mail forwarded from these addresses (optional)")),
+    ] = ()
 
     def includes(self, now: float) -> bool:
         return (self.since or 0) <= now < self.until
+
+
+FORWARDING_FIELDS: Final = Fields(AutoForward, BadRule)
+VACATION_FIELDS: Final = Fields(Vacation, BadRule)
 
 
 class Sorting(Stored, frozen=True, omit_defaults=True):
@@ -159,6 +197,28 @@ async def change_settings(
         if (view := new.sorting.inbox_view) != old.sorting.inbox_view:
             operations.append(INBOX_VIEW.put(view) if view else INBOX_VIEW.delete())
         await mailbox.row.write(operations)
+
+
+def base_of_vacation(vacation: Vacation | None) -> Base:
+    return Base.of(VACATION_FIELDS.read(vacation or Vacation("", 0)) | {"reply": vacation})
+
+
+async def set_vacation(
+    mailbox: Mailbox[Edit], values: Mapping[str, Any] | None, base: Base = NO_BASE
+) -> None:
+    """Change the `VACATION_FIELDS`, or delete the reply if `values` is None. Raises BadRule, EditConflict."""
+
+    def change(old: MailSettings) -> MailSettings:
+        if values is not None and old.vacation is not None:
+            new = VACATION_FIELDS.merge(values, old.vacation, base)
+        else:  # Deleting the reply conflicts with any other change.
+            typed = None if values is None else VACATION_FIELDS.create(values)
+            new = base.merge({"reply": typed}, {"reply": old.vacation})["reply"]
+        if new and (new.since or 0) >= new.until:
+            raise BadRule(tr("Enter a first day that is not after the last day."))
+        return replace(old, vacation=new)
+
+    await change_settings(mailbox, change)
 
 
 @frozen

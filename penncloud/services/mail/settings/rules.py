@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 from attrs import frozen
@@ -32,16 +32,14 @@ from penncloud.services.mail.settings.filters import (
     MailFilter,
 )
 from penncloud.services.mail.settings.mail_settings import (
+    FORWARDING_FIELDS,
     MAX_FILTERS,
     AutoForward,
+    BadRule,
     MailSettings,
     change_settings,
     read_settings,
 )
-
-
-class BadRule(PennCloudError):
-    """The forwarding or the filter is not valid. The message says why."""
 
 
 class MailFilters(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -67,17 +65,20 @@ class Rules:
         mailbox: Mailbox[Manage],
         typed: Sequence[str],
         *,
-        keep_copy: bool,
         requester: Requester,
         base: Base = NO_BASE,
+        **values: Any,
     ) -> AutoForward:
-        """Forward all new mail to some addresses, or to none. Raises EditConflict."""
-        addresses = await self._addresses(mailbox.name, typed)
-        forwarding = wanted = AutoForward(addresses, keep_copy or not addresses)
+        """Forward all new mail to some addresses, or to none. Raises EditConflict.
+
+        `values` are the other `FORWARDING_FIELDS`.
+        """
+        values["addresses"] = await self._addresses(mailbox.name, typed)
+        forwarding = AutoForward()
 
         def change(old: MailSettings) -> MailSettings:
             nonlocal forwarding
-            merged = base.merge_fields(wanted, old.forwarding, ("addresses", "keep_copy"))
+            merged = FORWARDING_FIELDS.merge(values, old.forwarding, base)
             forwarding = merged if merged.addresses else replace(merged, keep_copy=True)
             return replace(old, forwarding=forwarding)
 
