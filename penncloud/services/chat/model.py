@@ -14,7 +14,7 @@ the copy is OWN.
 from __future__ import annotations
 
 import re
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 from urllib.parse import quote
 
 import msgspec
@@ -40,6 +40,7 @@ from penncloud.services.base.records import (
     digest,
     json_of,
 )
+from penncloud.services.base.strictness import EITHER, INTERSECTION
 from penncloud.services.base.trash_list import TRASH_LIST
 from penncloud.store.table import PutCell, Table
 
@@ -95,11 +96,11 @@ class Channel(Stored, frozen=True, omit_defaults=True):
     id: str
     name: str = ""
     topic: str = ""
-    is_private: bool = False
-    is_archived: bool = False
+    is_private: Annotated[bool, EITHER] = False
+    is_archived: Annotated[bool, EITHER] = False
     group: str = ""  # whose members are the members of the channel
     people: tuple[str, ...] = ()  # in alphabetical order
-    managers: tuple[str, ...] = ()  # without any, only administrators manage the channel
+    managers: Annotated[tuple[str, ...], INTERSECTION] = ()  # without any, only administrators
     created: float = 0.0  # Unix seconds
     is_followed: bool = False  # see `channels.membership`
 

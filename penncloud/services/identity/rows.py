@@ -108,7 +108,8 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
     problem: str = ""  # why the last attempt has failed
     version: int = 0
     erase_at: float | None = None  # None: the data was never to be kept; 0: it is kept no longer
-    is_paused: bool = False  # by a restore that cannot tell whether it was canceled
+    # By a restore that cannot tell whether it was canceled.
+    is_paused: Annotated[bool, EITHER] = False
     skipped: tuple[str, ...] = ()  # see `skipped_items`
 
     @property

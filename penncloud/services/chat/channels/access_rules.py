@@ -7,6 +7,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from penncloud.services.base.access_rules import AccessRule, Comparison, Difference
+from penncloud.services.base.strictness import stricter
 from penncloud.services.chat.channels.lists import LIST_ROWS
 from penncloud.services.chat.channels.membership import StoredWebhook
 from penncloud.services.chat.model import CHANNEL_ROWS, INFO, MEMBERS, TRASHED, Channel
@@ -31,12 +32,9 @@ async def _channel(cell: Difference[Channel]) -> Channel | None:
         )
         comparison.cannot_tell("channel", saved.name, text)
         return saved
-    closed = replace(
-        saved,
-        is_private=saved.is_private or present.is_private,
-        managers=await remaining(comparison, saved.managers, present.managers),
-    )
-    text = f"#{saved.name} stays private, or without its former managers."
+    managers = await remaining(comparison, saved.managers, present.managers)
+    closed = stricter(saved, replace(present, managers=managers))
+    text = f"#{saved.name} stays private or archived, or without its former managers."
     return cell.choose(closed, "channel", saved.name, text)
 
 
