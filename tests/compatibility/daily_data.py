@@ -68,6 +68,7 @@ def _fill_later(alice, api, time):
 
 def _fill_preferences(alice, bob, app):
     hours = {"work_start": "07:30", "work_end": "15:00", "work_days": "5", "reminder": "10"}
+    hours["reminder_minutes"] = hours["reminder"]  # the field's name after 0.8
     post_form(alice, "/calendar/preferences", hours)
     post_form(bob, "/admin/settings/meetings", {"meeting_service": "meet.example.org"})
     post_form(bob, "/admin/settings/language", {"language": "fr"})

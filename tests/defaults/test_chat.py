@@ -7,7 +7,7 @@ from pathlib import Path
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.preferences import Preferences, set_preferences
+from penncloud.services.calendars.preferences import set_preferences
 from tests.harness.memory_connector import MemoryConnector
 from tests.services.calendars.invitations import vcalendar, vevent
 from tests.web.team_case import TeamCase
@@ -92,7 +92,7 @@ class CalendarTests(DefaultsCase):
         self.assertEqual(await self.cloud.scheduling.rooms.all(), [])
 
     async def test_a_new_event_gets_the_default_reminder(self):
-        await set_preferences(self.cloud.calendars, "ann", Preferences(reminder_minutes=25))
+        await set_preferences(self.cloud.calendars, "ann", {"reminder_minutes": 25})
         page = await (await self.pages("ann")).get("/calendar/new")
         self.assertRegex(page.text, r'value="[^"]*25[^"]*" selected')
         bodies = (

@@ -6,20 +6,23 @@ default reminder and the working hours.
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from datetime import time
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 
-from penncloud.platform.i18n import tr
-from penncloud.platform.stored import Stored, decode_json, keep_unknown, known_fields
+from penncloud.platform.i18n import tr, trc
+from penncloud.platform.stored import Stored, decode_json, known_fields
 from penncloud.services.base.declarations import ExportedFile, json_file
 from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.fields import Field, Fields, Integer
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.calendars import Calendars, SettingsChange
 from penncloud.services.calendars.ical.fields import MAX_ALARM_MINUTES, Alarm
 from penncloud.services.calendars.view import SOURCE, BusyTimes, CalendarView
 from penncloud.services.collections.collections import BadCollection
+from penncloud.services.formats.times import read_clock
 
 TRANSPARENCY: Final = "transparency"  # a key of `CalendarView.properties`, with one of these:
 OPAQUE: Final = "opaque"
@@ -28,18 +31,31 @@ _INVITATIONS: Final = "invitations"  # a property of the default calendar: the i
 _PREFERENCES: Final = "preferences"  # a property of the default calendar
 
 
+class _Clock(Field):
+    """A time of day. `parse` raises BadCollection."""
+
+    def parse(self, texts: Sequence[str]) -> time:
+        try:
+            return read_clock(texts[-1])
+        except (ValueError, OverflowError):
+            raise BadCollection(tr("Enter the working hours as times, such as 09:00.")) from None
+
+    def format(self, value: time) -> str:
+        return f"{value:%H:%M}"
+
+
 class Preferences(Stored, frozen=True, omit_defaults=True):
     """A user's calendar preferences. `reminder_minutes` is None for none; in `work_days`, 0 is Monday."""
 
-    reminder_minutes: int | None = None
-    work_start: time = time(9)
-    work_end: time = time(17)
-    work_days: tuple[int, ...] = (0, 1, 2, 3, 4)
+    reminder_minutes: Annotated[
+        int | None, Integer(tr("Notify me"), 0, MAX_ALARM_MINUTES, empty=None)
+    ] = None
+    work_start: Annotated[time, _Clock(trc("time of day", "From"))] = time(9)
+    work_end: Annotated[time, _Clock(trc("time of day", "Until"))] = time(17)
+    work_days: Annotated[tuple[int, ...], Field(tr("Days"))] = (0, 1, 2, 3, 4)
 
-    @property
-    def edited_values(self) -> dict[str, Any]:
-        hours = self.work_start, self.work_end
-        return {"reminder": self.reminder_minutes, "hours": hours, "days": self.work_days}
+
+PREFERENCE_FIELDS: Final = Fields(Preferences, BadCollection)
 
 
 async def preferences_of(calendars: Calendars, user: str) -> Preferences:
@@ -58,21 +74,16 @@ async def exported_preferences(calendars: Calendars, owner: str) -> ExportedFile
 
 
 async def set_preferences(
-    calendars: Calendars, user: str, chosen: Preferences, base: Base = NO_BASE
+    calendars: Calendars, user: str, values: Mapping[str, Any], base: Base = NO_BASE
 ) -> None:
-    """Validate and store a user's calendar preferences. Raises BadCollection and EditConflict."""
-    if not 0 <= (chosen.reminder_minutes or 0) <= MAX_ALARM_MINUTES:
-        raise BadCollection(tr("a reminder can be at most four weeks before the event"))
-    if chosen.work_end <= chosen.work_start:
-        raise BadCollection(tr("the working hours end before they start"))
-    if not chosen.work_days:
-        raise BadCollection(tr("choose at least one working day"))
+    """Change some of a user's `PREFERENCE_FIELDS`. Raises BadCollection and EditConflict."""
 
     def merge(default: CalendarView[BusyTimes]) -> SettingsChange:
-        stored = _stored_in(default)
-        values = base.merge(chosen.edited_values, stored.edited_values)
-        start, end = values["hours"]
-        merged = keep_unknown(stored, Preferences(values["reminder"], start, end, values["days"]))
+        merged = PREFERENCE_FIELDS.merge(values, _stored_in(default), base)
+        if merged.work_end <= merged.work_start:
+            raise BadCollection(tr("the working hours end before they start"))
+        if not merged.work_days:
+            raise BadCollection(tr("choose at least one working day"))
         return SettingsChange(properties={_PREFERENCES: msgspec.json.encode(merged).decode()})
 
     await calendars.edit(await calendars.open(user), merge)

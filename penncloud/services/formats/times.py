@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from datetime import UTC, date, datetime, time, tzinfo
 from email.utils import parsedate_to_datetime
 
@@ -73,6 +74,12 @@ def period_message(start: datetime, end: datetime) -> Message:
         return Listed.of((first, last), " \N{EN DASH} ")
     clock = Moment(last.time, "jm", f"{end:%H:%M}")
     return Listed.of([first] if end == start else [first, clock], "\N{EN DASH}")
+
+
+def read_clock(text: str) -> time:
+    """Parse a time of day such as 14:30. Raises ValueError and OverflowError."""
+    hour, minute = map(int, unicodedata.normalize("NFKC", text).split(":")[:2])
+    return time(hour, minute)
 
 
 def end_of_day(day: date, zone: tzinfo) -> float:

@@ -12,6 +12,7 @@ from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Setting
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.preferences import (
     OPAQUE,
+    PREFERENCE_FIELDS,
     TRANSPARENCY,
     TRANSPARENT,
     Preferences,
@@ -26,24 +27,19 @@ from penncloud.web.calendars._dates import date_text, weekday_name
 from penncloud.web.calendars._listing import COLORS, color_of
 from penncloud.web.calendars._results import ERRORS, done
 from penncloud.web.calendars._sidebar import read_sidebar
-from penncloud.web.calendars._typed import (
-    REMINDER_LABELS,
-    chosen_minutes,
-    read_clock,
-    reminder_text,
-)
+from penncloud.web.calendars._typed import REMINDER_LABELS, chosen_minutes, reminder_text
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.settings import CALENDAR
 from penncloud.web.core.undo_deletion import with_undo
 
 
-def _hours_text(hours: tuple[time, time]) -> str:
-    start, end = (date_text(datetime.combine(date(2000, 1, 1), each), "jm") for each in hours)
-    return tr("{start} to {end}", start=start, end=end)
+def _clock_text(clock: time) -> str:
+    return date_text(datetime.combine(date(2000, 1, 1), clock), "jm")
 
 
 _PREFERENCES: Final = "calendars/preferences.html"
@@ -51,11 +47,14 @@ _LABELS: Final[dict[str, str | Shown]] = {
     "title": tr("Name"),
     "color": Shown(tr("Color"), lambda color: COLORS.get(color, tr("As set in an app"))),
     "is_opaque": tr("Show me as busy during events in this calendar"),
-    "reminder": Shown(
+}
+_PREFERENCE_LABELS: Final = conflict_labels(PREFERENCE_FIELDS) | {
+    "reminder_minutes": Shown(
         tr("Default reminder"), lambda x: tr("Never") if x is None else reminder_text(x)
     ),
-    "hours": Shown(tr("Working hours"), _hours_text),
-    "days": Shown(tr("Days"), lambda days: ", ".join(map(weekday_name, days))),
+    "work_start": Shown(PREFERENCE_FIELDS["work_start"].label, _clock_text),
+    "work_end": Shown(PREFERENCE_FIELDS["work_end"].label, _clock_text),
+    "work_days": Shown(tr("Days"), lambda days: ", ".join(map(weekday_name, days))),
 }
 
 
@@ -193,30 +192,24 @@ class PreferencePages(Pages):
         return await self._context.settings_page(request, _PREFERENCES, done=done)
 
     async def save(self, request: WebRequest) -> bytes:
-        form = request.form()
-        chosen = Preferences(
-            next(iter(chosen_minutes(form)), None),
-            _clock(form.text("work_start")),
-            _clock(form.text("work_end")),
-            tuple(day for day in range(7) if str(day) in form.all("work_days")),
-        )
-        base = read_base(form)
+        form, user = request.form(), request.login.name
+        days = tuple(day for day in range(7) if str(day) in form.all("work_days"))
         try:
-            with ask_on_conflict(_LABELS, form):
-                await set_preferences(self._cloud.calendars, request.login.name, chosen, base)
+            values = PREFERENCE_FIELDS.parse(form.fields) | {"work_days": days}
+            with ask_on_conflict(_PREFERENCE_LABELS, form):
+                await set_preferences(self._cloud.calendars, user, values, read_base(form))
         except BadCollection as error:
+            inputs = Inputs.of(PREFERENCE_FIELDS, Preferences(), form)
             return await self._context.settings_page(
-                request, _PREFERENCES, sentence(error), chosen=chosen, base=base
+                request, _PREFERENCES, sentence(error), inputs=inputs, days=days
             )
         return see_other(request, "/calendar/preferences?saved=1")
 
     async def _read(self, request: WebRequest) -> dict[str, Any]:
         chosen = await preferences_of(self._cloud.calendars, request.login.name)
-        return {"chosen": chosen, "base": Base.of(chosen.edited_values)}
-
-
-def _clock(text: str) -> time:
-    try:
-        return read_clock(text)
-    except (ValueError, OverflowError):
-        raise WebError(400, tr("Enter the working hours as times, such as 09:00.")) from None
+        minutes = sorted({0, 5, 10, 15, 30, 60, 120, 1440, chosen.reminder_minutes or 0})
+        return {
+            "inputs": Inputs.of(PREFERENCE_FIELDS, chosen),
+            "days": chosen.work_days,
+            "reminders": [("", tr("Never")), *((str(x), reminder_text(x)) for x in minutes)],
+        }

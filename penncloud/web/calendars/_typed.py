@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Sequence
-from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
@@ -29,6 +29,7 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import WEEKDAYS
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, zone_of
+from penncloud.services.formats.times import read_clock
 from penncloud.services.identity.profiles import BadProfile, check_time_zone, find_zone
 from penncloud.web.calendars._dates import date_text
 from penncloud.web.calendars._repetition import KEPT, Repetition, days_ahead, repetition_of
@@ -49,12 +50,6 @@ def read_day(text: str) -> date | None:
     except ValueError:
         return None
     return day if day.year in _YEARS else None
-
-
-def read_clock(text: str) -> time:
-    """Parse a time of day such as 14:30. Raises ValueError and OverflowError."""
-    hour, minute = map(int, unicodedata.normalize("NFKC", text).split(":")[:2])
-    return time(hour, minute)
 
 
 def read_choice(text: str, choices: Sequence[_T], refusal: str) -> _T:

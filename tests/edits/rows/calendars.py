@@ -63,7 +63,7 @@ ROWS = [
         "/calendar/preferences",
         "/calendar/preferences",
         field=("work_start", "08:00", "10:00"),
-        other=("reminder", "15"),
+        other=("reminder_minutes", "15"),
     ),
     Editable(
         "share",

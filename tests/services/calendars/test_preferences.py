@@ -5,7 +5,7 @@ import json
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.preferences import Preferences, set_preferences
+from penncloud.services.calendars.preferences import set_preferences
 from tests.services.files.case import FilesWorld
 from tests.web.api.case import PASSWORD
 
@@ -16,7 +16,7 @@ class ExportTests(TestCase):
         await cloud.accounts.create("ann", PASSWORD)
         export = cloud.feature(CalendarsFeature).export
         self.assertEqual([each async for each in export("ann")], [])
-        await set_preferences(cloud.calendars, "ann", Preferences(15, work_days=(0, 2)))
+        await set_preferences(cloud.calendars, "ann", {"reminder_minutes": 15, "work_days": (0, 2)})
         [file] = [each async for each in export("ann")]
         self.assertEqual(
             json.loads(b"".join([each async for each in file.content])),

@@ -152,7 +152,7 @@ class SuggestionTests(SuggestionCase):
 
 class ReminderTests(PlanningCase):
     async def test_new_events_with_a_time_get_the_default(self):
-        await self.prefer(reminder="15")
+        await self.prefer(reminder_minutes="15")
         form = await self.form("/calendar/new?start=2023-12-04T00:00&all_day=on")
         await self.save(form)
         self.assertNotIn("VALARM", await self.stored())
@@ -161,7 +161,7 @@ class ReminderTests(PlanningCase):
 
     async def test_an_invitation_gets_it_when_it_is_accepted_and_only_for_the_attendee(self):
         grace = await self.browser_of("grace")
-        await self.prefer(grace, reminder="0")
+        await self.prefer(grace, reminder_minutes="0")
         await self.create(attendees="grace")
         url = (await self.events(grace))[0]["url"].replace("/events/", "/answer/")
         for answer, count in (("DECLINED", 0), ("TENTATIVE", 1), ("ACCEPTED", 1)):
