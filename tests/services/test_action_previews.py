@@ -17,7 +17,7 @@ from penncloud.services.base.rights import SYSTEM, Right
 from penncloud.services.calendars.calendars import ROOMS
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.objects import CalendarObject
-from penncloud.services.calendars.sharing import LINK_MAKER
+from penncloud.services.calendars.links import LINK_MAKER
 from penncloud.services.files.home.team_folders import top_folder_id
 from penncloud.services.formats.addresses import Address, NamedAddress
 from penncloud.services.forms.feature import FormsFeature

@@ -40,7 +40,7 @@ _SECRETS = {
     "invitations HASH": "invitations",
     "ldap draft": "ldap-password",
     "ldap setup": "ldap-password",
-    "link-index OWNER TOKEN": "file-links",
+    "link-index POSITION": "file-links",
     "mail-srs key": "srs-key",
     "push-key key": "push",
     "push/{owner} devices": "push",

@@ -18,7 +18,8 @@ from penncloud.cli._command import actor, add_command, add_group, add_json_optio
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.calendars.administration import CalendarAdministration
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.sharing import LinkRight, ShareRight
+from penncloud.services.calendars.links import LinkRight
+from penncloud.services.calendars.sharing import ShareRight
 from penncloud.services.cloud import Cloud
 
 

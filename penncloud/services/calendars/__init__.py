@@ -16,7 +16,8 @@ Other people
 - `alarms_of_others`: keeps other users' alarms through a move or an undo
 
 Administrators
-- `administration`, `link_administration`: the calendars of any owner; the links of all
+- `links`, `public_links`: how a public link is stored; the links of all owners
+- `administration`: the calendars of any owner
 - `leaving`: exports, new owners, and what a deleted user has in the calendars of others
 - `purging`: removing the messages about deleted events
 """

@@ -15,10 +15,10 @@ from penncloud.services.calendars.importing import (
     import_file,
 )
 from penncloud.services.calendars.leaving import as_file
+from penncloud.services.calendars.links import LinkRight
 from penncloud.services.calendars.sharing import (
+    CalendarLinkInfo,
     CalendarSharing,
-    LinkRight,
-    PublicLink,
     Share,
     ShareRight,
 )
@@ -77,7 +77,7 @@ class CalendarAdministration:
 
     async def shares(
         self, actor: str, owner: str, calendar: str
-    ) -> tuple[list[Share], PublicLink | None]:
+    ) -> tuple[list[Share], CalendarLinkInfo | None]:
         async with self._audited(actor, "list shares of calendar", owner, calendar) as view:
             return await self._sharing.shares(view), await self._sharing.link(view)
 
@@ -98,10 +98,8 @@ class CalendarAdministration:
 
     async def set_link(
         self, actor: str, owner: str, calendar: str, right: LinkRight | None
-    ) -> PublicLink | None:
-        action = f"{'set' if right else 'revoke'} link of calendar"
-        async with self._audited(actor, action, owner, calendar) as view:
-            return await self._sharing.set_link(view, right)
+    ) -> CalendarLinkInfo | None:
+        return await self._sharing.set_link(await self._named(owner, calendar), right, actor=actor)
 
     async def subscribe(
         self, actor: str, user: str, url: str, title: str
@@ -121,11 +119,15 @@ class CalendarAdministration:
     async def _audited(
         self, actor: str, action: str, owner: str, calendar: str
     ) -> AsyncIterator[CalendarView[Manage]]:
+        view = await self._named(owner, calendar)
+        yield view
+        await self._common.audit.record(actor, action, f"{owner}: {view.title}")
+
+    async def _named(self, owner: str, calendar: str) -> CalendarView[Manage]:
         views = await self.calendars(owner)
         found = [each for each in views if each.key == calendar]
         found = found or [each for each in views if each.title.casefold() == calendar.casefold()]
         if len(found) != 1:
             keys = ", ".join(f"{each.key} ({each.title})" for each in views)
             raise NoSuchCollection(f"name one of the calendars of {owner} by its key: {keys}")
-        yield found[0]
-        await self._common.audit.record(actor, action, f"{owner}: {found[0].title}")
+        return found[0]

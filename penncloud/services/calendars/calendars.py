@@ -31,6 +31,7 @@ from penncloud.services.calendars.cells import (
 )
 from penncloud.services.calendars.ical.components import clean_text
 from penncloud.services.calendars.kept_shares import share_notes
+from penncloud.services.calendars.links import CALENDAR_LINK, link_of
 from penncloud.services.calendars.notes_index import audiences_of_owner
 from penncloud.services.calendars.view import (
     COLOR,
@@ -81,11 +82,6 @@ _COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
 def busy_item(collection: Collection) -> str:
     """Return the item name under which grants of free/busy access to a calendar are stored."""
     return f"{collection.id}:busy"
-
-
-def link_position(owner: str, secret: str) -> str:
-    """Return the sort key and paging cursor (`LinkInfo.position`) of a public calendar link."""
-    return f"{owner} {owner}{SEPARATOR}{secret}"
 
 
 @frozen
@@ -298,9 +294,8 @@ class Calendars:
 
     async def unlist_link(self, calendar: Collection) -> None:
         """Remove a calendar's link from the list for administrators."""
-        if secret := calendar.properties.get(LINK):
-            position = link_position(calendar.owner, secret)
-            await LINK_ROW.open(self._common.table).delete(LINKS[position])
+        if item := link_of(calendar):
+            await CALENDAR_LINK.unlist(self._common.table, item)
 
     async def end_shares(self, deleted: Collection) -> None:
         for grant in await self.grants_of(deleted):
@@ -329,9 +324,9 @@ class Calendars:
         views = (
             await self.deleted_of(owner) + await self.owned_by(owner) + await self.deleted_of(owner)
         )
-        used = {link_position(owner, each.properties.get(LINK, "")) for each in views}
+        used = [CALENDAR_LINK.entry_of(item) for x in views if (item := link_of(x.collection))]
         for each in entries:
-            if each.key not in used:
+            if each.column not in used:
                 await links.delete(each.column)
 
     async def _update_personal(self, view: CalendarView[BusyTimes], decide: _Decide) -> None:

@@ -38,9 +38,8 @@ from penncloud.services.calendars.calendars import (
     FEATURE,
     ROOMS,
     Calendars,
-    link_position,
 )
-from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS, PERSONAL_ROWS
+from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, PERSONAL_ROWS
 from penncloud.services.calendars.consequences import calendar_consequences
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
@@ -56,10 +55,10 @@ from penncloud.services.calendars.leaving import (
     remove_personal,
     send_pending,
 )
-from penncloud.services.calendars.link_administration import CalendarLinks
 from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.planner import CalendarPlanner
 from penncloud.services.calendars.preferences import exported_preferences
+from penncloud.services.calendars.public_links import CalendarLinks
 from penncloud.services.calendars.purging import CalendarPurging
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.reminders import Reminders
@@ -75,7 +74,6 @@ from penncloud.services.calendars.tasks import Tasks
 from penncloud.services.calendars.trash import CalendarBin
 from penncloud.services.common import Common
 from penncloud.services.cooperation import CalendarMailer, NoticeSender, SharedDocuments
-from penncloud.services.identity.public_links import StolenLinks
 from penncloud.services.identity.rows import is_guest
 
 
@@ -127,9 +125,7 @@ class CalendarsFeature(Feature):
         self.sharing = CalendarSharing(common, self.calendars)
         self.subscriptions = Subscriptions(common, self.calendars)
         self.reminders = Reminders(common, self.calendars, common.offered(NoticeSender))
-        self.links = CalendarLinks(
-            LINK_ROW.open(common.table), self.calendars, self.sharing, common.people
-        )
+        self.links = CalendarLinks(common, self.calendars)
         self.admin = CalendarAdministration(
             common, self.calendars, self.sharing, self.subscriptions
         )
@@ -149,19 +145,15 @@ class CalendarsFeature(Feature):
             self.scheduling.reception,
             Birthdays(self.calendars),
             self._audiences,
-            GivenCalendars(self._common, self.calendars, self.sharing),
+            GivenCalendars(self._common, self.calendars),
             self._planner,
             self.links,
         )
 
     def secrets(self) -> Sequence[Secret]:
-        links = StolenLinks(self._table, self._common.credential_issuer, self.links, "/calendar")
         return [
-            Secret(
-                "calendar-links",
+            self.links.secret(
                 tr("public links to calendars"),
-                links.find,
-                links.delete,
                 effect="Public links to calendars are deleted. Their subscribers need new ones.",
             ),
             Secret(
@@ -248,7 +240,7 @@ class CalendarsFeature(Feature):
         # Undelivered messages would be deleted with their owner.
         await send_pending(self._common, self.scheduling.dispatch, owner, owner)
         await super().delete(owner)
-        await LINK_ROW.open(self._table).delete_all(LINKS.starting_with(link_position(owner, "")))
+        await self.links.kind.unlist_all(self._table, owner)
 
     async def empty_trash(self, key: str) -> None:
         await self.calendars.collections.empty_trash(key)

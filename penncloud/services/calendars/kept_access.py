@@ -13,16 +13,15 @@ from attrs import frozen
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.trash import LINK_ACCESS, LINK_REVOKED, FormerAccess
-from penncloud.services.calendars.calendars import FEATURE, busy_item, link_position
-from penncloud.services.calendars.cells import LINK_ROW, LINKS
+from penncloud.services.calendars.calendars import FEATURE, busy_item
 from penncloud.services.calendars.kept_shares import KeptShare, kept_shares
-from penncloud.services.calendars.sharing import is_active
-from penncloud.services.calendars.view import LINK, LINK_RIGHT
+from penncloud.services.calendars.links import CALENDAR_LINK, CalendarLink, link_of
 from penncloud.services.collections.collections import Collection
 from penncloud.services.collections.trash import READS_AT_ONCE, Trashed
 from penncloud.services.common import Common
 from penncloud.services.identity.grants import CannotGrant
-from penncloud.services.identity.groups import group_members
+from penncloud.services.identity.groups import find_owner, group_members
+from penncloud.services.identity.links.link import Linked
 from penncloud.services.identity.restored_access import check_grantee, check_stamp
 from penncloud.services.identity.rows import is_guest
 
@@ -40,14 +39,14 @@ class KeptAccess:
         problem = await check_stamp(self._common.table, kept.stamp)
         shares = (self._share(trashed, calendar, each, problem) for each in kept.shares)
         found = await gather_limited(READS_AT_ONCE, shares)
-        if LINK not in calendar.properties:
+        if (linked := link_of(calendar)) is None:
             return list(found)
         label = tr("Public link (free/busy only)")
-        if calendar.properties.get(LINK_RIGHT) == "read":
+        if linked.link.right == "read":
             label = tr("Public link (all details)")
         return [
             *found,
-            FormerAccess(LINK_ACCESS, label, problem or await self._check_link(calendar)),
+            FormerAccess(LINK_ACCESS, label, problem or await self._check_link(linked)),
         ]
 
     async def restore_shares(self, trashed: Trashed, keys: Keys[str]) -> dict[str, str]:
@@ -93,12 +92,14 @@ class KeptAccess:
             label = tr("{name} (can view)", name=name)
         return FormerAccess(share.key, label, problem or ended)
 
-    async def _check_link(self, calendar: Collection) -> str:
-        table = self._common.table
-        position = link_position(calendar.owner, calendar.properties[LINK])
-        if not await LINK_ROW.open(table).read(LINKS[position]):
+    async def _check_link(self, item: Linked[CalendarLink]) -> str:
+        table, now = self._common.table, self._common.environment.now()
+        if not await CALENDAR_LINK.is_listed(table, item):
             return LINK_REVOKED
-        if not await is_active(table, calendar, self._common.environment.now()):
+        state = await CALENDAR_LINK.state(
+            table, await find_owner(table, item.owner), item.link, now
+        )
+        if state == "suspended":
             return tr("The person who created it no longer manages the calendar.")
         return ""
 

@@ -12,9 +12,9 @@ from penncloud.services.calendars.deleted_occurrences import keys_of
 from penncloud.services.calendars.feeds import BadSubscription
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.kept_shares import kept_shares
+from penncloud.services.calendars.links import with_link
 from penncloud.services.calendars.revival import RestorePreparer
 from penncloud.services.calendars.scheduling.texts import title_of
-from penncloud.services.calendars.sharing import without_link
 from penncloud.services.calendars.subscriptions import Subscriptions
 from penncloud.services.calendars.trash import LINK_ENDED
 from penncloud.services.calendars.view import INVITED, LINK, ORGANIZER
@@ -31,7 +31,7 @@ class CalendarRestore(CollectionRestore):
     _revival: RestorePreparer
 
     def properties(self, saved: Collection) -> dict[str, str]:
-        return without_link(saved.properties)
+        return with_link(saved.properties, None)
 
     def title(self, stored: StoredObject) -> str:
         return title_of(CalendarObject(stored.data).main)

@@ -1,15 +1,7 @@
-"""Sharing a calendar with people and groups, and by a public link.
-
-The secret of a link is a property of its calendar, and its URL names the owner. So it ends with the
-calendar, and only the list for administrators needs an index.
-
-The link of a group works only while the manager who made it could make it again. A link without a maker
-depends on all managers until one of them saves it.
-"""
+"""Sharing a calendar with people and groups, and by a public link (see `links`)."""
 
 from __future__ import annotations
 
-import hmac
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from itertools import filterfalse
 from typing import Final, Literal
@@ -20,62 +12,46 @@ from attrs import frozen
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.i18n import tr, translate
-from penncloud.platform.stored import Stored, decode_json
-from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
+from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.notifications import Notification
-from penncloud.services.base.records import Identity, name_of
 from penncloud.services.base.rights import SYSTEM, Manage, NotAllowed, Right
-from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item, link_position
-from penncloud.services.calendars.cells import LINK_ROW, LINKS
+from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item
 from penncloud.services.calendars.ical.calendar_files import join_objects
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.links import (
+    CALENDAR_LINK,
+    CalendarLink,
+    LinkRight,
+    link_of,
+    with_link,
+)
 from penncloud.services.calendars.notifications import SHARED, share_key
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.view import (
-    LINK,
-    LINK_RIGHT,
     REMINDED,
     SEPARATOR,
     BusyTimes,
     CalendarView,
 )
-from penncloud.services.collections.collections import Collection, NoSuchCollection, etag_of
+from penncloud.services.collections.collections import NoSuchCollection, etag_of
 from penncloud.services.common import Common
-from penncloud.services.identity.accounts import find_account, is_valid_name
-from penncloud.services.identity.grants import CannotGrant, has_lost_right, link_maker
-from penncloud.services.identity.groups import find_group, group_members
+from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.grants import CannotGrant
+from penncloud.services.identity.groups import find_group, find_owner, group_members
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
+from penncloud.services.identity.links.link import Linked, LinkState
 from penncloud.services.identity.rows import Group, is_guest
-from penncloud.store.table import SubOperation, Table
+from penncloud.store.table import SubOperation
 
 ShareRight = Literal["busy", "read", "write"]
 EffectiveRight = Literal["none", "busy", "read", "write"]
-LinkRight = Literal["busy", "read"]
-LINK_PATH: Final = "/public/calendars/"
-LINK_MAKER: Final = "link-maker"  # a key of `Collection.properties`: `Maker` as JSON
-LINK_PAUSED: Final = "link-paused"  # another: the secret of the link, while that is paused
-# Another: the Unix time and the user of the link's last widening or resuming.
-LINK_OPENED: Final = "link-opened"
 _AT_ONCE: Final = 16
 _TEXTS: Final = {
     "busy": tr("You can see its free/busy information."),
     "read": tr("You can see its events."),
     "write": tr("You can see and edit its events."),
 }
-
-
-class Maker(Stored, frozen=True):
-    """Records which group manager created the public link of a group's calendar, and when.
-
-    If a command created the link, `name` is that of the group.
-    """
-
-    name: Identity
-    made: float  # Unix seconds
-    secret: str  # The maker counts only for the link with this secret.
-    # The user who allowed the link to show more than busy times, and the time of that change.
-    opened_by: tuple[Identity, float] | None = None
 
 
 class Share(msgspec.Struct, frozen=True):
@@ -95,12 +71,12 @@ class Share(msgspec.Struct, frozen=True):
     effective_right: EffectiveRight | UnsetType = UNSET
 
 
-class PublicLink(msgspec.Struct, frozen=True):
+class CalendarLinkInfo(msgspec.Struct, frozen=True):
     """A calendar's public link. `path` is its page; with `.ics` appended, it is the feed for apps."""
 
     path: str
     right: LinkRight
-    state: Literal["active", "paused", "suspended"]
+    state: LinkState
 
 
 @frozen
@@ -263,93 +239,63 @@ class CalendarSharing:
                 if grant.grantee == user and await grants.is_made_by(grant, user):
                     await grants.revoke(FEATURE, group_name, grant.item, user)
 
-    async def link(self, view: CalendarView[BusyTimes]) -> PublicLink | None:
-        return await self._link(view.require(Manage))
-
-    async def _link(self, view: CalendarView[Manage]) -> PublicLink | None:
-        properties = view.collection.properties
-        if LINK not in properties:
+    async def link(self, view: CalendarView[BusyTimes]) -> CalendarLinkInfo | None:
+        if (item := link_of(view.require(Manage).collection)) is None:
             return None
-        right: LinkRight = "read" if properties.get(LINK_RIGHT) == "read" else "busy"
-        path = f"{LINK_PATH}{view.owner}/{properties[LINK]}"
-        if is_link_paused(view.collection):
-            return PublicLink(path, right, "paused")
-        return PublicLink(path, right, "suspended" if await self.is_suspended(view) else "active")
+        table, now = self._common.table, self._common.environment.now()
+        state = await CALENDAR_LINK.state(
+            table, await find_owner(table, view.owner), item.link, now
+        )
+        return CalendarLinkInfo(CALENDAR_LINK.url_of(item), item.link.right, state)
 
     @retry_on_conflict
     async def set_link(
-        self, opened: CalendarView[BusyTimes], right: LinkRight | None, base: Base = NO_BASE
-    ) -> PublicLink | None:
+        self,
+        opened: CalendarView[BusyTimes],
+        right: LinkRight | None,
+        base: Base = NO_BASE,
+        *,
+        actor: str = "",
+    ) -> CalendarLinkInfo | None:
         """Create the public link, or change what it shows. None revokes it; a later link gets a new URL.
 
-        An orphaned link becomes the user's, see `is_orphaned`. Raises EditConflict.
+        An orphaned link becomes the user's. `actor` is the administrator who runs a command.
+        Raises EditConflict.
         """
         view = opened.require(Manage)
-        old = await view.refresh()
-        if right is not None and base:
-            link = await self._link(view)
-            if base.merge({"right": right}, {"right": link and link.right})["right"] != right:
-                return link
-        properties = without_link(old.properties)
-        table, environment = self._common.table, self._common.environment
-        secret = old.properties.get(LINK) or environment.entropy(16).hex()
-        links, column = LINK_ROW.open(table), LINKS[link_position(view.owner, secret)]
-        if right is not None:
-            properties |= {LINK: secret, LINK_RIGHT: right}
-            properties |= {
-                k: x for k, x in old.properties.items() if k in (LINK_PAUSED, LINK_OPENED)
-            }
-            if right == "read" and old.properties.get(LINK_RIGHT) == "busy":
-                properties[LINK_OPENED] = f"{environment.now()} {view.user}"
-            if group := await find_group(table, view.owner):
-                maker, own = maker_of(old), await link_maker(table, view.user, environment.now())
-                if maker is None or await is_orphaned(table, group, maker, environment.now()):
-                    maker = Maker(*own, secret)
-                elif right != old.properties.get(LINK_RIGHT):
-                    opened_by = own if right == "read" else None
-                    maker = msgspec.structs.replace(maker, opened_by=opened_by)
-                properties[LINK_MAKER] = msgspec.json.encode(maker).decode()
-            if LINK not in old.properties:
-                await links.put(column, int(environment.now()))
-        await view.configure(properties=properties)
+        common = self._common
+        calendar = await view.refresh()
+        old = link_of(calendar)
         if right is None:
-            await links.delete(column)
-        return await self._link(view)
+            await view.configure(properties=with_link(calendar.properties, None))
+            if old:
+                await CALENDAR_LINK.revoked(common, actor or view.user, old)
+            return None
+        if base.merge({"right": right}, {"right": old and old.link.right})["right"] != right:
+            return await self.link(view)
+        if old:
+            link = msgspec.structs.replace(old.link, right=right)
+            change = await CALENDAR_LINK.change(common, view.user, old, link, takes_over=True)
+        else:
+            item = Linked(view.owner, calendar.id, CalendarLink(right, created=0.0))
+            change = await CALENDAR_LINK.create(common, view.user, item)
+        await view.configure(properties=with_link(calendar.properties, change.link))
+        await change.record(actor or view.user)
+        return await self.link(view)
 
     async def open_link(self, owner: str, secret: str) -> CalendarView[BusyTimes]:
         """Return a calendar as the visitors of its link see it. Raises NoSuchCollection."""
-        collections = self._calendars.collections
-        for each in await collections.all(owner) if is_valid_name(owner) and secret else ():
-            is_linked = hmac.compare_digest(each.properties.get(LINK, "").encode(), secret.encode())
-            if is_linked and await is_active(
-                self._common.table, each, self._common.environment.now()
-            ):
-                shows_all = each.properties.get(LINK_RIGHT) == "read"
-                is_of_group = not await self._common.accounts.exists(owner)
+        table, now = self._common.table, self._common.environment.now()
+        for each in await self._calendars.collections.all(owner) if is_valid_name(owner) else ():
+            if (item := link_of(each)) is None or not item.link.has_token(secret):
+                continue
+            holder = await find_owner(table, owner)
+            if await CALENDAR_LINK.state(table, holder, item.link, now) == "active":
+                shows_details, is_of_group = item.link.right == "read", isinstance(holder, Group)
                 return self._calendars.for_visitor(
-                    each, shows_details=shows_all, is_of_group=is_of_group
+                    each, shows_details=shows_details, is_of_group=is_of_group
                 )
         raise NoSuchCollection(tr("this link does not exist, or it has been revoked"))
-
-    async def is_suspended(self, view: CalendarView[BusyTimes]) -> bool:
-        """Return whether the calendar has a public link that is inactive. The caller needs no right.
-
-        A link is inactive while the owner is disabled or deleted, or the owning group has its calendar
-        switched off. A group's link is also inactive if the user who created it, or made it show details,
-        no longer manages the calendar. See `is_active` and `is_orphaned`.
-        """
-        calendar = view.collection
-        now = self._common.environment.now()
-        return LINK in calendar.properties and not await is_active(
-            self._common.table, calendar, now
-        )
-
-    async def link_makers(self, view: CalendarView[BusyTimes]) -> list[str]:
-        """Return the managers on whom the link of a group's calendar depends, see `is_orphaned`."""
-        if maker := maker_of(view.collection):
-            return [name_of(x[0]) for x in ((maker.name, maker.made), maker.opened_by) if x]
-        group = await find_group(self._common.table, view.owner)
-        return sorted(group.editing_managers) if group else []
 
     async def _users(self, name: str) -> Sequence[str]:
         is_user = await self._common.accounts.exists(name)
@@ -378,52 +324,6 @@ class CalendarSharing:
         for user in sorted(set(users) - {view.user, view.owner}):
             await common.notifications.withdraw(user, share_key(view.owner, view.collection.id))
             await common.notifications.add(user, notification)
-
-
-def without_link(properties: dict[str, str]) -> dict[str, str]:
-    of_link = LINK, LINK_RIGHT, LINK_MAKER, LINK_PAUSED, LINK_OPENED
-    return {k: x for k, x in properties.items() if k not in of_link}
-
-
-def is_link_paused(calendar: Collection) -> bool:
-    return (
-        LINK in calendar.properties
-        and calendar.properties.get(LINK_PAUSED) == calendar.properties[LINK]
-    )
-
-
-def maker_of(calendar: Collection) -> Maker | None:
-    text = calendar.properties.get(LINK_MAKER)
-    maker = decode_json(text, Maker) if text else None
-    return maker if maker and maker.secret == calendar.properties.get(LINK) else None
-
-
-async def is_active(table: Table, calendar: Collection, now: float) -> bool:
-    """Return whether the link of a calendar works. Raises Unavailable."""
-    if is_link_paused(calendar):
-        return False
-    if account := await find_account(table, calendar.owner):
-        return not account.is_suspended(now)
-    group = await find_group(table, calendar.owner)
-    if group is None or not group.has_calendar:
-        return False
-    return not await is_orphaned(table, group, maker_of(calendar), now)
-
-
-async def is_orphaned(table: Table, group: Group, maker: Maker | None, now: float) -> bool:
-    """Return whether somebody who has made or opened a link no longer manages the calendar."""
-    if maker is None:
-        managers = await gather(find_account(table, each) for each in group.editing_managers)
-        return bool(group.former_managers) or any(
-            x is None or x.is_suspended(now) for x in managers
-        )
-    for identity, time_s in filter(None, [(maker.name, maker.made), maker.opened_by]):
-        name = name_of(identity)
-        if identity != group.identity and (
-            name not in group.managers or await has_lost_right(table, group, identity, time_s, now)
-        ):
-            return True
-    return False
 
 
 def _grant_items(view: CalendarView[Manage]) -> tuple[str, str]:

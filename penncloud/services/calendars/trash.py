@@ -39,6 +39,7 @@ from penncloud.services.calendars.ical.times import DAY_S, parse_time
 from penncloud.services.calendars.kept_access import KeptAccess
 from penncloud.services.calendars.kept_shares import kept_shares
 from penncloud.services.calendars.leaving import remove_personal
+from penncloud.services.calendars.links import with_link
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, names_with_notes
 from penncloud.services.calendars.originals import (
     Original,
@@ -49,7 +50,6 @@ from penncloud.services.calendars.originals import (
 from penncloud.services.calendars.reader_reminders import resume_reminders
 from penncloud.services.calendars.revival import NOTES_ENDED, RestorePreparer
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
-from penncloud.services.calendars.sharing import without_link
 from penncloud.services.calendars.subtasks import MAX_SUBTASKS
 from penncloud.services.calendars.view import (
     ANNOUNCED,
@@ -221,7 +221,7 @@ class CalendarBin(CollectionBin):
         former = [evolve(each, problem=problems.get(each.key, each.problem)) for each in former]
         properties = deleted.collection.properties
         if LINK_ACCESS not in keys:
-            properties = without_link(properties)
+            properties = with_link(properties, None)
         view = self._calendars.owned(await self.collections.restore(trashed, properties=properties))
         if LINK_ACCESS not in keys:
             await self._calendars.unlist_link(deleted.collection)

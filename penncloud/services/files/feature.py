@@ -42,8 +42,8 @@ from penncloud.services.files.lifecycle import inheritance
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
 from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore
-from penncloud.services.files.link_administration import FileLinks
 from penncloud.services.files.notifications import FileNotifications
+from penncloud.services.files.public_links import FileLinks
 from penncloud.services.files.search.word_index import WORD_ROWS
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.access_rules import ACCESS_RULES
@@ -57,7 +57,6 @@ from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING, NAM
 from penncloud.services.files.waiting_edits import EditorLogs
 from penncloud.services.files.word.rows import SESSIONS
 from penncloud.services.files.word.service import WordDocuments
-from penncloud.services.identity.public_links import StolenLinks
 from penncloud.services.previews.renderer import Renderer
 from penncloud.services.sheets.spreadsheets import Spreadsheets
 from penncloud.services.word.word_files import WordFiles
@@ -114,7 +113,7 @@ class FilesFeature(Feature):
         self._common = common
         self._trees = Trees.create(common)
         self.files = Files(self._trees)
-        self._links = FileLinks(common, self._trees)
+        self._links = FileLinks(self._trees)
         self._audience_folders = AudienceFolders(self._trees)
         self.documents = Documents(self._trees)
         self.sheets = Sheets(self.documents, Spreadsheets(Renderer(common.environment.reactor)))
@@ -138,9 +137,8 @@ class FilesFeature(Feature):
         )
 
     def secrets(self) -> Sequence[Secret]:
-        links = StolenLinks(self._table, self._common.credential_issuer, self._links, "/files")
         effect = "Public links to files are deleted. Users have to make and send new ones."
-        return [Secret("file-links", tr("public links to files"), links.find, links.delete, effect)]
+        return [self._links.secret(tr("public links to files"), effect)]
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {

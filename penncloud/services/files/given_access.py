@@ -1,4 +1,4 @@
-"""The shares and public links of files, for pausing them at a revocation."""
+"""The shares of files, for pausing them at a revocation."""
 
 from __future__ import annotations
 
@@ -6,17 +6,14 @@ from contextlib import suppress
 from functools import partial
 
 from attrs import frozen
-from msgspec.structs import replace
 
-from penncloud.platform.i18n import Listed, tr
-from penncloud.services.base.concurrency import both, retry_on_conflict
+from penncloud.platform.i18n import tr
 from penncloud.services.base.records import name_of
 from penncloud.services.common import Common
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.shares.links import LINKS, Link, pause_link
 from penncloud.services.files.tree.entries import NoSuchEntry
 from penncloud.services.files.tree.lookups import Locator
-from penncloud.services.files.tree.rows import FILE_ROWS, FILES
+from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.waiting_edits import WaitingEdits
 from penncloud.services.identity.given_access import (
     Given,
@@ -24,7 +21,7 @@ from penncloud.services.identity.given_access import (
     given_id,
     share_label,
 )
-from penncloud.services.identity.grants import Grant, link_maker
+from penncloud.services.identity.grants import Grant
 from penncloud.services.identity.guests.recipients import recipient_names
 
 
@@ -37,20 +34,13 @@ class GivenFiles(GivenSource):
 
     async def given(self, owner: str) -> list[Given]:
         common, now = self._common, self._common.environment.now()
-        grants, links = await both(
-            common.grants.given(FILES, owner), self._trees.shares(owner).links()
-        )
+        grants = await common.grants.given(FILES, owner)
         grants = [x for x in grants if not x.audience and not x.terms.has_expired(now)]
-        links = [x for x in links if not x.has_expired(now)]
-        if not grants and not links:
+        if not grants:
             return []
-        ids = {x.item for x in grants} | {x.entry_id for x in links}
-        paths = await self._paths(owner, ids)
+        paths = await self._paths(owner, {x.item for x in grants})
         names = await recipient_names(common.guests, common.renamed.username, grants)
-        return [
-            *(self._share(x, paths[x.item], names[x.grantee]) for x in grants),
-            *(self._link(owner, x, paths[x.entry_id]) for x in links),
-        ]
+        return [self._share(x, paths[x.item], names[x.grantee]) for x in grants]
 
     async def _paths(self, owner: str, ids: set[str]) -> dict[str, str]:
         entries = await Locator(self._trees.tree(owner)).entries(ids)
@@ -68,18 +58,6 @@ class GivenFiles(GivenSource):
             resume=partial(self._resume_share, grant),
         )
 
-    def _link(self, owner: str, link: Link, path: str) -> Given:
-        label = tr("Public link to “{title}”", title=path)
-        return Given(
-            id=given_id(owner, link.token),
-            label=Listed.of([label, f"({link.label or f'/s/{link.token[:6]}…'})"], " "),
-            makers=set(map(name_of, (link.creator, *dict(link.opened_by)))),
-            opened_s=max(link.created, link.widened, *dict(link.opened_by).values()),
-            is_paused=link.is_paused,
-            pause=partial(pause_link, self._common.table, owner, link.token),
-            resume=partial(self._resume_link, owner, link.token),
-        )
-
     async def _pause_share(self, grant: Grant) -> None:
         await self._common.grants.pause(FILES, grant)
         if grant.can_edit:
@@ -91,20 +69,6 @@ class GivenFiles(GivenSource):
             shares = self._trees.shares(grant.owner)
             mount = shares.mount_for_group if grant.is_group else shares.mount_for_member
             await mount(grant.item, grant.grantee)
-
-    @retry_on_conflict
-    async def _resume_link(self, owner: str, token: str, user: str) -> None:
-        table = self._common.table
-        row = FILE_ROWS.open(table, owner)
-        slot = await row.read(LINKS[token])
-        if not slot.value:
-            return
-        link = slot.value
-        await self._save_waiting_edits(owner, link.entry_id)
-        maker, now = await link_maker(table, user, self._common.environment.now())
-        if user != owner and maker != link.creator:
-            link = replace(link, opened_by=tuple((dict(link.opened_by) | {maker: now}).items()))
-        await row.mutate(slot.replace(replace(link, is_paused=False, widened=now)))
 
     async def _save_waiting_edits(self, owner: str, entry_id: str) -> None:
         tree = self._trees.direct.tree(owner)

@@ -5,9 +5,12 @@ from __future__ import annotations
 import hmac
 from typing import Final
 
+from msgspec.structs import replace
+
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.services.base.concurrency import KeyedLock, exclude_other_workers
+from penncloud.services.base.strictness import allows_more
 from penncloud.services.base.throttle import Limit
 from penncloud.services.common import Common
 from penncloud.services.files.service import Files
@@ -61,13 +64,6 @@ class LinkPasswords:
 async def confirm_link(files: Files, link: Link) -> None:
     """Raise NoSuchLink if a link has ended, has lost a right or has a new password."""
     current = (await files.open_link(link.token)).link
-    if (
-        current.password_hash not in ("", link.password_hash)
-        or current.can_upload != link.can_upload
-        or (link.can_add and not current.can_add)
-        or (link.can_edit and not current.can_edit)
-        or (link.can_edit_xlsx and not current.can_edit_xlsx)
-        or (link.can_edit_docx and not current.can_edit_docx)
-        or (current.hides_download and not link.hides_download)
-    ):
+    lost_right = allows_more(replace(link, expires=current.expires), current)
+    if lost_right or not link.has_same_use(current):
         raise NoSuchLink

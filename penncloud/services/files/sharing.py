@@ -24,19 +24,24 @@ from penncloud.services.common import Common
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.teams import Team
 from penncloud.services.files.notifications import notify_of_share
+from penncloud.services.files.public_links import FileLinks
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares.access_list import AccessList, describe_given, read_access_list
 from penncloud.services.files.shares.links import (
+    FILE_LINK,
     PASSWORD_PLACEHOLDER,
     Link,
     NoSuchLink,
-    expiry_for,
     find_link_owner,
-    is_orphaned,
-    last_day_of,
 )
 from penncloud.services.files.shares.share_options import UNCHANGED, Options
-from penncloud.services.files.shares.shares import CannotShare, NoSuchShare, Share, Shares
+from penncloud.services.files.shares.shares import (
+    CannotShare,
+    NoSuchShare,
+    Share,
+    Shares,
+    check_link_target,
+)
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.entries import (
     ROOT,
@@ -52,11 +57,12 @@ from penncloud.services.files.tree.entries import (
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.formats.times import day_message
 from penncloud.services.identity.audiences import AUDIENCE
-from penncloud.services.identity.grants import NO_TERMS, Terms, link_maker
+from penncloud.services.identity.grants import NO_TERMS, Terms
 from penncloud.services.identity.groups import find_group, group_members
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
+from penncloud.services.identity.links.link import expiry_for, last_day_of
 from penncloud.services.identity.rows import is_guest
-from penncloud.store.table import SubOperation
+from penncloud.store.table import Conflict, SubOperation
 
 MAX_USERS_AT_ONCE: Final = 100
 # Stands for the visitors of a link among the names of recipients.
@@ -98,7 +104,7 @@ class ManagedShare(Generic[_Access_co]):
     origin: Origin
     access: _Access_co
     found: tuple[Folder, Entry] | None = None
-    is_orphaned: bool = False  # see `links`
+    is_orphaned: bool = False  # see `identity.links.kinds`
     address: str = ""  # of the recipient, if that is a guest
 
     @property
@@ -443,7 +449,6 @@ class Sharing:
         An empty password sets none. For `allows_past`, see `share`.
         """
         origin, stored = await self.origin(user, entry)
-        chosen = options.change_link(Link(stored.id, 0.0))
         if not can_upload:
             await self._files.save_waiting_edits(origin.owner, stored)
         link = await origin.shares.create_link(
@@ -452,13 +457,7 @@ class Sharing:
             password_hash=await self._hash(user, password),
             can_upload=can_upload,
             creator=user if origin.team else "",
-            can_add=chosen.can_add,
-            can_edit=chosen.can_edit,
-            can_edit_xlsx=chosen.can_edit_xlsx,
-            can_edit_docx=chosen.can_edit_docx,
-            hides_download=chosen.hides_download,
-            note=chosen.note,
-            label=chosen.label,
+            **options.link_fields(),
         )
         return ManagedShare(origin, link)
 
@@ -477,11 +476,11 @@ class Sharing:
     ) -> ManagedShare[Link]:
         """Change the given settings of a public link, see `create_link`.
 
-        If the link's creator has lost access (see `is_orphaned`), the link becomes this user's.
-        For `expected`, see `Shares.change_link`.
+        An orphaned link becomes this user's. With `expected`, raises Conflict unless that is the stored link.
         """
         given = await self.find_link(user, token)
         link = given.access
+        old = (expected or link).linked(given.origin.owner)
         # Clients also send the unchanged day of an expired link.
         if last_day is not UNSET and last_day != link.last_day:
             link = msgspec.structs.replace(
@@ -491,24 +490,21 @@ class Sharing:
             link = msgspec.structs.replace(link, password_hash=await self._hash(user, password))
         if can_upload is not UNSET:
             link = msgspec.structs.replace(link, can_upload=can_upload)
-        link = options.change_link(link)
-        maker, now = await link_maker(self._common.table, user, self._common.environment.now())
-        if link.shows_files(now) and not given.access.shows_files(now):
-            _, entry = await self._files.tree(given.origin.owner).find_id(link.entry_id)
-            await self._files.save_waiting_edits(given.origin.owner, entry)
-        if link.lifts_limit_of(given.access):
-            link = msgspec.structs.replace(link, widened=now)
-        if await self._is_orphaned(given):
-            link = msgspec.structs.replace(link, creator=maker, created=now, opened_by=())
-        elif given.origin.team and maker != link.creator and link.lifts_limit_of(given.access):
-            opened_by = dict(link.opened_by) | {maker: now}
-            link = msgspec.structs.replace(link, opened_by=tuple(opened_by.items()))
-        await given.origin.shares.change_link(link, expected=expected)
-        return ManagedShare(given.origin, link)
+        link = msgspec.structs.replace(link, **options.link_fields()).consistent()
+        check_link_target(link, (await self._files.tree(old.owner).find_id(link.entry_id))[1])
+        change = await FILE_LINK.change(self._common, user, old, link, takes_over=True)
+        try:
+            await FileLinks(self._files.trees).store(old, change.link)
+        except Conflict as conflict:
+            if expected:
+                raise
+            raise CannotShare(tr("this link was changed at the same time")) from conflict
+        await change.record(user)
+        return ManagedShare(given.origin, change.link)
 
     async def delete_link(self, user: str, token: str) -> None:
         """Delete a link. Raises NoSuchLink."""
-        await (await self.find_link(user, token)).origin.shares.delete_link(token)
+        await (await self.find_link(user, token)).origin.shares.delete_link(token, user)
 
     def _own(self, user: str) -> Origin:
         return Origin(user, self._files.shares(user))
@@ -520,7 +516,7 @@ class Sharing:
         team, link = given.origin.team, given.access
         if team is None or not isinstance(link, Link):
             return False
-        return await is_orphaned(
+        return await FILE_LINK.is_orphaned(
             self._common.table, team.group, link, self._common.environment.now()
         )
 

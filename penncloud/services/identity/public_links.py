@@ -16,13 +16,16 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.secrets import StoredSecret
 from penncloud.services.identity.accounts import NoSuchAccount, find_account
 from penncloud.services.identity.groups import find_owner
+from penncloud.services.identity.links.link import LinkState
 from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.secrets import tell_of_theft
 from penncloud.store.table import Table
 
 _PAGE: Final = 200
 
-LinkState = Literal["active", "expired", "paused", "suspended", "deleted"]
+__all__ = ["LinkState"]
+
+KindName = Literal["file", "calendar", "form", "booking"]
 
 
 class UnknownLink(PennCloudError):
@@ -39,7 +42,7 @@ class LinkInfo(msgspec.Struct, frozen=True):
     """
 
     id: str
-    kind: Literal["file", "calendar", "form", "booking"]
+    kind: KindName
     address: str
     owner: str
     path: str | None

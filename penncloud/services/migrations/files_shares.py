@@ -15,7 +15,7 @@ from penncloud.platform.stored import Stored
 from penncloud.services.base.access_rules import earlier
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import MARK, Identity, Record, Row, json_of
-from penncloud.services.files.shares.links import INDEXED_LINKS, LINK_INDEX, LINKS
+from penncloud.services.files.shares.links import FILE_LINK, LINK_INDEX, LINKS
 from penncloud.services.files.tree.rows import FILE_ROWS, POINTER_ROWS
 from penncloud.services.identity.grants import GRANT_CELLS, INLINE_GRANTS, Grant
 from penncloud.services.migrations.failures import convert_each
@@ -101,4 +101,4 @@ async def _move_link_limit(row: Row, token: str) -> None:
 
 async def index_links(table: Table, owner: str) -> None:
     for token in await FILE_ROWS.open(table, owner).keys(LINKS):
-        await LINK_INDEX.open(table).mark(INDEXED_LINKS[owner, token])
+        await LINK_INDEX.open(table).mark(FILE_LINK.entries[f"{owner} {token}"])

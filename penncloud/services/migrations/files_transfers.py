@@ -24,7 +24,7 @@ from penncloud.services.base.records import MARK
 from penncloud.services.files.audience_folders import AudienceFolders
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.inheritance import received_folders
-from penncloud.services.files.shares.links import Link, pause_link
+from penncloud.services.files.shares.links import LINKS, Link
 from penncloud.services.files.tree.audience_index import AUDIENCE_INDEX, FOLDERS
 from penncloud.services.files.tree.entries import Entry, team_folder_id
 from penncloud.services.files.tree.lookups import Locator
@@ -72,7 +72,9 @@ async def _check_owner(trees: Trees, owner: str, notified: Sequence[str]) -> Non
         if links := await _transferred_links(trees, owner, folder):
             await _announce_pause(trees, folder, notified)
             for link in links:
-                await pause_link(trees.table, owner, link.token)
+                await tree.writable_row().update(
+                    LINKS[link.token], lambda old: old and replace(old, is_paused=True)
+                )
         await tree.writable_row().mark(_CHECKED[folder.id])
 
 

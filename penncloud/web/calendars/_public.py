@@ -12,7 +12,8 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.locations import location_of
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import instant, zone_of
-from penncloud.services.calendars.sharing import LINK_PATH, feed, feed_etag
+from penncloud.services.calendars.links import LINK_PATH
+from penncloud.services.calendars.sharing import feed, feed_etag
 from penncloud.services.calendars.view import BusyTimes, CalendarView, ShownOccurrence, event_title
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.identity.profiles import find_zone

@@ -9,7 +9,8 @@ from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.edits import Base
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.sharing import LinkRight, PublicLink, Share, ShareRight
+from penncloud.services.calendars.links import LinkRight
+from penncloud.services.calendars.sharing import CalendarLinkInfo, Share, ShareRight
 from penncloud.services.calendars.view import calendar_path
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.identity.grants import CannotGrant
@@ -100,7 +101,7 @@ async def unshare_calendar(call: Call, calendar: Name, name: Name) -> None:
 @api.route(
     "GET", "/calendars/{calendar}/link", Refusal(404, "no_such_link", NoSuchLink), *_REFUSALS
 )
-async def get_calendar_link(call: Call, calendar: Name) -> PublicLink:
+async def get_calendar_link(call: Call, calendar: Name) -> CalendarLinkInfo:
     """Get the public link of a calendar."""
     view = await call.cloud.calendars.open(call.user, calendar)
     if (link := await call.cloud.feature(CalendarsFeature).sharing.link(view)) is None:
@@ -109,7 +110,9 @@ async def get_calendar_link(call: Call, calendar: Name) -> PublicLink:
 
 
 @api.route("PUT", "/calendars/{calendar}/link", *_REFUSALS)
-async def set_calendar_link(call: Call, calendar: Name, body: CalendarLinkChange) -> PublicLink:
+async def set_calendar_link(
+    call: Call, calendar: Name, body: CalendarLinkChange
+) -> CalendarLinkInfo:
     """Create the public link of a calendar, or change what it shows."""
     view = await call.cloud.calendars.open(call.user, calendar)
     link = await call.cloud.feature(CalendarsFeature).sharing.set_link(view, body.right)

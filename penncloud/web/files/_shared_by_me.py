@@ -64,7 +64,7 @@ class SharedByMe(FilePages):
         with suppress(NoSuchLink, NoSuchShare):
             if token := form.text("link", ""):
                 given, recipient = await sharing.find_link(user, token), VISITORS
-                await given.origin.shares.delete_link(token)
+                await given.origin.shares.delete_link(token, user)
             else:
                 given = share = await sharing.find_share(user, form.text("share"))
                 recipient = share.access.user

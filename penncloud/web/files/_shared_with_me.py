@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place
-from penncloud.services.files.shares.links import last_day_of
 from penncloud.services.files.tree.entries import Entry
+from penncloud.services.identity.links.link import last_day_of
 from penncloud.web.core.endpoints import Paging
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import FilePages, describe

@@ -23,7 +23,6 @@ from penncloud.services.files.link_visits import LinkPasswords, confirm_link
 from penncloud.services.files.shares.links import (
     NoSuchLink,
     OpenLink,
-    last_day_of,
 )
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
 from penncloud.services.files.sharing import VISITORS, NotYours
@@ -31,6 +30,7 @@ from penncloud.services.files.tree.entries import Entry, FilesError, Folder, sha
 from penncloud.services.files.tree.lookups import find_twins
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.formats.natural_order import natural_key
+from penncloud.services.identity.links.link import last_day_of
 from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.services.word.word_files import is_word_file

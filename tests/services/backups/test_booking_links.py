@@ -21,8 +21,8 @@ class BookingLinkTests(SynchronousTestCase):
         self.repository = back_up(self.cloud, self.wait, Path(self.mktemp()))
         self.addCleanup(self.repository.close)
         _, ended, replaced, deleted = self.made
-        self.wait(self.pages.end_link(ended))
-        self.wait(self.pages.end_link(replaced))
+        self.wait(self.pages.end_link("ada", ended.key))
+        self.wait(self.pages.end_link("ada", replaced.key))
         self.made.append(self.wait(self.pages.start_link("ada", replaced.key)))
         self.wait(self.pages.delete("ada", deleted.key))
 

@@ -312,12 +312,15 @@ class OwnerTests(BookingCase):
         await self.cloud.accounts.set_enabled("ada", False)
         self.assertEqual([await self.status(), await self.status(link)], [404, 404])
 
-    async def test_only_a_complete_revocation_ends_links(self):
+    async def test_a_revocation_pauses_the_links_that_are_not_kept(self):
         await self.new_page()
-        [link] = await self.feature.revocable("ada")
-        self.assertEqual(await self.feature.revoke("ada", [link.key]), {})
-        self.assertEqual(await self.feature.revoke("ada", ()), {"booking_links": 1})
+        given = self.cloud.given_access
+        [link] = await given.revocable("ada")
+        self.assertEqual(await given.pause("ada", [link.key]), 0)
+        self.assertEqual(await given.pause("ada", ()), 1)
         self.assertEqual(await self.status(), 404)
+        await given.resume("ada", [each.id for each in await given.paused("ada")])
+        self.assertEqual(await self.status(), 200)
 
     async def test_pages_are_exported_and_transferred_without_their_links(self):
         await self.new_page()

@@ -7,27 +7,32 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.services.base.access_rules import AccessRule, Difference
-from penncloud.services.base.records import UNKNOWN
-from penncloud.services.calendars.booking.rows import OWNER_ROWS, Booking, BookingPage
+from penncloud.services.calendars.booking.rows import (
+    BOOKING_LINK,
+    OWNER_ROWS,
+    PAGES,
+    Booking,
+    BookingPage,
+)
 from penncloud.services.calendars.cells import CALENDAR_ROWS
-from penncloud.services.identity.access_rules import was_deleted
+from penncloud.services.identity.links.access_rules import LinkRestore
+from penncloud.services.identity.links.link import Linked, PublicLink
+from penncloud.store.table import Table
+
+
+async def _find_link(table: Table, owner: str, key: str) -> Linked[PublicLink] | None:
+    items = (page.linked for page in await OWNER_ROWS.open(table, owner).get(PAGES, []))
+    return next((each for each in items if each and BOOKING_LINK.key_of(each) == key), None)
+
+
+_LINKS: Final = LinkRestore(BOOKING_LINK, _find_link, "the booking page")
 
 
 async def _pages(cell: Difference[list[BookingPage]]) -> list[BookingPage]:
-    if await was_deleted(cell.comparison, cell.owner):
-        return cell.saved
-    present_secrets = {each.secret for each in cell.present or ()}
-    pages = []
-    for page in cell.saved:
-        is_revoked = bool(page.secret) and page.secret not in present_secrets
-        name = f"{cell.owner}/{page.id[:8]}"
-        title = page.settings.title
-        text = f"The link to the booking page “{title}” of {cell.owner} stays revoked."
-        if is_revoked and cell.comparison.keeps_closed("link", name, text):
-            pages.append(replace(page, secret="", host=UNKNOWN))
-        else:
-            pages.append(page)
-    return pages
+    return [
+        page.with_link(await _LINKS.link(cell.comparison, page.linked)) if page.linked else page
+        for page in cell.saved
+    ]
 
 
 async def _booking(cell: Difference[Booking]) -> Booking | None:

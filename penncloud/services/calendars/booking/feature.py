@@ -2,34 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Mapping, Sequence
 
 from penncloud.platform.i18n import tr, trc, trn
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
-from penncloud.services.base.records import name_of
-from penncloud.services.base.revocable import Revocable, revocable_key
 from penncloud.services.base.secrets import Secret
 from penncloud.services.calendars.booking.access_rules import ACCESS_RULES
 from penncloud.services.calendars.booking.bookings import Bookings
-from penncloud.services.calendars.booking.links import BookingLinks, StolenBookingLinks
+from penncloud.services.calendars.booking.links import BookingLinks
 from penncloud.services.calendars.booking.maintenance import BookingMaintenance
-from penncloud.services.calendars.booking.pages import BookingPages, NoSuchBookingPage
+from penncloud.services.calendars.booking.pages import BookingPages
 from penncloud.services.calendars.booking.rows import (
     CLAIM_ROW,
     LINK_ROW,
-    LINKS,
     MAINTENANCE,
     OWNER_ROWS,
-    BookingPage,
 )
 from penncloud.services.calendars.booking.slots import Slots
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.common import Common
 from penncloud.services.identity.consequences import affected_groups, link_consequences
-from penncloud.services.identity.public_links import StolenLinks
 
 
 class BookingFeature(Feature):
@@ -49,7 +43,7 @@ class BookingFeature(Feature):
         self.slots = Slots(common, feature.calendars, feature.scheduling)
         self._maintenance = BookingMaintenance(common, feature)
         self.bookings = Bookings(common, feature, self.pages, self.slots, self._maintenance)
-        self.links = BookingLinks(LINK_ROW.open(common.table), self.pages, common.people)
+        self.links = BookingLinks(common, self.pages)
 
     def offers(self) -> Sequence[object]:
         return self.links, self.bookings
@@ -58,48 +52,14 @@ class BookingFeature(Feature):
         return {MAINTENANCE: self._maintenance.run}
 
     def secrets(self) -> Sequence[Secret]:
-        of_pages = StolenLinks(
-            self._table, self._common.credential_issuer, self.links, "/calendar/booking"
-        )
-        links = StolenBookingLinks(self._common, of_pages)
         effect = (
             "The links of booking pages are deleted. Their owners have to share new ones. Bookings stay,"
             " but their visitors' links stop working."
         )
-        return [
-            Secret("booking-links", tr("links of booking pages"), links.find, links.end, effect)
-        ]
+        return [self.links.secret(tr("links of booking pages"), effect)]
 
     async def has_data(self, owner: str) -> bool:
         return bool(await self.pages.owned_by(owner))
-
-    async def revocable(self, user: str) -> Sequence[Revocable]:
-        return [
-            Revocable(
-                "booking_links",
-                x.key,
-                tr("Link of the booking page “{title}”", title=x.settings.title),
-            )
-            async for x in self._hosted_by(user)
-        ]
-
-    async def _hosted_by(self, user: str) -> AsyncIterator[BookingPage]:
-        """Yield the pages whose link the user has made."""
-        # A link in a group that the user has left would work again after a return.
-        positions = await LINK_ROW.open(self._table).keys(LINKS)
-        for owner in dict.fromkeys((user, *(each.partition(" ")[0] for each in positions))):
-            for page in await self.pages.owned_by(owner):
-                if page.secret and name_of(page.host) == user:
-                    yield page
-
-    async def revoke(self, user: str, kept: Collection[str]) -> Mapping[str, int]:
-        ended = 0
-        async for page in self._hosted_by(user):
-            if revocable_key("booking_links", page.key) not in kept:
-                with suppress(NoSuchBookingPage):
-                    await self.pages.end_link(page)
-                    ended += 1
-        return {"booking_links": ended} if ended else {}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if pages := await self.pages.owned_by(owner):
@@ -156,4 +116,4 @@ class BookingFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         await super().delete(owner)
-        await LINK_ROW.open(self._table).delete_all(LINKS.starting_with(f"{owner} "))
+        await self.links.kind.unlist_all(self._table, owner)

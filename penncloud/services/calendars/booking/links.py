@@ -1,98 +1,72 @@
-"""The links of booking pages, as administrators see them, and their end after a theft."""
+"""The links of booking pages, for listing, revoking and pausing them."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from typing import Final
 
-from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.services.base.records import Row, name_of
+from penncloud.platform.i18n import tr
 from penncloud.services.base.secrets import StoredSecret
-from penncloud.services.calendars.booking.pages import BookingPages, NoSuchBookingPage
-from penncloud.services.calendars.booking.rows import BOOKINGS, LINK_PATH, LINKS, MAINTENANCE
+from penncloud.services.calendars.booking.pages import BookingPages
+from penncloud.services.calendars.booking.rows import BOOKING_LINK, BOOKINGS, MAINTENANCE
+from penncloud.services.calendars.calendars import FEATURE
 from penncloud.services.calendars.cells import CALENDAR_ROWS
-from penncloud.services.calendars.view import SEPARATOR
 from penncloud.services.common import Common
-from penncloud.services.formats.times import utc_time
-from penncloud.services.identity.people import People
-from penncloud.services.identity.public_links import LinkInfo, LinkSource, StolenLinks
+from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.links.link import Linked, LinkState, PublicLink
+from penncloud.services.identity.links.sources import PublicLinks
+from penncloud.services.identity.rows import Group
+from penncloud.store.table import Conflict
 
 _OF_VISITOR: Final = "booking:"
-_ID_OR_ADDRESS: Final = re.compile(
-    rf"(?:\A|{LINK_PATH})([a-z0-9._-]{{1,64}})[/{SEPARATOR}]([0-9a-f]{{32}})\b"
-)
 
 
-@frozen
-class BookingLinks(LinkSource):
-    """The `LinkSource` for booking pages. Every method raises Unavailable."""
-
-    _row: Row
-    _pages: BookingPages
-    _people: People
-
-    async def following(self, position: str, limit: int, owner: str) -> list[LinkInfo]:
-        span = LINKS.starting_with(f"{owner} ") if owner else LINKS
-        links: list[LinkInfo] = []
-        async for entry in self._row.scan(span.after(position)):
-            # An interrupted change can leave an entry without a link.
-            if link := await self.find(entry.key.partition(" ")[2]):
-                links.append(link)
-            if len(links) == limit:
-                break
-        return links
-
-    async def find(self, text: str) -> LinkInfo | None:
-        named = _ID_OR_ADDRESS.search(text)
-        page = await self._pages.find_linked(named[1], named[2]) if named else None
-        if page is None:
-            return None
-        host = (await self._people.identify([page.host]))[page.host].name
-        return LinkInfo(
-            id=page.link_id,
-            kind="booking",
-            address=page.path,
-            owner=page.owner,
-            path=page.settings.title,
-            state="active" if await self._pages.find_open(page) else "suspended",
-            creator=None if name_of(page.host) == page.owner else host,
-            created=utc_time(await self._row.get(LINKS[page.link_position], 0)),
-        )
-
-    async def delete(self, link: LinkInfo) -> None:
-        owner, _, secret = link.id.partition(SEPARATOR)
-        if page := await self._pages.find_linked(owner, secret):
-            with suppress(NoSuchBookingPage):
-                await self._pages.end_link(page)
-
-
-@frozen
-class StolenBookingLinks:
-    """Finds and ends the links of pages and of visitors' bookings after a disk was stolen.
+class BookingLinks(PublicLinks[PublicLink]):
+    """The links of booking pages. After a stolen disk, those of the visitors' bookings end too.
 
     Only a digest of a visitor's link is stored, but the disk may have the mail with the link.
     """
 
-    _common: Common
-    _of_pages: StolenLinks
+    kind = BOOKING_LINK
+    page = "/calendar/booking"
+    parts = (FEATURE,)
 
-    async def find(self) -> AsyncIterator[StoredSecret]:
-        async for each in self._of_pages.find():
+    def __init__(self, common: Common, pages: BookingPages) -> None:
+        super().__init__(common)
+        self._pages = pages
+
+    async def owned_by(self, owner: str) -> list[Linked[PublicLink]]:
+        return [page.linked for page in await self._pages.owned_by(owner) if page.linked]
+
+    async def store(self, item: Linked[PublicLink], link: PublicLink | None) -> None:
+        page = await self._pages.find_linked(item.owner, item.link.token)
+        if page is None or page.linked != item:
+            raise Conflict(0, None)
+        await self._pages.store_link(page, link)
+
+    def label(self, item: Linked[PublicLink]) -> str:
+        return tr("Link of the booking page “{title}”", title=item.title)
+
+    async def state(self, owner: Account | Group | None, item: Linked[PublicLink]) -> LinkState:
+        page = await self._pages.find_linked(item.owner, item.link.token)
+        is_open = page and await self._pages.find_open(page)
+        return item.link.state(self._services.environment.now(), is_suspended=not is_open)
+
+    async def stolen(self) -> AsyncIterator[StoredSecret]:
+        async for each in super().stolen():
             yield each
         # The job of an owner exists for as long as there are bookings.
-        async for owner, _ in self._common.jobs.all(MAINTENANCE):
-            async for record in CALENDAR_ROWS.open(self._common.table, owner).scan(BOOKINGS):
+        async for owner, _ in self._services.jobs.all(MAINTENANCE):
+            async for record in CALENDAR_ROWS.open(self._table, owner).scan(BOOKINGS):
                 if not record.value.is_link_ended:
                     yield StoredSecret(_OF_VISITOR + record.key, owner)
 
-    async def end(self, held: StoredSecret) -> None:
+    async def end_stolen(self, held: StoredSecret) -> None:
         if not held.value.startswith(_OF_VISITOR):
-            await self._of_pages.delete(held)
+            await super().end_stolen(held)
             return
-        row = CALENDAR_ROWS.open(self._common.table, held.holder)
+        row = CALENDAR_ROWS.open(self._table, held.holder)
         column = BOOKINGS[held.value.removeprefix(_OF_VISITOR)]
         await row.update(column, lambda old: old and replace(old, is_link_ended=True))

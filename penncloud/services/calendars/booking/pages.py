@@ -5,7 +5,6 @@ Whoever manages a calendar manages the pages of its owner. A link works while it
 
 from __future__ import annotations
 
-import hmac
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, Final, Literal
@@ -17,11 +16,10 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
-from penncloud.services.base.records import UNKNOWN, Identity, Row, name_of
+from penncloud.services.base.records import Identity, Row, name_of
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.booking.rows import (
-    LINK_ROW,
-    LINKS,
+    BOOKING_LINK,
     OWNER_ROWS,
     PAGES,
     BookingPage,
@@ -37,6 +35,10 @@ from penncloud.services.calendars.view import SEPARATOR, BusyTimes, CalendarView
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import find_account, find_identity, is_valid_name
+from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.links.kinds import LinkChange
+from penncloud.services.identity.links.link import Linked, LinkState, PublicLink
+from penncloud.store.table import Conflict
 
 MAX_PAGES: Final = 50
 
@@ -101,7 +103,8 @@ class BookingPages:
             calendar=view.collection.id,
             settings=settings,
         )
-        page = await self._with_new_link(page, user)
+        change = await self._new_link(user, page)
+        page = page.with_link(change.link)
 
         def add(pages: list[BookingPage] | None) -> list[BookingPage]:
             if len(pages or ()) >= MAX_PAGES:
@@ -113,11 +116,12 @@ class BookingPages:
         try:
             await self._row(page.owner).update(PAGES, add)
         except BadBookingPage:
-            await self._unlist(page)
+            await BOOKING_LINK.unlist(self._common.table, change.item)
             raise
-        await self._record(user, "create booking link", page)
+        await change.record(user)
         return page
 
+    @retry_on_conflict
     async def edit(
         self, user: str, key: str, calendar: str, values: Mapping[str, Any], base: Base = NO_BASE
     ) -> BookingPage:
@@ -135,6 +139,7 @@ class BookingPages:
 
         return await self._change(page, merge) or page
 
+    @retry_on_conflict
     async def start_link(self, user: str, key: str) -> BookingPage:
         """Give a page a new link that the user hosts, unless its link works.
 
@@ -143,33 +148,53 @@ class BookingPages:
         page = await self.get(user, key)
         if await self.find_open(page):
             return page
-        # Otherwise the new link would not work either, and the old one could not resume.
-        host = await find_identity(self._common.table, user)
-        if not await self.as_host(host, page.owner, page.calendar):
-            raise BadBookingPage(tr("choose another calendar in the settings of the booking page"))
-        await self._check_room(page.settings.room)
-        new = await self._with_new_link(page, user)
-        await self._record(user, "create booking link", page)
-        return (
-            await self._change(page, lambda x: replace(x, secret=new.secret, host=new.host)) or page
-        )
+        await self._check_host(user, page)
+        change = await self._new_link(user, page)
+        new = await self.store_link(page, change.link)
+        await self._revoked(user, page)
+        await change.record(user)
+        return new
 
-    async def end_link(self, page: BookingPage) -> BookingPage:
-        """Revoke the link of a page. The caller checks the right."""
-        return await self._change(page, lambda old: replace(old, secret="", host=UNKNOWN)) or page
+    @retry_on_conflict
+    async def change_link(self, user: str, key: str) -> BookingPage:
+        """Make a user the host of a page whose link is orphaned. Raises as `start_link`."""
+        page = await self.get(user, key)
+        if (old := page.linked) is None:
+            raise NoSuchBookingPage
+        await self._check_host(user, page)
+        change = await BOOKING_LINK.change(self._common, user, old, old.link, takes_over=True)
+        page = await self.store_link(page, change.link)
+        await change.record(user)
+        return page
 
+    @retry_on_conflict
+    async def end_link(self, user: str, key: str) -> None:
+        """Revoke the link of a page. Raises NoSuchBookingPage."""
+        page = await self.get(user, key)
+        await self.store_link(page, None)
+        await self._revoked(user, page)
+
+    @retry_on_conflict
     async def delete(self, user: str, key: str) -> None:
         """Delete a page. Its bookings stay. Raises NoSuchBookingPage."""
-        await self._change(await self.get(user, key), lambda _: None)
+        page = await self.get(user, key)
+        await self._change(page, lambda _: None)
+        await self._revoked(user, page)
+
+    async def store_link(self, page: BookingPage, link: PublicLink | None) -> BookingPage:
+        """Replace the link of a page, for `BookingLinks.store`. Raises Conflict if it has changed."""
+
+        def change(old: BookingPage) -> BookingPage:
+            if old.linked != page.linked:
+                raise Conflict(0, None)
+            return old.with_link(link)
+
+        return await self._change(page, change) or page
 
     async def find_linked(self, owner: str, secret: str) -> BookingPage | None:
         """Return the page with a link, even if that is suspended."""
-        if not secret:
-            return None
-        for page in await self.owned_by(owner):
-            if hmac.compare_digest(page.secret.encode(), secret.encode(errors="replace")):
-                return page
-        return None
+        pages = await self.owned_by(owner)
+        return next((x for x in pages if x.linked and x.linked.link.has_token(secret)), None)
 
     async def open_link(self, owner: str, secret: str) -> OpenPage:
         """Open a page for a visitor. Raises NoSuchBookingPage."""
@@ -179,8 +204,14 @@ class BookingPages:
         raise NoSuchBookingPage
 
     async def find_open(self, page: BookingPage) -> OpenPage | None:
-        """Open a page, unless it has no link, or has lost its host, its calendar or its room."""
-        view = await self.as_host(page.host, page.owner, page.calendar) if page.secret else None
+        """Open a page, unless its link does not work, or it has lost its calendar or its room."""
+        link, now = page.linked and page.linked.link, self._common.environment.now()
+        if not link or link.state(now) != "active":
+            return None
+        # `as_host` checks the creator, so most links need no further read.
+        if link.opened_by and await self.is_orphaned(page):
+            return None
+        view = await self.as_host(page.host, page.owner, page.calendar)
         if view is None:
             return None
         if not page.settings.room:
@@ -188,10 +219,17 @@ class BookingPages:
         room = await self._find_room(page.settings.room)
         return OpenPage(page, view, room) if room else None
 
-    async def link_state(self, page: BookingPage) -> Literal["active", "suspended", "off"]:
-        if not page.secret:
+    async def link_state(self, page: BookingPage) -> LinkState | Literal["off"]:
+        if page.linked is None:
             return "off"
-        return "active" if await self.find_open(page) else "suspended"
+        is_suspended = not await self.find_open(page)
+        return page.linked.link.state(self._common.environment.now(), is_suspended=is_suspended)
+
+    async def is_orphaned(self, page: BookingPage) -> bool:
+        """Return whether a page has a link that another manager can take over."""
+        table, now = self._common.table, self._common.environment.now()
+        group, item = await find_group(table, page.owner), page.linked
+        return bool(group and item and await BOOKING_LINK.is_orphaned(table, group, item.link, now))
 
     async def as_host(
         self, host: Identity, owner: str, calendar_id: str
@@ -216,9 +254,7 @@ class BookingPages:
         if not (given := await self.owned_by(owner)):
             return
         calendar = (await self._calendars.as_owner(new_owner)).collection.id
-        copies = [
-            replace(x, owner=new_owner, calendar=calendar, secret="", host=UNKNOWN) for x in given
-        ]
+        copies = [replace(x.with_link(None), owner=new_owner, calendar=calendar) for x in given]
 
         def add(pages: list[BookingPage] | None) -> list[BookingPage]:
             present = {each.id for each in pages or ()}
@@ -226,11 +262,10 @@ class BookingPages:
 
         await self._row(new_owner).update(PAGES, add)
 
-    @retry_on_conflict
     async def _change(
         self, page: BookingPage, change: Callable[[BookingPage], BookingPage | None]
     ) -> BookingPage | None:
-        """Replace a page with the result of `change`, or delete it for None."""
+        """Replace a page with the result of `change`, or delete it for None. Raises Conflict."""
         row = self._row(page.owner)
         stored = await row.read(PAGES)
         pages = stored.value or []
@@ -240,25 +275,22 @@ class BookingPages:
         new = change(old)
         changed = (new if each is old else each for each in pages)
         await row.mutate(stored.replace([each for each in changed if each] or None))
-        if old.secret and (new is None or new.secret != old.secret):
-            await self._unlist(old)
         return new
 
-    async def _with_new_link(self, page: BookingPage, user: str) -> BookingPage:
-        """Return the page with a new link, which is listed first so that administrators miss none."""
-        common = self._common
-        host = await find_identity(common.table, user)
-        page = replace(page, secret=common.environment.entropy(16).hex(), host=host)
-        await LINK_ROW.open(common.table).put(
-            LINKS[page.link_position], int(common.environment.now())
-        )
-        return page
+    async def _new_link(self, user: str, page: BookingPage) -> LinkChange[PublicLink]:
+        item = Linked(page.owner, page.id, PublicLink(created=0.0))
+        return await BOOKING_LINK.create(self._common, user, item)
 
-    async def _unlist(self, page: BookingPage) -> None:
-        await LINK_ROW.open(self._common.table).delete(LINKS[page.link_position])
+    async def _revoked(self, user: str, page: BookingPage) -> None:
+        if page.linked:
+            await BOOKING_LINK.revoked(self._common, user, page.linked)
 
-    async def _record(self, user: str, action: str, page: BookingPage) -> None:
-        await self._common.audit.record(user, action, f"{page.owner}: {page.settings.title}")
+    async def _check_host(self, user: str, page: BookingPage) -> None:
+        """Raise BadBookingPage unless a link of the page would work with the user as its host."""
+        host = await find_identity(self._common.table, user)
+        if not await self.as_host(host, page.owner, page.calendar):
+            raise BadBookingPage(tr("choose another calendar in the settings of the booking page"))
+        await self._check_room(page.settings.room)
 
     async def _owners(self, user: str) -> list[str]:
         return list(dict.fromkeys(each.owner for each in await self.calendars_of(user)))

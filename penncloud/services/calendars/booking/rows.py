@@ -7,12 +7,16 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
+from msgspec.structs import replace
+
 from penncloud.platform.stored import Stored
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import INTEGER, TEXT, UNKNOWN, Identity, RowKind, json_of
 from penncloud.services.calendars.booking.settings import BookingSettings
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.view import BOOKING_PREFIX, SEPARATOR
+from penncloud.services.identity.links.kinds import LinkKind, is_manager
+from penncloud.services.identity.links.link import Linked, PublicLink
 
 LINK_PATH: Final = "/book/"
 UID_PREFIX: Final = BOOKING_PREFIX
@@ -25,12 +29,13 @@ MAINTENANCE: Final = JobKind(
 )
 
 
-class BookingPage(Stored, frozen=True, kw_only=True):
+class BookingPage(Stored, frozen=True, kw_only=True, omit_defaults=True):
     """A booking page of a user or group.
 
     calendar: the id of the owner's calendar that gets the events.
     secret: that of its link, or "" if it has none.
     host: the user who has made the link, and who organizes the events.
+    link_details: the whole link. They count only while they have the token `secret`.
     """
 
     id: str
@@ -39,6 +44,7 @@ class BookingPage(Stored, frozen=True, kw_only=True):
     settings: BookingSettings
     secret: str = ""
     host: Identity = UNKNOWN
+    link_details: PublicLink | None = None
 
     @property
     def key(self) -> str:
@@ -46,15 +52,24 @@ class BookingPage(Stored, frozen=True, kw_only=True):
 
     @property
     def path(self) -> str:
-        return f"{LINK_PATH}{self.owner}/{self.secret}" if self.secret else ""
+        return BOOKING_LINK.url_of(self.linked) if self.linked else ""
 
     @property
-    def link_id(self) -> str:
-        return f"{self.owner}{SEPARATOR}{self.secret}"
+    def linked(self) -> Linked[PublicLink] | None:
+        """The page with its link, if it has one."""
+        if not self.secret:
+            return None
+        link = self.link_details
+        if link is None or link.token != self.secret:
+            link = PublicLink(token=self.secret, creator=self.host, created=0.0)
+        return Linked(self.owner, self.id, link, self.settings.title)
 
-    @property
-    def link_position(self) -> str:
-        return f"{self.owner} {self.link_id}"
+    def with_link(self, link: PublicLink | None) -> BookingPage:
+        if self.linked and link == self.linked.link:
+            return self
+        if link is None:
+            return replace(self, secret="", host=UNKNOWN, link_details=None)
+        return replace(self, secret=link.token, host=link.creator, link_details=link)
 
 
 class BookingRequest(Stored, frozen=True, kw_only=True):
@@ -129,6 +144,17 @@ NEWS: Final = CALENDAR_ROWS.columns(
 
 LINK_ROW: Final = RowKind("booking-links", "The links of the booking pages of all owners.")
 LINKS: Final = LINK_ROW.columns("POSITION", INTEGER, "when a link was made, by its owner and id")
+BOOKING_LINK: Final = LinkKind(
+    name="booking",
+    url=LINK_PATH + "{owner}/{token}",
+    id="{owner}~{token}",
+    key="{owner}~{token}",
+    index=LINK_ROW,
+    entries=LINKS,
+    is_dated=True,
+    may_share=is_manager,
+    is_offered=lambda group: group.has_calendar,
+)
 
 CLAIM_ROW: Final = RowKind("booking-claims", "The times for which visitors are booking rooms.")
 CLAIMS: Final = CLAIM_ROW.columns("ROOM", json_of(list[RoomClaim]), "the claims on a room")

@@ -2,7 +2,7 @@
 
 A share or link of a folder covers everything in it, so the answer has those of all enclosing folders. The
 shares only suggest candidates: `access_along` decides for each of them with `Grants`, which also checks
-their requests. Likewise, `link_state` decides for links here and for their visitors.
+their requests. Likewise, `LinkKind.state` decides for links here and for their visitors.
 
 Anybody can share with a group, but only its members may know who is in it. So `readers` leaves out the access
 that comes from `unlisted_shares`.
@@ -18,15 +18,15 @@ from attrs import field, frozen
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.base.rights import SYSTEM, Actor, Read, Right
-from penncloud.services.files.shares.links import Link, link_state
+from penncloud.services.files.shares.links import FILE_LINK, Link
 from penncloud.services.files.shares.shares import Share, Shares
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, stored_id
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.grants import Access, Grants
-from penncloud.services.identity.groups import find_group, group_members
-from penncloud.services.identity.public_links import LinkState
+from penncloud.services.identity.groups import find_owner, group_members
+from penncloud.services.identity.links.link import LinkState
 from penncloud.services.identity.rows import Group, find_guest, is_guest
 
 _USERS_AT_ONCE: Final = 16
@@ -175,16 +175,16 @@ async def read_access_list(
     path = () if entry.id == ROOT else (*folder.path, (entry.id, entry.name))
     depths = {stored_id(entry_id): depth for depth, (entry_id, _) in enumerate(path)}
     table, stored = tree.table, Shares(tree)
-    (shares, links), account = await both(
-        both(stored.grants(), stored.links()), find_account(table, tree.user)
+    (shares, links), owner = await both(
+        both(stored.grants(), stored.links()), find_owner(table, tree.user)
     )
     links = [each for each in links if each.entry_id in depths]
-    states = await gather(link_state(table, tree.user, account, x, tree.now()) for x in links)
+    states = await gather(FILE_LINK.state(table, owner, x, tree.now()) for x in links)
     return AccessList(
         viewer=viewer,
         entry=entry,
         path=path,
-        group=None if account else await find_group(table, tree.user),
+        group=owner if isinstance(owner, Group) else None,
         shares=sorted(
             (x for x in shares if x.entry_id in depths), key=lambda x: -depths[x.entry_id]
         ),

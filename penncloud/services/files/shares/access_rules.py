@@ -7,12 +7,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.stored import decode_json
-from penncloud.services.base.access_rules import AccessRule, Comparison, Difference, earlier
-from penncloud.services.files.shares.links import Link
+from penncloud.services.base.access_rules import AccessRule, Comparison, Difference
+from penncloud.services.files.shares.links import FILE_LINK, LINKS, Link
 from penncloud.services.files.tree.cells import NODES, Node
 from penncloud.services.files.tree.rows import FILE_ROWS
-from penncloud.services.identity.access_rules import carry_grant, was_deleted
+from penncloud.services.identity.access_rules import carry_grant
 from penncloud.services.identity.grants import Grant
+from penncloud.services.identity.links.access_rules import LinkRestore
+from penncloud.services.identity.links.link import Linked
+from penncloud.store.table import Table
 
 
 async def _name_item(comparison: Comparison, owner: str, item: str) -> str:
@@ -24,34 +27,19 @@ async def _grant(cell: Difference[Grant]) -> Grant | None:
     return await carry_grant(cell, "files")
 
 
+async def _find_link(table: Table, owner: str, token: str) -> Linked[Link] | None:
+    link = await FILE_ROWS.open(table, owner).get(LINKS[token])
+    return link.linked(owner) if link else None
+
+
+_LINKS: Final = LinkRestore(FILE_LINK, _find_link, "the item", lambda item: item.link.token[:4])
+
+
 async def _link(cell: Difference[Link]) -> Link | None:
-    saved, present = cell.saved, cell.present
-    if await was_deleted(cell.comparison, cell.owner):
-        return saved
-    title = saved.label or await _name_item(cell.comparison, cell.owner, saved.entry_id) or "files"
-    link = f"The public link to “{title}” of {cell.owner}"
-    name = f"{cell.owner}/{cell.key[:4]}"
-    if present is None:
-        return cell.choose(None, "link", name, f"{link} stays revoked.")
-    has_other_password = saved.password_hash and present.password_hash not in (
-        "",
-        saved.password_hash,
-    )
-    is_distrusted = has_other_password and not cell.comparison.choices.trusts_new_secrets
-    if is_distrusted or saved.can_upload != present.can_upload:
-        return cell.choose(None, "link", name, f"{link} has another password or use, and ends.")
-    limited = replace(
-        saved,
-        expires=earlier(saved.expires, present.expires),
-        password_hash=present.password_hash or saved.password_hash,
-        is_paused=saved.is_paused or present.is_paused,
-        can_add=saved.can_add and present.can_add,
-        can_edit=saved.can_edit and present.can_edit,
-        can_edit_xlsx=saved.can_edit_xlsx and present.can_edit_xlsx,
-        can_edit_docx=saved.can_edit_docx and present.can_edit_docx,
-        hides_download=saved.hides_download or present.hides_download,
-    )
-    return cell.choose(limited, "link", name, f"{link} keeps its present limits.")
+    link = replace(cell.saved, token=cell.key)
+    title = link.label or await _name_item(cell.comparison, cell.owner, link.entry_id) or "files"
+    restored = await _LINKS.link(cell.comparison, link.linked(cell.owner, title))
+    return cell.saved if restored == link else restored
 
 
 ACCESS_RULES: Final = (

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final
+from typing import Any, Final
 
 from attrs import frozen
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from penncloud.services.files.shares.links import Link
 from penncloud.services.files.tree.entries import EDITS, Use
 from penncloud.services.identity.grants import Terms
 
@@ -37,29 +36,17 @@ class Options:
             denied = denied.union(EDITS).difference(self.edits)
         if self.hides_download is not UNSET:
             denied = denied | {"download"} if self.hides_download else denied - {"download"}
-        return replace(terms, denied=tuple(sorted(denied)), **self._texts(terms))
+        return replace(terms, denied=tuple(sorted(denied)), **self._texts())
 
-    def change_link(self, link: Link) -> Link:
-        can_add = link.can_add if self.can_add is UNSET else self.can_add
-        can_edit = link.can_edit if self.can_edit is UNSET else self.can_edit
-        xlsx = link.can_edit_xlsx if self.can_edit_xlsx is UNSET else self.can_edit_xlsx
-        docx = link.can_edit_docx if self.can_edit_docx is UNSET else self.can_edit_docx
-        hides = link.hides_download if self.hides_download is UNSET else self.hides_download
-        return replace(
-            link,
-            can_add=can_add and not link.can_upload,
-            can_edit=can_edit and not link.can_upload,
-            can_edit_xlsx=xlsx and can_edit and not link.can_upload,
-            can_edit_docx=docx and can_edit and not link.can_upload,
-            hides_download=hides,
-            **self._texts(link),
-        )
+    def link_fields(self) -> dict[str, Any]:
+        """Return the fields of a `Link` that are changed."""
+        names = "can_add", "can_edit", "can_edit_xlsx", "can_edit_docx", "hides_download"
+        switches = {name: getattr(self, name) for name in names}
+        return {name: x for name, x in switches.items() if x is not UNSET} | self._texts()
 
-    def _texts(self, old: Terms | Link) -> dict[str, str]:
-        return {
-            "note": old.note if self.note is UNSET else _clean(self.note, MAX_NOTE),
-            "label": old.label if self.label is UNSET else _clean(self.label, MAX_LABEL),
-        }
+    def _texts(self) -> dict[str, str]:
+        texts = {"note": (self.note, MAX_NOTE), "label": (self.label, MAX_LABEL)}
+        return {name: _clean(x, limit) for name, (x, limit) in texts.items() if x is not UNSET}
 
 
 UNCHANGED: Final = Options()

@@ -28,14 +28,11 @@ from penncloud.services.base.records import UNKNOWN, Row
 from penncloud.services.base.rights import Checked, Edit, Manage, Right
 from penncloud.services.files.history.trash import take_from_trash
 from penncloud.services.files.shares.links import (
-    INDEXED_LINKS,
-    LINK_INDEX,
+    FILE_LINK,
     LINKS,
     OWNER,
     Link,
     NoSuchLink,
-    is_orphaned,
-    last_day_of,
 )
 from penncloud.services.files.tree.audience_index import replace_folder
 from penncloud.services.files.tree.cells import (
@@ -60,12 +57,12 @@ from penncloud.services.files.tree.folder_sizes import add_to_sizes, size_column
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.rows import FILES, NAME_ROWS, POINTER_ROWS
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.formats import base64url
 from penncloud.services.identity.accounts import find_person_account
 from penncloud.services.identity.audiences import AUDIENCE
-from penncloud.services.identity.grants import NO_TERMS, CannotGrant, Terms, link_maker
+from penncloud.services.identity.grants import NO_TERMS, CannotGrant, Terms
 from penncloud.services.identity.group_changes import AccessStamp
 from penncloud.services.identity.groups import find_group, group_members
+from penncloud.services.identity.links.link import last_day_of
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import (
     Conflict,
@@ -340,18 +337,12 @@ class Shares(Generic[Checked]):
                 # Addresses with the name of the former owner are found only through a mount.
                 await _for_each(users, of_new_owner.mount_for_member, new[1])
         group = await find_group(self._table, self._owner)
+        now = self._environment.now()
         for link in links:
-            if link.entry_id in copied and not await is_orphaned(
-                self._table, group, link, self._environment.now()
-            ):
-                moved = msgspec.structs.replace(
-                    link,
-                    entry_id=copied[link.entry_id],
-                    creator=UNKNOWN,
-                    opened_by=(),
-                    is_paused=True,
-                )
-                await self._index().mark(INDEXED_LINKS[new_owner, link.token])
+            is_orphaned = group and await FILE_LINK.is_orphaned(self._table, group, link, now)
+            if link.entry_id in copied and not is_orphaned:
+                moved = msgspec.structs.replace(link.transferred(), entry_id=copied[link.entry_id])
+                await FILE_LINK.enlist(self._table, moved.linked(new_owner))
                 await copies.writable_row().put(LINKS[link.token], moved)
                 await self._pointer(link.token).put(OWNER, new_owner)
 
@@ -369,7 +360,7 @@ class Shares(Generic[Checked]):
             with suppress(Conflict):
                 await self._pointer(link.token).mutate(operations)
             await self._tree.writable_row().delete(LINKS[link.token])
-        await self._index().delete_all(INDEXED_LINKS.under(self._owner))
+        await FILE_LINK.unlist_all(self._table, self._owner)
 
     @property
     def watched_rows(self) -> tuple[bytes, ...]:
@@ -407,84 +398,42 @@ class Shares(Generic[Checked]):
         return frozenset(by_link.union(x.entry_id for x in grants if not x.terms.has_expired(now)))
 
     async def create_link(
-        self: Shares[Manage],
-        entry: Entry,
-        *,
-        expires: float | None = None,
-        password_hash: str = "",
-        can_upload: bool = False,
-        creator: str = "",
-        can_add: bool = False,
-        can_edit: bool = False,
-        can_edit_xlsx: bool = False,
-        can_edit_docx: bool = False,
-        hides_download: bool = False,
-        note: str = "",
-        label: str = "",
+        self: Shares[Manage], entry: Entry, *, creator: str = "", **settings: Any
     ) -> Link:
-        """Create a link to a file or folder. Raises CannotShare, NoSuchEntry."""
+        """Create a link to a file or folder, with these fields of `Link`. Raises CannotShare, NoSuchEntry.
+
+        `creator` is the member who does that in a team folder.
+        """
+        link = Link(entry.id, created=0.0, **settings)
         if entry.owner or entry.id == ROOT:
             raise CannotShare(tr("only your own files and folders can be shared"))
-        if (can_upload or can_add) and not entry.is_folder:
-            raise CannotShare(tr("only folders can receive files from others"))
+        check_link_target(link, entry)
         if len(await self.links()) >= MAX_LINKS:
             raise CannotShare(tr("you can have up to {limit} links", limit=Number(MAX_LINKS)))
-        entry = await self._current(entry)
-        token = base64url.encode(self._environment.entropy(16))
-        maker, now = await link_maker(self._table, creator, self._environment.now())
-        link = Link(
-            entry.id,
-            now,
-            expires=expires,
-            password_hash=password_hash,
-            can_upload=can_upload,
-            creator=maker,
-            can_add=can_add and not can_upload,
-            can_edit=can_edit and not can_upload,
-            can_edit_xlsx=can_edit_xlsx and can_edit and not can_upload,
-            can_edit_docx=can_edit_docx and can_edit and not can_upload,
-            hides_download=hides_download,
-            note=note,
-            label=label,
-        )
-        await both(
-            self._pointer(token).put(OWNER, self._owner),
-            self._index().mark(INDEXED_LINKS[self._owner, token]),
-        )
-        await self._tree.writable_row().put(LINKS[token], link)
-        return msgspec.structs.replace(link, token=token)
+        await self._current(entry)
+        user, common = creator or self._owner, self._tree.storage.common
+        change = await FILE_LINK.create(common, user, link.consistent().linked(self._owner))
+        link = change.link if creator else msgspec.structs.replace(change.link, creator=UNKNOWN)
+        await self._pointer(link.token).put(OWNER, self._owner)
+        await self._tree.writable_row().put(LINKS[link.token], link)
+        await change.record(user)
+        return link
 
     async def change_link(
         self: Shares[Manage], link: Link, *, expected: Link | None = None
     ) -> None:
-        """Store new settings for a public link. Raises NoSuchLink, CannotShare.
-
-        With `expected`, raises Conflict unless that is the stored link.
-        """
-        column = LINKS[link.token]
-        old = await self._tree.row.read(column)
-        if old.value is None:
-            raise NoSuchLink
-        if expected and expected != old.value:
+        """Replace a stored link. Raises Conflict if it is gone, or is not the `expected` one."""
+        old = await self._tree.row.read(LINKS[link.token])
+        if old.value is None or expected not in (None, old.value):
             raise Conflict(0, None)
-        _, entry = await self._tree.find_id(link.entry_id)
-        if link.accepts_files and not entry.is_folder:
-            raise CannotShare(tr("only folders can receive files from others"))
-        link = msgspec.structs.replace(link, is_paused=old.value.is_paused)
-        try:
-            await self._tree.writable_row().put_if_version(column, old.version, link)
-        except Conflict as conflict:
-            if expected:
-                raise
-            raise CannotShare(tr("this link was changed at the same time")) from conflict
+        await self._tree.writable_row().mutate(old.replace(link))
 
-    async def delete_link(self: Shares[Manage], token: str) -> None:
-        """Delete a link. Deleting it again is no error."""
-        if await self._tree.writable_row().delete(LINKS[token]):
-            await both(
-                self._pointer(token).delete(OWNER),
-                self._index().delete(INDEXED_LINKS[self._owner, token]),
-            )
+    async def delete_link(self: Shares[Manage], token: str, user: str = "") -> None:
+        """Delete a link, with an audit entry if a user does that. Deleting it again is no error."""
+        link = await self._tree.row.get(LINKS[token])
+        if link and await self._tree.writable_row().delete(LINKS[token]):
+            await self._pointer(token).delete(OWNER)
+            await FILE_LINK.revoked(self._tree.storage.common, user, link.linked(self._owner))
 
     async def _current(self, entry: Entry) -> Entry:
         """Read an entry again. Raises NoSuchEntry."""
@@ -533,9 +482,6 @@ class Shares(Generic[Checked]):
     def _pointer(self: Shares[Manage], token: str) -> Row:
         return POINTER_ROWS.open(self._table, token)
 
-    def _index(self: Shares[Manage]) -> Row:
-        return LINK_INDEX.open(self._table)
-
     async def _unmount(self: Shares[Manage], entry_id: str, user: str) -> None:
         recipient = self._tree_of(user)
         if await self._is_mounted(entry_id, recipient):
@@ -565,6 +511,11 @@ class Shares(Generic[Checked]):
 
     async def _is_mounted(self, entry_id: str, recipient: Tree[Edit]) -> bool:
         return await recipient.row.get(MOUNTS[entry_id]) == self._owner
+
+
+def check_link_target(link: Link, entry: Entry) -> None:
+    if link.accepts_files and not entry.is_folder:
+        raise CannotShare(tr("only folders can receive files from others"))
 
 
 async def _for_each(

@@ -67,7 +67,6 @@ _ENDED: Final[Mapping[str, str]] = {
     "scheduled_messages": trc("ended", "scheduled messages"),
     "other_mail_accounts": trc("ended", "other mail accounts"),
     "forwarding_addresses": trc("ended", "forwarding addresses"),
-    "booking_links": trc("ended", "links of booking pages"),
     "application_logins": trc("ended", "logins to applications"),
     "push_devices": trc("ended", "push devices"),
     "moves": trc("ended", "moves from old systems"),

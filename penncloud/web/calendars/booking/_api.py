@@ -16,6 +16,7 @@ from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import DAY_S
 from penncloud.services.collections.collections import DEFAULT, NoSuchCollection
 from penncloud.services.formats.times import utc_time
+from penncloud.services.identity.links.link import LinkState
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.core.fields import with_fields
@@ -48,7 +49,7 @@ class BookingPageInfo(msgspec.Struct, frozen=True):
     key: str
     owner: str
     path: str
-    link: Literal["active", "suspended", "off"]
+    link: LinkState | Literal["off"]
     settings: BookingPageFields
 
 
@@ -96,7 +97,7 @@ async def start_booking_link(call: Call, key: Name) -> BookingPageInfo:
 @api.route("DELETE", "/booking-pages/{key}/link", _MISSING)
 async def end_booking_link(call: Call, key: Name) -> None:
     """Revoke the link of a booking page."""
-    await _pages(call).end_link(await _pages(call).get(call.user, key))
+    await _pages(call).end_link(call.user, key)
 
 
 @api.route(

@@ -63,7 +63,10 @@ class OwnerPages:
             "calendars/booking_list.html",
             sidebar=await read_sidebar(self._context, request),
             done=_DONE.get(request.query.text("done", ""), ""),
-            pages=[(each, await self._pages.link_state(each)) for each in pages],
+            pages=[
+                (x, await self._pages.link_state(x), await self._pages.is_orphaned(x))
+                for x in pages
+            ],
         )
 
     async def act_on_booking_page(self, request: WebRequest) -> bytes:
@@ -73,9 +76,11 @@ class OwnerPages:
             await self._pages.delete(user, key)
             return see_other(request, f"{_LIST}?done=deleted")
         if action == "end":
-            await self._pages.end_link(await self._pages.get(user, key))
+            await self._pages.end_link(user, key)
         elif action == "start":
             await self._pages.start_link(user, key)
+        elif action == "save-link":
+            await self._pages.change_link(user, key)
         return see_other(request, _LIST)
 
     async def show_booking_settings(self, request: WebRequest) -> bytes:
