@@ -27,7 +27,6 @@ from penncloud.services.formats import base64url
 from penncloud.services.identity.groups import find_owner
 from penncloud.services.identity.links.kinds import LinkKind
 from penncloud.services.identity.links.link import Linked, PublicLink
-from penncloud.services.identity.links.link import expiry_for as expiry_for  # noqa: PLC0414
 from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.services.word.word_files import is_word_file
 from penncloud.store.table import Table

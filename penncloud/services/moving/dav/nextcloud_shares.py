@@ -10,11 +10,11 @@ from urllib.parse import unquote_plus
 import msgspec
 
 from penncloud.platform.i18n import tr
-from penncloud.services.files.shares.links import expiry_for
 from penncloud.services.files.shares.share_options import Options
 from penncloud.services.files.tree.entries import EDITS, Use
 from penncloud.services.formats.sources import Skipped, Unreadable
 from penncloud.services.identity.grants import Terms
+from penncloud.services.identity.links.link import expiry_for
 from penncloud.services.identity.profiles import find_zone
 from penncloud.services.moving.dav.multistatus import Resource
 from penncloud.services.moving.moved_shares import GROUP, OldShare
