@@ -29,6 +29,8 @@ GATED: dict[str, Migration] = {}
 LOSABLE: dict[str, str] = {}
 # The previous release and this one work with these, for the reason given.
 HARMLESS: dict[str, str] = {
+    "Settings.sign_up: is now required": "every release has written it, even if it is null",
+    "Settings.default_quota_bytes: is now required": "likewise",
     "moved-documents: new row": "the previous release ignores it, and it has only ids and owners' names",
 }
 # Fields that only 0.1 and 0.2 have written. They are kept as unknown ones.

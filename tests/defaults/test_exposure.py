@@ -6,7 +6,7 @@ import json
 
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Http
-from penncloud.services.applications.clients import BadApplication
+from penncloud.services.applications.settings import BadApplication
 from tests.cli.command_case import CommandCase
 from tests.web.api.case import ApiCase
 

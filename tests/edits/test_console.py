@@ -69,7 +69,7 @@ class StaleFormTests(FrontendCase):
         settings = self.cloud.settings
 
         def store(data):
-            return settings.change_appearance("admin", "Club", "#990000", {"logo.png": data})
+            return settings.change_appearance("admin", {"name": "Club"}, {"logo.png": data})
 
         await self.check_removal_of_an_unseen_picture(
             "/admin/appearance", "remove_logo", store, settings.logo

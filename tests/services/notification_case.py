@@ -7,7 +7,6 @@ from penncloud.services.cooperation import PushSender
 from penncloud.services.formats.addresses import NamedAddress, parse_address
 from penncloud.services.mail.message.compose import OutgoingMessage
 from penncloud.services.mail.sending.sending import Recipients
-from penncloud.services.notifications.choices import SettingsChange
 from penncloud.services.notifications.feature import NotificationsFeature
 from tests.harness.costs import CountingTable
 from tests.harness.extra_feature import add_feature
@@ -71,7 +70,7 @@ class NotificationCase(SynchronousTestCase):
         return [each.text for each in self.news(user).notifications]
 
     def choose(self, user="berta", **settings):
-        return self.do(self.feature.choices.change(user, SettingsChange(**settings)))
+        return self.do(self.feature.choices.change(user, settings))
 
     def wait(self, seconds):
         self.world.clock.advance(seconds)

@@ -85,7 +85,7 @@ class AppearanceTests(ApiCase):
             self.assertEqual(image.getpixel((image.width // 4, image.height // 2)), (255, 0, 0))
 
     async def new_settings(self):
-        await self.cloud.settings.change_appearance("admin", _NAME, "")
+        await self.cloud.settings.change_appearance("admin", {"name": _NAME})
         return Cloud(self.cloud.table, self.cloud.environment, self.cluster).settings
 
     async def test_a_new_server_has_the_name_while_its_first_read_is_slow(self):

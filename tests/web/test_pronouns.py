@@ -1,4 +1,4 @@
-"""Pronouns, which also stand for any other `FreeText` of the profile."""
+"""Pronouns, which also stand for any other `Text` of the profile."""
 
 import json
 from io import BytesIO
@@ -53,6 +53,7 @@ class PronounTests(ApiCase):
             ("\u200fאת/שלך", "את/שלך"),
             ("آن\u200cش", "آن\u200cش"),
             ("ell@", "ell@"),
+            ("a\x1bb", "ab"),
             ("e\u0301" * 40, "é" * 40),
         ):
             await self.ada.call("PATCH", PATH, {"pronouns": typed})
@@ -60,15 +61,12 @@ class PronounTests(ApiCase):
 
     async def test_a_refusal_names_the_field_and_keeps_the_input(self):
         ada = await self.browser()
-        for typed, reason in (
-            ("x" * 41, "can have up to 40"),
-            ("a\x1bb", "cannot contain control"),
-        ):
-            answer = await post_profile(ada, pronouns=typed)
-            self.assertIn(f"“Pronouns” {reason} characters", answer.text)
-            self.assertEqual(find(answer, "[name=pronouns]")["value"], typed)
-            refusal = await self.ada.refusal("PATCH", PATH, {"pronouns": typed})
-            self.assertEqual(refusal, (409, "bad_profile"))
+        typed = "x" * 41
+        answer = await post_profile(ada, pronouns=typed)
+        self.assertIn("“Pronouns” can have up to 40 characters", answer.text)
+        self.assertEqual(find(answer, "[name=pronouns]")["value"], typed)
+        refusal = await self.ada.refusal("PATCH", PATH, {"pronouns": typed})
+        self.assertEqual(refusal, (409, "bad_profile"))
         self.assertEqual(await self.stored(), "")
 
     async def test_changes_without_the_field_keep_it(self):

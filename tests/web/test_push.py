@@ -16,7 +16,6 @@ from penncloud.platform.i18n.catalogues import PSEUDO
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import Notification
 from penncloud.services.formats import base64url
-from penncloud.services.notifications.choices import SettingsChange
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.services.push import client, devices, sender
 from penncloud.services.push.feature import PushFeature
@@ -135,7 +134,7 @@ class DeliveryTests(PushCase):
         phone.status = 503
         await self.notify("one")
         phone.status = 201
-        quiet = SettingsChange(quiet_from="22:00", quiet_until="23:00")  # It is 22:13 in UTC.
+        quiet = {"quiet_from": "22:00", "quiet_until": "23:00"}  # It is 22:13 in UTC.
         await self.cloud.feature(NotificationsFeature).choices.change("ada", quiet)
         await self.wait(100)
         self.assertEqual(phone.titles, [])

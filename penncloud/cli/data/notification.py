@@ -5,17 +5,17 @@ from __future__ import annotations
 import argparse
 from typing import Any, get_args
 
-from msgspec import UNSET
 from msgspec.structs import asdict
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
-from penncloud.services.base.notifications import Level, MissedMail
+from penncloud.cli._fields import add_field_options
+from penncloud.services.base.notifications import Level
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.times import local_text
-from penncloud.services.notifications.administration import public_list, public_settings
-from penncloud.services.notifications.choices import SettingsChange
+from penncloud.services.notifications.administration import public_list
+from penncloud.services.notifications.choices import NOTIFICATION_FIELDS
 from penncloud.services.notifications.feature import NotificationsFeature
 
 
@@ -40,17 +40,7 @@ def add_to(commands: Any) -> None:
         settings.add_argument(
             f"--{level}", metavar="KIND", action="append", default=[], help=f"{effect} this type"
         )
-    for end, word in (("from", "start"), ("until", "end")):
-        settings.add_argument(
-            f"--quiet-{end}",
-            metavar="TIME",
-            help=f"{word} of quiet hours (Do not disturb); empty for none",
-        )
-    settings.add_argument(
-        "--missed-mail",
-        choices=get_args(MissedMail),
-        help="where to send missed activity emails",
-    )
+    add_field_options(settings, NOTIFICATION_FIELDS, without=["levels"])
 
 
 def _list(arguments: argparse.Namespace) -> int:
@@ -78,17 +68,14 @@ def _clear(arguments: argparse.Namespace) -> int:
 def _settings(arguments: argparse.Namespace) -> int:
     user = get_user_name(arguments, arguments.name)
     levels = {kind: level for level in get_args(Level) for kind in getattr(arguments, level)}
-    values = arguments.quiet_from, arguments.quiet_until, arguments.missed_mail
-    change = SettingsChange(levels or UNSET, *(UNSET if x is None else x for x in values))
+    changes = NOTIFICATION_FIELDS.read(arguments) | ({"levels": levels} if levels else {})
 
     async def show(cloud: Cloud) -> None:
         admin = cloud.feature(NotificationsFeature).admin
-        settings = public_settings(
-            await admin.change_settings(actor(), cloud.renamed.key(user), change)
-        )
+        settings = await admin.change_settings(actor(), cloud.renamed.key(user), changes)
         quiet = f"{settings.quiet_from} to {settings.quiet_until}" if settings.quiet_from else "-"
         others = ("quiet hours", quiet), ("missed mail", settings.missed_mail)
         rows = [*settings.levels.items(), *others]
-        print_list(arguments, ("SETTING", "VALUE"), rows, **asdict(settings))
+        print_list(arguments, ("SETTING", "VALUE"), rows, **NOTIFICATION_FIELDS.read(settings))
 
     return with_cloud(arguments, show)

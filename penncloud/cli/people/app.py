@@ -4,19 +4,26 @@ from __future__ import annotations
 
 import argparse
 import sys
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, http_section
 from penncloud.cli._command import add_command, add_group, add_json_option, format_json, print_list
-from penncloud.platform.stored import known_fields
+from penncloud.cli._fields import add_field_options
 from penncloud.services.applications.admission import Admission, admission_of, read_settings
-from penncloud.services.applications.clients import BadApplication, Clients, base_of
+from penncloud.services.applications.clients import Clients, base_of
 from penncloud.services.applications.feature import ApplicationsFeature
-from penncloud.services.applications.rows import Client, ClientSettings
+from penncloud.services.applications.rows import Client
+from penncloud.services.applications.settings import CLIENT_FIELDS, BadApplication, ClientSettings
 from penncloud.services.cloud import Cloud
+
+_OPTIONS: Final = {
+    "redirect_uris": "--redirect-uri",
+    "post_logout_redirect_uris": "--post-logout-redirect-uri",
+    "allows_guests": "--guests",
+}
 
 
 def add_to(commands: Any) -> None:
@@ -67,56 +74,30 @@ def add_to(commands: Any) -> None:
 
 
 def _add_settings(parser: argparse.ArgumentParser, *, is_new: bool) -> None:
-    parser.add_argument(
-        "--redirect-uri",
-        dest="redirect_uris",
-        action="append",
-        required=is_new,
-        metavar="URL",
-        help="where browsers return after a login; may be repeated",
+    add_field_options(
+        parser,
+        CLIENT_FIELDS,
+        _OPTIONS,
+        without=("name", "allows_all_users", "uses_directory_address"),
+        required=("redirect_uris",) if is_new else (),
     )
     users = parser.add_mutually_exclusive_group()
     users.add_argument(
         "--group", action="append", help="allow only the members of this group; may be repeated"
     )
     users.add_argument("--all-users", action="store_true", help="allow all users")
-    parser.add_argument("--guests", action=argparse.BooleanOptionalAction, help="allow all guests")
     parser.add_argument(
         "--email-claim",
         choices=("directory", "cloud"),
         help="the address that it gets for users from LDAP (default for a new application: directory)",
     )
-    parser.add_argument(
-        "--home-url",
-        metavar="URL",
-        help="the link on the home page (default: the site of the first redirect URI)",
-    )
-    parser.add_argument(
-        "--backchannel-logout-uri",
-        metavar="URL",
-        help="where the cloud sends back-channel logout requests",
-    )
-    parser.add_argument(
-        "--post-logout-redirect-uri",
-        dest="post_logout_redirect_uris",
-        action="append",
-        metavar="URL",
-        help="where browsers may return after a logout; may be repeated",
-    )
 
 
 def _with_options(settings: ClientSettings, arguments: argparse.Namespace) -> ClientSettings:
-    changes: dict[str, Any] = {}
-    for name in ("redirect_uris", "post_logout_redirect_uris"):
-        if uris := getattr(arguments, name):
-            changes[name] = tuple(filter(None, map(str.strip, uris)))
-    for name in ("home_url", "backchannel_logout_uri"):
-        if (uri := getattr(arguments, name)) is not None:
-            changes[name] = uri.strip()
+    # The argument NAME selects an application, and does not rename it.
+    changes = CLIENT_FIELDS.read(arguments) | {"name": settings.name}
     if arguments.group or arguments.all_users:
         changes["allows_all_users"] = arguments.all_users
-    if arguments.guests is not None:
-        changes["allows_guests"] = arguments.guests
     if arguments.email_claim:
         changes["uses_directory_address"] = arguments.email_claim == "directory"
     return replace(settings, **changes)
@@ -163,7 +144,7 @@ def _admission_json(admission: Admission) -> dict[str, object]:
 def _client_json(client: Client, groups: list[str], admission: Admission) -> dict[str, object]:
     return {
         "client_id": client.id,
-        **known_fields(client.settings),
+        **CLIENT_FIELDS.read(client.settings),
         "groups": groups,
         "is_public": client.is_public,
         "admission": _admission_json(admission),
@@ -211,7 +192,7 @@ def _list(arguments: argparse.Namespace) -> int:
 def _add(arguments: argparse.Namespace) -> int:
     async def add(cloud: Cloud, by: str) -> str:
         defaults = await _clients(cloud).defaults()
-        defaults = replace(defaults, name=arguments.name.strip())
+        defaults = replace(defaults, name=arguments.name)
         settings = _with_options(defaults, arguments)
         if not (settings.allows_all_users or settings.allows_guests or arguments.group):
             raise BadApplication("choose who can log in, with --group or --all-users")

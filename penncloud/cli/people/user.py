@@ -8,7 +8,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from msgspec import UNSET
 from msgspec.structs import asdict
 
 from penncloud.cli._cloud import change_cloud, with_cloud
@@ -22,6 +21,7 @@ from penncloud.cli._command import (
     format_time,
     read_input,
 )
+from penncloud.cli._fields import add_field_options
 from penncloud.cli._preview import add_dry_run_option
 from penncloud.cli.people._joining import add_import_command
 from penncloud.cli.people._leaving import add_user_commands, show_preview, warn_of_applications
@@ -30,11 +30,10 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.text.sizes import GB, parse_quota, quota_text
 from penncloud.platform.text.typed_text import read_password
 from penncloud.services.base.consequences import Action
-from penncloud.services.base.edits import values_of
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import Account, get_account
-from penncloud.services.identity.profiles import PROFILE_TEXTS, ProfileChange
+from penncloud.services.identity.profiles import PROFILE_FIELDS, ProfileChange
 from penncloud.services.joining.imports import users_as_csv
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.services.previews.renderer import Renderer
@@ -339,9 +338,7 @@ def _add_profile_command(actions: Any) -> argparse.ArgumentParser:
         _profile,
         details="Prints the profile. An empty string removes a value.",
     )
-    for name, text in PROFILE_TEXTS.items():
-        option = "--" + name.replace("_", "-")
-        parser.add_argument(option, metavar=text.metavar, default=UNSET, help=text.help)
+    add_field_options(parser, PROFILE_FIELDS)
     photo = parser.add_mutually_exclusive_group()
     photo.add_argument("--photo", metavar="FILE", help="an image, which is cropped to its center")
     photo.add_argument("--no-photo", action="store_true", help="remove the photo")
@@ -354,7 +351,7 @@ def _profile(arguments: argparse.Namespace) -> int:
 
     async def run(cloud: Cloud) -> None:
         name = (await get_account(cloud.table, cloud.renamed.key(arguments.name))).name
-        change = ProfileChange(**values_of(arguments, PROFILE_TEXTS))
+        change = ProfileChange(**PROFILE_FIELDS.read(arguments))
         if arguments.no_photo:
             change.photo = None
         elif picture is not None:
@@ -362,7 +359,7 @@ def _profile(arguments: argparse.Namespace) -> int:
         if not change.is_empty:
             await cloud.user_admin.change_profile(actor(), name, change)
         person = await cloud.people.get(name)
-        texts = values_of(person, PROFILE_TEXTS)
+        texts = PROFILE_FIELDS.read(person)
         if arguments.json:
             print(format_json(name=person.username, **texts, has_photo=bool(person.photo)))
         else:

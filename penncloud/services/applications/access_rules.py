@@ -23,11 +23,11 @@ from penncloud.services.base.access_rules import (
     AccessRule,
     Comparison,
     Difference,
-    intersection,
     keep_present,
     replaced_key,
 )
 from penncloud.services.base.consequences import Consequence
+from penncloud.services.base.strictness import stricter
 from penncloud.services.identity.access_rules import was_deleted
 from penncloud.services.identity.accounts import find_person_account
 
@@ -51,6 +51,12 @@ async def _client(cell: Difference[Client | None]) -> Client | None:
             " application may miss logouts, so check the URI, and end its sessions there."
         )
         comparison.consequences.append(Consequence("change", "application", client.id, text))
+    if client.settings.uses_directory_address != present.settings.uses_directory_address:
+        text = (
+            f"The email claim of {name} has changed, and returns as in the backup. Check `--email-claim`,"
+            " because the application may recognize people by their addresses."
+        )
+        comparison.consequences.append(Consequence("change", "application", client.id, text))
     if client.secret_hash != present.secret_hash:
         text = f"The secret of {name} has changed, so neither works. Create a new one."
         secret_hash = _NO_SECRET
@@ -66,25 +72,17 @@ async def _client(cell: Difference[Client | None]) -> Client | None:
 
 
 def _limited(saved: Client, present: Client) -> Client:
-    old, new = saved.settings, present.settings
-    if new.allows_all_users:
-        groups = saved.groups
-    elif old.allows_all_users:
-        groups = present.groups
-    else:
-        groups = intersection(saved.groups, present.groups)
-    settings = replace(
-        old,
-        allows_all_users=old.allows_all_users and new.allows_all_users,
-        allows_guests=old.allows_guests and new.allows_guests,
-        redirect_uris=intersection(old.redirect_uris, new.redirect_uris),
-        post_logout_redirect_uris=intersection(
-            old.post_logout_redirect_uris, new.post_logout_redirect_uris
-        ),
-    )
+    """Return the saved application without the people and redirect URIs that the present one lacks."""
+    # An application for all users has no groups, and admits each group of the other version.
+    if saved.settings.allows_all_users:
+        saved = replace(saved, groups=present.groups)
+    if present.settings.allows_all_users:
+        present = replace(present, groups=saved.groups)
+    limited = stricter(saved, present)
     # An application needs a redirect URI.
-    is_removed = saved.is_removed or (bool(old.redirect_uris) and not settings.redirect_uris)
-    return replace(saved, settings=settings, groups=groups, is_removed=is_removed)
+    if saved.settings.redirect_uris and not limited.settings.redirect_uris:
+        return replace(limited, is_removed=True)
+    return limited
 
 
 async def _later_client(cell: Difference[Client | None], client: Client) -> None:

@@ -10,14 +10,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.exposure import host_names
-from penncloud.platform.http.public_address import PublicAddress
 from penncloud.platform.i18n import tr
-from penncloud.platform.stored import known_fields
-from penncloud.services.applications.redirects import is_private_use, is_web_url
 from penncloud.services.applications.rows import (
     CLIENTS,
     FAILURES,
@@ -25,8 +21,8 @@ from penncloud.services.applications.rows import (
     REVISION,
     TELL_CLIENT,
     Client,
-    ClientSettings,
 )
+from penncloud.services.applications.settings import CLIENT_FIELDS, BadApplication, ClientSettings
 from penncloud.services.applications.usernames import Usernames
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import Base, members_of
@@ -37,14 +33,7 @@ from penncloud.services.identity.credentials import hash_token
 from penncloud.store.table import Unavailable
 
 MAX_CLIENTS: Final = 100
-MAX_NAME_CHARACTERS: Final = 60
-MAX_URIS: Final = 20
-_MAX_URI_CHARACTERS: Final = 500
 _ID: Final = re.compile("[0-9a-f]{24}")
-
-
-class BadApplication(PennCloudError):
-    """An application's settings are invalid. The message says why."""
 
 
 class NoSuchApplication(PennCloudError):
@@ -55,7 +44,7 @@ class NoSuchApplication(PennCloudError):
 
 
 def base_of(settings: ClientSettings, groups: Sequence[str]) -> Base:
-    return Base.of(known_fields(settings) | members_of("groups", groups))
+    return Base.of(CLIENT_FIELDS.read(settings) | members_of("groups", groups))
 
 
 class Clients:
@@ -120,7 +109,12 @@ class Clients:
         http = role if isinstance(role, Http) else http
         return settings.host_shared_with(host_names(cluster, http) if http else cluster.acme_names)
 
-    def _check_host(self, settings: ClientSettings, http: Http | None) -> None:
+    def _checked(
+        self, typed: ClientSettings, groups: Sequence[str], http: Http | None
+    ) -> ClientSettings:
+        if typed.allows_all_users and groups:
+            raise BadApplication(tr("choose either all users or some groups"))
+        settings = CLIENT_FIELDS.create(CLIENT_FIELDS.read(typed))
         if host := self.shared_host(settings, http):
             raise BadApplication(
                 tr(
@@ -129,6 +123,7 @@ class Clients:
                     host=host,
                 )
             )
+        return settings
 
     async def add(
         self,
@@ -141,8 +136,7 @@ class Clients:
     ) -> tuple[Client, str]:
         """Register an application, and return it with its client secret, which is "" if it is public."""
         common = self._common
-        _check(settings, groups)
-        self._check_host(settings, http)
+        settings = self._checked(settings, groups, http)
         client_id = common.environment.entropy(12).hex()
         secret = "" if is_public else common.environment.entropy(32).hex()
         secret_hash = hash_token(secret) if secret else ""
@@ -168,15 +162,14 @@ class Clients:
 
         Raises EditConflict.
         """
-        _check(settings, groups)
-        self._check_host(settings, http)
+        settings = self._checked(settings, groups, http)
         typed = dict(zip(groups, await self._identities(groups), strict=True))
 
         def merge(old: Client) -> Client:
             stored = {name_of(each): each for each in old.groups}
             identities = stored | typed
             names = sorted(base.merge_members("groups", typed, stored))
-            merged = base.merge_fields(settings, old.settings, known_fields(settings))
+            merged = CLIENT_FIELDS.merge(CLIENT_FIELDS.read(settings), old.settings, base)
             if merged.allows_all_users:
                 if typed.keys() & names:
                     raise BadApplication(
@@ -266,31 +259,6 @@ class Clients:
         ]
         await self._common.jobs.mutate(self._row, operations, TELL_CLIENT, client_id)
         return client
-
-
-def _check(settings: ClientSettings, groups: Sequence[str]) -> None:
-    if settings.allows_all_users and groups:
-        raise BadApplication(tr("choose either all users or some groups"))
-    if not 0 < len(settings.name) <= MAX_NAME_CHARACTERS or not settings.name.isprintable():
-        raise BadApplication(
-            tr("an application name must have 1 to {limit} characters", limit=MAX_NAME_CHARACTERS)
-        )
-    redirects = (*settings.redirect_uris, *settings.post_logout_redirect_uris)
-    if not settings.redirect_uris or len(redirects) > MAX_URIS:
-        raise BadApplication(
-            tr("an application must have 1 to {limit} redirect URIs", limit=MAX_URIS)
-        )
-    optional = list(filter(None, (settings.home_url, settings.backchannel_logout_uri)))
-    for uri in (*redirects, *optional):
-        is_valid = is_web_url(uri) or (is_private_use(uri) and uri not in optional)
-        if not is_valid or len(uri) > _MAX_URI_CHARACTERS:
-            raise BadApplication(
-                tr("“{uri}” is not a complete URL without “#” and “*”", uri=uri[:100])
-            )
-    for origin in filter(None, map(PublicAddress.of, settings.redirect_uris)):
-        # RFC 9700, 2.6: codes do not cross a network unencrypted.
-        if not origin.is_https and not is_loopback(origin.host):
-            raise BadApplication(tr("a redirect URI needs HTTPS, unless its host is localhost"))
 
 
 def _describe(client: Client) -> str:

@@ -2,41 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Final
+from typing import Annotated, Final
 from urllib.parse import urljoin
 
 import msgspec
 
-from penncloud.platform.addresses import url_host
-from penncloud.platform.http.public_address import PublicAddress
 from penncloud.platform.stored import Stored
 from penncloud.services.applications import redirects
+from penncloud.services.applications.settings import ClientSettings
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind
 from penncloud.services.base.records import TEXT, Identity, RowKind, digest, json_of
-
-
-class ClientSettings(Stored, frozen=True):
-    """An administrator's settings for an application."""
-
-    name: str = ""
-    redirect_uris: tuple[str, ...] = ()
-    home_url: str = ""
-    backchannel_logout_uri: str = ""
-    post_logout_redirect_uris: tuple[str, ...] = ()
-    allows_all_users: bool = False
-    allows_guests: bool = False
-    uses_directory_address: bool = False  # for `email`, instead of the account's address
-
-    def host_shared_with(self, cloud_hosts: Iterable[str]) -> str:
-        """Return one of the cloud's host names to which this application would send browsers, or "".
-
-        It would get their session cookies there, because cookies ignore ports (RFC 6265, 8.5).
-        """
-        uris = (*self.redirect_uris, *self.post_logout_redirect_uris, self.home_url)
-        hosts = {each.host for each in map(PublicAddress.of, uris) if each}
-        addresses = (PublicAddress.of(f"https://{url_host(each)}") for each in cloud_hosts)
-        return next((each.host for each in addresses if each and each.host in hosts), "")
+from penncloud.services.base.strictness import EITHER, INTERSECTION, NESTED
 
 
 class Client(Stored, frozen=True, omit_defaults=True):
@@ -47,10 +23,10 @@ class Client(Stored, frozen=True, omit_defaults=True):
 
     id: str
     secret_hash: str  # empty for a public client, so that no secret matches
-    settings: ClientSettings
-    groups: tuple[Identity, ...] = ()
+    settings: Annotated[ClientSettings, NESTED]
+    groups: Annotated[tuple[Identity, ...], INTERSECTION] = ()
     needs_review: bool = False  # some logins may have lost their right
-    is_removed: bool = False
+    is_removed: Annotated[bool, EITHER] = False
 
     @property
     def name(self) -> str:

@@ -9,19 +9,21 @@ from __future__ import annotations
 
 import hashlib
 import re
+import unicodedata
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, tzinfo
 from functools import cached_property, partial
-from typing import ClassVar, Final, Literal
+from typing import Annotated, ClassVar, Final, Literal
 
 import msgspec
 from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.i18n import Wording, translate, wording_of
+from penncloud.platform.i18n import Wording, tr, translate, trc, wording_of
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.fields import BadField, Choice, Field
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.records import COUNTER, INTEGER, Codec, Row, RowCache, RowKind, json_of
@@ -59,6 +61,7 @@ _MAX_READ: Final = 2 * MAX_NOTIFICATIONS
 # `alert`: in the list, and on the screen of each device. `silent`: only in the list and the counts.
 Level = Literal["alert", "silent", "off"]
 MissedMail = Literal["mailbox", "recovery", "off"]
+_TIME: Final = re.compile(r"(\d{1,2})(?:[:.](\d\d)(?::00)?)?\s*(?:([ap])\.?m\.?)?", re.IGNORECASE)
 
 
 @frozen
@@ -138,19 +141,40 @@ class Notification(Stored, frozen=True, omit_defaults=True):
         return self.key.partition("/")[0]
 
 
+def _clock_time(typed: str) -> str:
+    """Normalize a typed time such as "7", "7.30" or "10 pm" to HH:MM. An empty string stays empty."""
+    if not typed.strip():
+        return ""
+    if match := _TIME.fullmatch(unicodedata.normalize("NFKC", typed).strip()):
+        hour, minute, half = int(match[1]), int(match[2] or 0), (match[3] or "").lower()
+        if half and 1 <= hour <= 12 and minute < 60:
+            return f"{hour % 12 + 12 * (half == 'p'):02}:{minute:02}"
+        if not half and minute < 60 and (hour, minute) <= (24, 0):
+            return f"{hour % 24:02}:{minute:02}"
+    raise BadField(tr("“{text}” is not a time such as 22:00", text=typed[:20]))
+
+
+def _quiet_time(label: str, end: str) -> Field:
+    text = f"{end} of quiet hours (Do not disturb), such as 22:00; empty for none"
+    return Field(label, help=text, metavar="TIME", clean=_clock_time)
+
+
 class Settings(Stored, frozen=True, omit_defaults=True):
-    """A user's notification settings.
+    """A user's notification settings. Times are in the user's zone."""
 
-    levels: by the name of a kind; `alert` for all others.
-    quiet_from, quiet_until: times such as 22:00 in the user's zone, or empty.
-    missed_mail: where the mail about missed notifications goes.
-    browser_zone: the time zone of the browser that last saved the settings; used if the profile has none.
-    """
-
-    levels: dict[str, Level] = {}
-    quiet_from: str = ""
-    quiet_until: str = ""
-    missed_mail: MissedMail = "mailbox"
+    # A kind that is missing has `alert`.
+    levels: Annotated[dict[str, Level], Field(tr("Notification types"), help="by kind")] = {}
+    quiet_from: Annotated[str, _quiet_time(trc("time", "From"), "start")] = ""
+    quiet_until: Annotated[str, _quiet_time(trc("time", "Until"), "end")] = ""
+    missed_mail: Annotated[
+        MissedMail,
+        Choice(
+            tr("Missed activity emails"),
+            {"mailbox": tr("Inbox"), "recovery": tr("Recovery email"), "off": tr("Do not send")},
+            help="where to send missed activity emails",
+        ),
+    ] = "mailbox"
+    # That of the browser that last saved the settings. It applies if the profile has none.
     browser_zone: str = ""
 
     def level(self, kind: str) -> Level:

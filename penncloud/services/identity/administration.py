@@ -47,7 +47,7 @@ from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.identity.logins.revocation import Revocations, Revoked
 from penncloud.services.identity.people import People
 from penncloud.services.identity.profiles import (
-    PROFILE_TEXTS,
+    PROFILE_FIELDS,
     Person,
     ProfileChange,
     check_typed_name,
@@ -263,7 +263,7 @@ class UserAdministration:
             return await self._people.change(name, change, base)
         old = await self._people.get(name)
         person = await self._people.change(name, change, base)
-        changed = [x for x in (*PROFILE_TEXTS, "photo") if getattr(old, x) != getattr(person, x)]
+        changed = [x for x in (*PROFILE_FIELDS, "photo") if getattr(old, x) != getattr(person, x)]
         await self._audit.record(actor, "change profile", name, ", ".join(changed))
         return person
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-import unicodedata
-from typing import Final
+from typing import Annotated, ClassVar, Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
+from penncloud.services.base.fields import Field, Fields
+from penncloud.services.identity.profiles import Name
 
-MAX_NAME_CHARACTERS: Final = 40
 # The darkest light background and the lightest dark one on which the pages show coloured text.
 _LIGHT: Final = "#e3e3e3"
 _DARK: Final = "#363c45"
@@ -27,14 +27,30 @@ class BadAppearance(PennCloudError):
     """A name, colour or logo cannot be used."""
 
 
+def _or_standard(name: str) -> str:
+    return name or STANDARD.name
+
+
+class _Colour(Field):
+    kind: ClassVar[str] = "color"
+
+    def check(self, value: str) -> str:
+        return parse_colour(value)
+
+
 class Appearance(Stored, frozen=True, omit_defaults=True):
     """The cloud's branding: its name, colour and logo.
 
     `logo_id` changes with the logo, and is empty without one.
     """
 
-    name: str = "PennCloud"
-    colour: str = "#1d4ed8"  # `--accent-fill` of css/penncloud.css
+    name: Annotated[str, Name(tr("Name"), 40, clean=_or_standard)] = "PennCloud"
+    colour: Annotated[
+        str,
+        _Colour(
+            tr("Color"), hint=tr("It is made lighter or darker where text would be hard to read.")
+        ),
+    ] = "#1d4ed8"  # `--accent-fill` of css/penncloud.css
     logo_id: str = ""
 
     @property
@@ -48,18 +64,7 @@ class Appearance(Stored, frozen=True, omit_defaults=True):
 
 
 STANDARD: Final = Appearance()
-
-
-def parse_name(typed: str) -> str:
-    """Return the cloud's name as a single line. An empty name means the default. Raises BadAppearance."""
-    name = "".join(x for x in " ".join(typed.split()) if unicodedata.category(x) != "Cc")
-    if typed and not name.strip():
-        raise BadAppearance(tr("a name cannot consist only of spaces"))
-    if len(name) > MAX_NAME_CHARACTERS:
-        raise BadAppearance(
-            tr("the name can have up to {limit} characters", limit=MAX_NAME_CHARACTERS)
-        )
-    return name or STANDARD.name
+APPEARANCE_FIELDS: Final = Fields(Appearance, BadAppearance)
 
 
 def parse_colour(typed: str) -> str:

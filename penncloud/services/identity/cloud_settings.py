@@ -4,29 +4,38 @@ from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Awaitable, Callable, Mapping
-from typing import Final, Literal, TypedDict, Unpack, get_args
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import Annotated, Any, ClassVar, Final, Literal, get_args
 
-import msgspec
+from msgspec.structs import replace
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
-from penncloud.platform.stored import Stored, keep_unknown
-from penncloud.platform.text.sizes import quota_with_unit
+from penncloud.platform.i18n import tr
+from penncloud.platform.stored import Stored
+from penncloud.platform.text.sizes import parse_quota, quota_message, quota_with_unit
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base, values_of
+from penncloud.services.base.fields import BadField, Choice, Field, Fields
 from penncloud.services.base.follower import Follower
-from penncloud.services.base.records import TEXT, RowKind, current_reading, json_of, valid_until
+from penncloud.services.base.records import (
+    TEXT,
+    Column,
+    RowKind,
+    current_reading,
+    json_of,
+    valid_until,
+)
+from penncloud.services.base.strictness import ranked
 from penncloud.services.identity.appearance import (
+    APPEARANCE_FIELDS,
     STANDARD,
     Appearance,
     Logo,
-    parse_colour,
-    parse_name,
 )
 from penncloud.services.identity.meeting_address import parse_meeting_service
-from penncloud.services.identity.profiles import check_language
+from penncloud.services.identity.profiles import LocaleTag, check_language
 from penncloud.services.identity.renamed_users import AccountNames, RenamedUsers
 from penncloud.services.identity.rows import Guest, find_guest
 from penncloud.store.table import SubOperation, Table, Unavailable
@@ -47,7 +56,33 @@ GuestMode = Literal["off", "administrators", "users"]
 GUEST_MODES: Final[tuple[GuestMode, ...]] = get_args(GuestMode)
 
 
-class Settings(msgspec.Struct, frozen=True, omit_defaults=True):
+class _Override(Choice):
+    """A choice in which "default" stands for None, with which the configuration applies."""
+
+    def format(self, value: str | None) -> str:
+        return value or "default"
+
+    def check(self, value: str | None) -> Any:
+        return None if value in (None, "", "default") else super().check(value)
+
+
+class _Quota(Field):
+    def format(self, value: int | None) -> str:
+        return "" if value is None else quota_message(value)
+
+    def check(self, value: str | int | None) -> int | None:
+        return parse_quota(value) if isinstance(value, str) else value
+
+
+class _Url(Field):
+    direction: ClassVar[str] = "ltr"
+
+
+def _check_default_language(text: str) -> str:
+    return "" if text.strip().lower() in ("default", "none") else check_language(text)
+
+
+class Settings(Stored, frozen=True, omit_defaults=True):
     """The cloud's settings. Where a setting is null, the configuration applies. A quota of 0 means unlimited.
 
     `meeting_service` is the address to which the names of rooms are appended, and missing if there is none.
@@ -55,26 +90,83 @@ class Settings(msgspec.Struct, frozen=True, omit_defaults=True):
     `guests` tells who may add guests, and is missing while they are `off`.
     """
 
-    sign_up: SignUp | None
-    default_quota_bytes: int | None
-    meeting_service: str = ""
-    language: str = ""
-    guests: GuestMode = "off"
+    sign_up: Annotated[
+        SignUp | None,
+        _Override(
+            tr("Who can sign up?"),
+            {
+                "open": tr("Anyone who can reach this site"),
+                "invitation": tr("People with an invitation link"),
+                "closed": tr("Nobody"),
+                "default": tr("Use the configured value"),
+            },
+            help="who can create an account",
+        ),
+        ranked("open", None, "invitation", "closed"),
+    ]
+    default_quota_bytes: Annotated[
+        int | None,
+        _Quota(
+            tr("Default quota in GB"),
+            help="how much each account can store",
+            hint=tr(
+                "For all users and groups without a quota of their own. For example 2.5, 500 MB, or “none”"
+                " for no limit."
+            ),
+            metavar="GB",
+        ),
+    ]
+    meeting_service: Annotated[
+        str,
+        _Url(
+            tr("Video meeting service"),
+            help='the video meeting service for calls in chat and events, such as a Jitsi server, or "none"',
+            hint=tr(
+                "Each meeting link is this URL followed by a name that nobody can guess. Leave it empty to"
+                " turn off calls."
+            ),
+            metavar="URL",
+            clean=parse_meeting_service,
+        ),
+    ] = ""
+    language: Annotated[
+        str,
+        LocaleTag(
+            tr("Default language"),
+            help="the language of emails to external recipients and to users who have no language yet, such"
+            ' as de, or "default"',
+            metavar="LANGUAGE",
+            clean=_check_default_language,
+        ),
+    ] = ""
+    guests: Annotated[
+        GuestMode,
+        Choice(
+            tr("Who can add guests?"),
+            {
+                "users": tr("All users"),
+                "administrators": tr("Only administrators"),
+                "off": tr("Nobody, and no guest can log in"),
+            },
+            help="who can add guests; while guests are off, no guest can log in",
+        ),
+    ] = "off"
 
 
-class _AccountSettings(Stored, frozen=True):
-    sign_up: SignUp | None = None
-    default_quota_bytes: int | None = None
-
+CLOUD_FIELDS: Final = Fields(Settings, BadField)
+DEFAULT_SETTINGS: Final = Settings(sign_up=None, default_quota_bytes=None)
 
 _SETTINGS: Final = SETTINGS_ROW.column(
-    "settings", json_of(_AccountSettings), "who can sign up, and the default quota"
+    "settings", json_of(Settings), "the settings that have no column of their own"
 )
-_MEETING_SERVICE: Final = SETTINGS_ROW.column(
-    "meeting-service", TEXT, "the address of the service for calls"
-)
-_LANGUAGE: Final = SETTINGS_ROW.column("language", TEXT, "the language of mail to outsiders")
 _GUESTS: Final = SETTINGS_ROW.column("guests", TEXT, "who may add guests; without it, they are off")
+_OWN_COLUMNS: Final = {
+    "meeting_service": SETTINGS_ROW.column(
+        "meeting-service", TEXT, "the address of the service for calls"
+    ),
+    "language": SETTINGS_ROW.column("language", TEXT, "the language of mail to outsiders"),
+    "guests": _GUESTS,
+}
 _OLD_SERVER: Final = SETTINGS_ROW.column(
     "old-server", TEXT, "the key `old_server` of the mail servers, for the other servers"
 )
@@ -95,14 +187,6 @@ RENAMED_USERS: Final = SETTINGS_ROW.column(
 _LOGO: Final = SETTINGS_ROW.column(
     "logo", json_of(Logo), "the organisation's logo in several sizes"
 )
-
-
-class SettingChanges(TypedDict, total=False):
-    sign_up: SignUp | None
-    default_quota_bytes: int | None
-    meeting_service: str | None  # as it was typed
-    language: str | None
-    guests: GuestMode
 
 
 def configured_sign_up(http: Http, *, is_private: bool) -> SignUp:
@@ -291,32 +375,23 @@ class CloudSettings:
             self._is_available = False
 
     @retry_on_conflict
-    async def change(
-        self, actor: str, base: Base = NO_BASE, /, **changes: Unpack[SettingChanges]
-    ) -> Settings:
-        """Change some settings.
+    async def change(self, actor: str, base: Base = NO_BASE, /, **changes: Any) -> Settings:
+        """Change some of `CLOUD_FIELDS`.
 
-        Raises EditConflict, BadMeetingService, and BadProfile for a language.
+        Raises EditConflict and BadField, which is BadMeetingService, or BadProfile for a language.
         """
-        if "meeting_service" in changes:
-            changes["meeting_service"] = parse_meeting_service(changes["meeting_service"] or "")
-        if "language" in changes:
-            changes["language"] = check_language(changes["language"] or "")
-        old, stored, operations = await self._read()
-        new = msgspec.structs.replace(old, **base.merge(changes, values_of(old, changes)))
-        if new != old:
-            if (new.sign_up, new.default_quota_bytes) != (old.sign_up, old.default_quota_bytes):
-                accounts = _AccountSettings(new.sign_up, new.default_quota_bytes)
-                operations.append(_SETTINGS.put(keep_unknown(stored, accounts)))
-            if new.meeting_service != old.meeting_service:
-                operations.append(_MEETING_SERVICE.put(new.meeting_service))
-            if new.language != old.language:
-                operations.append(_LANGUAGE.put(new.language))
-            if new.guests != old.guests:
-                operations.append(_GUESTS.put(new.guests))
+        old, operations = await self._read()
+        new = CLOUD_FIELDS.merge(changes, old, base)
+        if changed := [name for name in CLOUD_FIELDS if getattr(new, name) != getattr(old, name)]:
+            for name in changed:
+                if column := _OWN_COLUMNS.get(name):
+                    operations.append(column.put(getattr(new, name)))
+            if set(changed) - _OWN_COLUMNS.keys():
+                others = replace(new, **values_of(DEFAULT_SETTINGS, _OWN_COLUMNS))
+                operations.append(_SETTINGS.put(others))
             await self._row.mutate(operations)
             self._kept = new
-            await self._audit.record(actor, "change settings", _describe(old, new))
+            await self._audit.record(actor, "change settings", _describe(new, changed))
         if "guests" in changes and new.guests == "off":
             # The setting alone locks guests out. This makes their open pages notice at once.
             await self._end_guest_logins()
@@ -331,76 +406,57 @@ class CloudSettings:
 
     @retry_on_conflict
     async def change_appearance(
-        self, actor: str, name: str, colour: str, logo: Logo | None = None, base: Base = NO_BASE
+        self, actor: str, values: Mapping[str, Any], logo: Logo | None = None, base: Base = NO_BASE
     ) -> None:
-        """Set the cloud's name, colour and logo.
+        """Change some of `APPEARANCE_FIELDS`, and the logo.
 
         Without a `logo`, the current logo stays. An empty one removes it.
         Raises BadAppearance, EditConflict.
         """
         slot = await self._row.read(_APPEARANCE)
         old = slot.value_or(STANDARD)
-        typed = {"name": parse_name(name), "colour": parse_colour(colour)}
+        typed = APPEARANCE_FIELDS.check(values)
         if logo is not None:
             typed["logo_id"] = hashlib.sha256(logo["logo.png"]).hexdigest()[:16] if logo else ""
-        new = msgspec.structs.replace(old, **base.merge(typed, values_of(old, typed)))
+        new = replace(old, **base.merge(typed, values_of(old, typed)))
         operations: list[SubOperation] = [slot.if_unchanged()]
         if logo is not None and new.logo_id == typed["logo_id"]:
             operations.append(_LOGO.put(logo))
         await self._row.mutate([*operations, _APPEARANCE.put(new)])
         self.appearance = new
-        details = f"name: {new.name}, colour: {new.colour}, logo: {new.logo_id or 'none'}"
+        shown = APPEARANCE_FIELDS.read(new) | {"logo": new.logo_id or "none"}
+        details = ", ".join(f"{name}: {value}" for name, value in shown.items())
         await self._audit.record(actor, "change settings", details)
 
-    async def _read(
-        self, deadline_s: float | None = None
-    ) -> tuple[Settings, _AccountSettings, list[SubOperation]]:
-        """Read the cloud's settings, with the store conditions that they are unchanged.
-
-        Return the settings, the value of the cell `settings`, and those conditions.
-        """
-        row = self._row.with_deadline(deadline_s)
-        found = await row.load(
-            (
-                _SETTINGS,
-                _MEETING_SERVICE,
-                _LANGUAGE,
-                _APPEARANCE,
-                _OLD_SERVER,
-                _GUESTS,
-                _PARTS,
-                HAS_APPLICATIONS,
-                RENAMED_USERS,
-            )
+    async def _read(self, deadline_s: float | None = None) -> tuple[Settings, list[SubOperation]]:
+        """Read the cloud's settings, with the store conditions that they are unchanged."""
+        columns: tuple[Column[Any], ...] = (_SETTINGS, *_OWN_COLUMNS.values())
+        found = await self._row.with_deadline(deadline_s).load(
+            (*columns, _APPEARANCE, _OLD_SERVER, _PARTS, HAS_APPLICATIONS, RENAMED_USERS)
         )
-        slot, service, language = found[_SETTINGS], found[_MEETING_SERVICE], found[_LANGUAGE]
         self._old_server = found[_OLD_SERVER].value_or("")
         self.appearance = found[_APPEARANCE].value_or(STANDARD)
         self.seems_to_have_applications = found[HAS_APPLICATIONS].value_or(False)
         self.renamed.update(found[RENAMED_USERS].value_or({}))
         self._note_switches(found[_PARTS].value_or({}))
-        accounts = slot.value_or(_AccountSettings())
-        self._kept = Settings(
-            accounts.sign_up,
-            accounts.default_quota_bytes,
-            service.value_or(""),
-            language.value_or(""),
-            _guest_mode(found[_GUESTS].value),
-        )
+        texts = {name: found[column].value_or("") for name, column in _OWN_COLUMNS.items()}
+        texts["guests"] = _guest_mode(texts["guests"])
+        self._kept = replace(found[_SETTINGS].value_or(DEFAULT_SETTINGS), **texts)
         self._read_at, self._is_available = self._now(), True
-        conditions: list[SubOperation] = [
-            x.if_unchanged() for x in (slot, service, language, found[_GUESTS])
-        ]
-        return self._kept, accounts, conditions
+        return self._kept, [found[each].if_unchanged() for each in columns]
 
 
-def _describe(old: Settings, settings: Settings) -> str:
+def optional_lines(settings: Settings, names: Iterable[str]) -> list[str]:
+    """Describe some settings in English. The sign-up and the quota, which are always shown, are left out."""
+    lines = []
+    for name, value in values_of(settings, names).items():
+        if name not in ("sign_up", "default_quota_bytes"):
+            empty = "default" if name == "language" else "none"
+            lines.append(f"{name.replace('_', ' ')}: {empty if value == '' else value}")
+    return lines
+
+
+def _describe(settings: Settings, changed: Sequence[str]) -> str:
     size = quota_with_unit(settings.default_quota_bytes)
-    text = f"sign-up: {settings.sign_up or 'default'}, quota: {size}"
-    if settings.meeting_service != old.meeting_service:
-        text += f", meeting service: {settings.meeting_service or 'none'}"
-    if settings.language != old.language:
-        text += f", language: {settings.language or 'default'}"
-    if settings.guests != old.guests:
-        text += f", guests: {settings.guests}"
-    return text
+    always = f"sign-up: {settings.sign_up or 'default'}, quota: {size}"
+    return ", ".join([always, *optional_lines(settings, changed)])

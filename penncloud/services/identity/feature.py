@@ -17,7 +17,6 @@ from penncloud.services.base.declarations import (
     json_file,
     small_file,
 )
-from penncloud.services.base.edits import values_of
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
@@ -57,7 +56,7 @@ from penncloud.services.identity.people import FOLLOW_PROFILE, People
 from penncloud.services.identity.presence import PRESENCE_ROW
 from penncloud.services.identity.profiles import (
     DIRECTORY_ROW,
-    PROFILE_TEXTS,
+    PROFILE_FIELDS,
     Person,
     Photo,
     ProfileChange,
@@ -225,7 +224,7 @@ class IdentityFeature(Feature):
             await saved._services.people.get(owner),
             await self._services.people.get(owner),
         )
-        texts = values_of(old, PROFILE_TEXTS)
+        texts = PROFILE_FIELDS.read(old)
         lacking = {
             name: text for name, text in texts.items() if text and not getattr(present, name)
         }
@@ -286,7 +285,7 @@ class IdentityFeature(Feature):
         person = await self._services.people.get(name)
         return {
             "name": person.username,
-            **values_of(person, PROFILE_TEXTS),
+            **PROFILE_FIELDS.read(person),
             "created": utc_time(account.created),
             "last_login": utc_time(last_login) if last_login else None,
             "administrator": account.is_admin,

@@ -7,8 +7,8 @@ from typing import Final
 from urllib.parse import quote, urlsplit
 
 from penncloud.platform.addresses import url_host
-from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trn
+from penncloud.services.base.fields import BadField
 
 MAX_CHARACTERS: Final = 200
 # A host with a port, as in meet.example.org:8443, has no scheme.
@@ -16,7 +16,7 @@ _SCHEME: Final = re.compile(r"[a-z][a-z0-9+.-]*:(?!\d+(?:/|$))", re.IGNORECASE)
 _HOST: Final = re.compile(r"[a-z0-9_-]+(\.[a-z0-9_-]+)*\.?|[0-9a-f:.]+")
 
 
-class BadMeetingService(PennCloudError):
+class BadMeetingService(BadField):
     """The input is not a valid URL for a meeting service. The message says why."""
 
 

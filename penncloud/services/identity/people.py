@@ -167,7 +167,7 @@ class People:
         return StoredPhoto(person_of(name, profile.value).photo, kind, photo.value)
 
     async def update(self, name: str, **texts: str) -> Person:
-        """Change some text fields (`PROFILE_TEXTS`) of a profile.
+        """Change some text fields (`PROFILE_FIELDS`) of a profile.
 
         Raises BadProfile, and the errors of `change`.
         """

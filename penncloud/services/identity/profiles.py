@@ -1,29 +1,28 @@
 """The fields of a user profile and their validation. `people` stores and finds profiles.
 
-Forms, the API, commands and exports take their fields from `PROFILE_TEXTS`.
+Forms, the API, commands and exports take their fields from `PROFILE_FIELDS`.
 """
 
 from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, tzinfo
 from functools import cache
-from typing import Annotated, Final, get_args, get_origin
+from typing import Annotated, Any, ClassVar, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 import msgspec
 import regex
-from attrs import frozen
 from msgspec import UNSET, UnsetType
 
-from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, tr, translate, trn
+from penncloud.platform.i18n import Listed, tr, translate
 from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.locales import find_language, find_region, names_of
 from penncloud.platform.stored import Stored
+from penncloud.services.base.fields import BadField, Field, Fields, Text, clean_line
 from penncloud.services.base.records import (
     MARK,
     TEXT,
@@ -58,95 +57,45 @@ _REGIONS: Final = (
     *("Australia/", "Europe/", "Indian/", "Pacific/", "UTC"),
 )
 _UNSPACED: Final = regex.compile(UNSPACED, regex.VERSION1)
-# Marks of direction and spaces without width, as in pasted text. Some scripts need the joiners.
-_INVISIBLE: Final = regex.compile(r"[\p{Cf}--[\u200c\u200d]]", regex.VERSION1)
-_BLANK: Final = regex.compile(r"[\s\p{Default_Ignorable_Code_Point}\N{BRAILLE PATTERN BLANK}]*")
 # How people write these letters on a keyboard without them.
 _SPELLED_OUT: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "oe", "å": "aa"})
 
 
-class BadProfile(PennCloudError):
+class BadProfile(BadField):
     """A text field or the photo of a profile is invalid. The message says why."""
 
 
-@frozen
-class ProfileText:
-    """Annotates a field of `Person` that users can change."""
+class Name(Text):
+    """A name that can be empty. One that shows nothing is refused, instead of being taken as empty."""
 
-    label: str
-    check: Callable[[str], str]  # returns the text to store, or raises BadProfile
-    help: str  # for the command and the API
-    metavar: str = "TEXT"
-    is_public: bool = True  # The API gives it to other users.
-
-
-def _tidy(text: str) -> str:
-    """Return one line without superfluous spaces and invisible marks."""
-    return " ".join(unicodedata.normalize("NFC", _INVISIBLE.sub("", text[:10_000])).split())
+    def _normalize(self, value: str) -> str:
+        name = super()._normalize(value)
+        if value and not name:
+            raise BadField(tr("a name cannot consist only of spaces"))
+        return name
 
 
-def _has_control_characters(text: str) -> bool:
-    return any(unicodedata.category(each) in ("Cc", "Cs") for each in text)
+class LocaleTag(Field):
+    """The tag of a language or region. The API does not show it to other users."""
+
+    kind: ClassVar[str] = "locale"
 
 
-@frozen
-class FreeText:
-    """A `ProfileText` for one line of free text.
-
-    The profile forms of users and guests get an input for it.
-    """
-
-    label: str
-    help: str
-    hint: str  # below the input
-    max_chars: int
-    metavar: str = "TEXT"
-    is_public: bool = True
-
-    def check(self, text: str) -> str:
-        """Return the text to store, which is empty if nothing is visible. Raises BadProfile."""
-        line = _tidy(text)
-        if len(line) > self.max_chars:
-            raise BadProfile(
-                trn(
-                    "the field “{label}” can have up to {count} character",
-                    "the field “{label}” can have up to {count} characters",
-                    self.max_chars,
-                    label=self.label,
-                )
-            )
-        if _has_control_characters(line):
-            raise BadProfile(
-                tr("the field “{label}” cannot contain control characters", label=self.label)
-            )
-        return "" if _BLANK.fullmatch(line) else line
-
-
-def check_full_name(text: str) -> str:
-    """Return a name without superfluous spaces and invisible marks. It can be empty. Raises BadProfile."""
-    name = _tidy(text)
-    if len(name) > MAX_FULL_NAME_CHARS:
-        raise BadProfile(
-            trn(
-                "enter a name of up to {count} character",
-                "enter a name of up to {count} characters",
-                MAX_FULL_NAME_CHARS,
-            )
-        )
-    if _has_control_characters(name):
-        raise BadProfile(tr("the name cannot contain control characters"))
+def _refuse_address(name: str) -> str:
     # It could look like the address of somebody else.
     if "@" in unicodedata.normalize("NFKC", name):
         raise BadProfile(tr("the name cannot contain “@”"))
-    return "" if _BLANK.fullmatch(name) else name
+    return name
 
 
 def check_typed_name(text: str) -> str:
-    """Like `check_full_name`, but refuse a text that shows nothing, instead of taking it as empty."""
-    name = check_full_name(text)
-    if text and not name:
-        raise BadProfile(tr("a name cannot consist only of spaces"))
-    return name
+    """Return a full name as it is stored. It can be empty. Raises BadProfile."""
+    return str(PROFILE_FIELDS.check({"full_name": text})["full_name"])
+
+
+def check_full_name(text: str) -> str:
+    """Like `check_typed_name`, but take a text that shows nothing as empty."""
+    return check_typed_name(clean_line(text[:10_000]))
 
 
 def find_zone(name: str) -> tzinfo | None:
@@ -194,6 +143,11 @@ def check_time_zone(text: str) -> str:
     return max(cities, key=len)
 
 
+def language_options() -> list[tuple[str, str]]:
+    """Return the tag and the native name of each language."""
+    return [(tag, names_of(tag)[0]) for tag in languages()]
+
+
 def check_language(text: str) -> str:
     """Return the tag in `languages` for a typed language tag or name.
 
@@ -229,12 +183,25 @@ class Person(Stored, frozen=True, omit_defaults=True):
 
     name: str = ""
     full_name: Annotated[
-        str, ProfileText(tr("Full name"), check_typed_name, 'such as "Ada Lovelace"')
+        str,
+        Name(
+            tr("Full name"),
+            MAX_FULL_NAME_CHARS,
+            help='such as "Ada Lovelace"',
+            clean=_refuse_address,
+        ),
     ] = ""
     photo: str = ""  # id, which changes with the photo
     # Without one, pages use that of the browser.
     time_zone: Annotated[
-        str, ProfileText(tr("Time zone"), check_time_zone, "such as Europe/London", "ZONE")
+        str,
+        Field(
+            tr("Time zone"),
+            help="such as Europe/London",
+            metavar="ZONE",
+            clean=check_time_zone,
+            hint=tr("Choose a city in your time zone from the list, such as Berlin or New York."),
+        ),
     ] = ""
     # These are set only in the directory.
     is_disabled: bool = False
@@ -242,16 +209,18 @@ class Person(Stored, frozen=True, omit_defaults=True):
     # These are tags such as `de` and `de-CH`. Without them, pages use those of the browser.
     language: Annotated[
         str,
-        ProfileText(tr("Language"), check_language, "such as de or German", "TAG", is_public=False),
+        LocaleTag(tr("Language"), help="such as de or German", metavar="TAG", clean=check_language),
     ] = ""
     region: Annotated[
         str,
-        ProfileText(
+        LocaleTag(
             tr("Date and number format"),
-            check_region,
-            "for dates and numbers, such as de-CH",
-            "TAG",
-            is_public=False,
+            help="for dates and numbers, such as de-CH",
+            hint=tr(
+                "This also sets the first day of the week. “Automatic” follows the language and the browser."
+            ),
+            metavar="TAG",
+            clean=check_region,
         ),
     ] = ""
     # Those of the last browser, for mail and push. The first has the form of `Accept-Language`.
@@ -260,7 +229,7 @@ class Person(Stored, frozen=True, omit_defaults=True):
     tag: str = ""  # see `Identity`; set only in the directory
     pronouns: Annotated[
         str,
-        FreeText(
+        Text(
             tr("Pronouns"),
             help="such as she/her",
             hint=tr("Optional, such as she/her or they/them. Others see them beside your name."),
@@ -299,14 +268,7 @@ class Person(Stored, frozen=True, omit_defaults=True):
         return find_zone(self.time_zone or self.browser_zone) or UTC
 
 
-PROFILE_TEXTS: Final[Mapping[str, ProfileText | FreeText]] = {
-    each.name: get_args(each.type)[1]
-    for each in msgspec.structs.fields(Person)
-    if get_origin(each.type) is Annotated
-}
-FREE_TEXTS: Final = {
-    name: each for name, each in PROFILE_TEXTS.items() if isinstance(each, FreeText)
-}
+PROFILE_FIELDS: Final = Fields(Person, BadProfile)
 
 
 class DeletedPerson(Person, frozen=True):
@@ -385,7 +347,7 @@ class Photo(msgspec.Struct, frozen=True):
 
 
 class ProfileChange:
-    """Checked changes to the photo and to any of `PROFILE_TEXTS`. The constructor raises BadProfile.
+    """Checked changes to the photo and to any of `PROFILE_FIELDS`. The constructor raises BadProfile.
 
     An empty text removes a value, and None the photo.
     """
@@ -395,14 +357,10 @@ class ProfileChange:
         full_name: str | UnsetType = UNSET,
         time_zone: str | UnsetType = UNSET,
         photo: Photo | UnsetType | None = UNSET,
-        **others: str | UnsetType,
+        **others: Any,
     ) -> None:
         typed = {"full_name": full_name, "time_zone": time_zone, **others}
-        self.texts = {
-            name: PROFILE_TEXTS[name].check(text)
-            for name, text in typed.items()
-            if text is not UNSET
-        }
+        self.texts = PROFILE_FIELDS.check({name: x for name, x in typed.items() if x is not UNSET})
         self.photo = photo
 
     @property

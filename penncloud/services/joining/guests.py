@@ -16,7 +16,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.declarations import GuestItem
-from penncloud.services.base.edits import NO_BASE, Base, values_of
+from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import UNKNOWN, name_of
 from penncloud.services.base.rights import SYSTEM
@@ -26,7 +26,7 @@ from penncloud.services.formats.times import day_ending_at, end_of_day, utc_time
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.credentials import end_guest_logins
 from penncloud.services.identity.profiles import (
-    PROFILE_TEXTS,
+    PROFILE_FIELDS,
     DeletedPerson,
     ProfileChange,
     check_typed_name,
@@ -152,7 +152,7 @@ class GuestAdministration:
         )
         if account.is_invited:
             await InvitedAddresses(common.table).set(account.name, guest.address)
-            texts = {name: text for name, text in values_of(old, PROFILE_TEXTS).items() if text}
+            texts = {name: text for name, text in PROFILE_FIELDS.read(old).items() if text}
             await common.people.change(account.name, ProfileChange(**texts), source=old)
             await common.people.note_browser(account.name, old.browser_languages, old.browser_zone)
             await self._imports.invite(actor, person, cloud_url.rstrip("/"))

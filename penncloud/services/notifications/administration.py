@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
+from typing import Any
 
 import msgspec
 from attrs import frozen
 
-from penncloud.services.base.notifications import Level, MissedMail, Settings, UserNotifications
+from penncloud.services.base.notifications import Settings, UserNotifications
 from penncloud.services.common import Common
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import get_account
-from penncloud.services.notifications.choices import NotificationPreferences, SettingsChange
+from penncloud.services.notifications.choices import NotificationPreferences
 
 
 class NewThing(msgspec.Struct, frozen=True):
@@ -39,19 +41,6 @@ class NotificationList(msgspec.Struct, frozen=True):
     counts: dict[str, int]
 
 
-class NotificationSettings(msgspec.Struct, frozen=True):
-    """A user's notification settings.
-
-    `levels` has the level for every kind of notification. Quiet hours are times such as 22:00 in the
-    profile's time zone, or empty.
-    """
-
-    levels: dict[str, Level]
-    quiet_from: str
-    quiet_until: str
-    missed_mail: MissedMail
-
-
 def public_list(news: UserNotifications) -> NotificationList:
     things = [
         NewThing(
@@ -66,12 +55,6 @@ def public_list(news: UserNotifications) -> NotificationList:
         for x in news.notifications
     ]
     return NotificationList(things, dict(news.counts))
-
-
-def public_settings(settings: Settings) -> NotificationSettings:
-    return NotificationSettings(
-        settings.levels, settings.quiet_from, settings.quiet_until, settings.missed_mail
-    )
 
 
 @frozen
@@ -92,13 +75,13 @@ class NotificationAdministration:
         await self._common.notifications.mark_read(user, None)
         await self._common.audit.record(actor, "clear notifications", user)
 
-    async def change_settings(self, actor: str, user: str, change: SettingsChange) -> Settings:
+    async def change_settings(self, actor: str, user: str, changes: Mapping[str, Any]) -> Settings:
         """Change a user's notification settings, if the change is not empty, and return them.
 
         Raises BadSettings.
         """
         await get_account(self._common.table, user)
-        if change != SettingsChange():
-            await self._choices.change(user, change)
+        if changes:
+            await self._choices.change(user, changes)
             await self._common.audit.record(actor, "change notification settings", user)
         return await self._choices.get(user)

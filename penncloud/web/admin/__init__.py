@@ -166,8 +166,8 @@ def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
     get("/admin/settings")(settings.show)
     post("/admin/settings")(settings.save)
     post("/admin/settings/parts")(settings.save_parts)
-    post("/admin/settings/language")(settings.save_language)
-    post("/admin/settings/meetings")(settings.save_meeting_service)
+    post("/admin/settings/language")(settings.save)
+    post("/admin/settings/meetings")(settings.save)
 
     users = UserPages(context)
     get("/admin/users")(users.users)

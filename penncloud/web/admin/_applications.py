@@ -5,25 +5,21 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from attrs import frozen
+from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.services.applications.admission import admission_of, read_settings
 from penncloud.services.applications.claims import issuer_of
-from penncloud.services.applications.clients import (
-    MAX_NAME_CHARACTERS,
-    BadApplication,
-    Clients,
-    base_of,
-)
+from penncloud.services.applications.clients import Clients, base_of
 from penncloud.services.applications.feature import ApplicationsFeature
-from penncloud.services.applications.rows import Client, ClientSettings
-from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.applications.rows import Client
+from penncloud.services.applications.settings import CLIENT_FIELDS, BadApplication, ClientSettings
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 
@@ -32,42 +28,16 @@ _DONE: Final = {
     "removed": tr("Application removed."),
     "released": tr("Username released."),
 }
-_LABELS: Final = {
-    "name": tr("Name"),
-    "redirect_uris": tr("Redirect URIs"),
-    "home_url": tr("Link on the home page"),
-    "backchannel_logout_uri": tr("Back-channel logout URI"),
-    "post_logout_redirect_uris": tr("Post-logout redirect URIs"),
-    "allows_all_users": tr("All users"),
-    "allows_guests": tr("All guests"),
-    "uses_directory_address": tr("Send the email address from the directory"),
-}
+_LABELS: Final = conflict_labels(CLIENT_FIELDS)
 # The form warns of the choices that would admit more people than they say.
 _FOR_EVERYBODY: Final = Client("", "", ClientSettings(allows_all_users=True, allows_guests=True))
 
 
-@frozen
-class _Fields:
-    settings: ClientSettings
-    groups: Sequence[str] = ()
-    base: Base = NO_BASE
-    is_public: bool = False
-
-
-def _read(form: Form) -> _Fields:
-    settings = ClientSettings(
-        form.text("name").strip(),
-        tuple(form.text("redirect_uris").split()),
-        form.text("home_url", "").strip(),
-        form.text("backchannel_logout_uri", "").strip(),
-        tuple(form.text("post_logout_redirect_uris", "").split()),
-        allows_all_users=form.text("users", "") == "all",
-        allows_guests="allows_guests" in form.fields,
-        uses_directory_address="uses_directory_address" in form.fields,
-    )
-    return _Fields(
-        settings, sorted(set(form.all("groups"))), read_base(form), "is_public" in form.fields
-    )
+def _read(form: Form, old: ClientSettings) -> tuple[ClientSettings, list[str]]:
+    """Return the settings and the groups that a form has sent."""
+    values = CLIENT_FIELDS.parse(form.fields)
+    values["allows_all_users"] = form.text("users", "") == "all"
+    return replace(old, **values), sorted(set(form.all("groups")))
 
 
 class ApplicationPages(AdminPages):
@@ -84,38 +54,40 @@ class ApplicationPages(AdminPages):
         listed = [
             (x, await self._clients.group_names(x), admission_of(x, settings)) for x in clients
         ]
-        return self._page(request, "applications", clients=listed, labels=_LABELS)
+        return self._page(request, "applications", clients=listed)
 
     async def new(self, request: WebRequest) -> bytes:
-        return await self._form(request, _Fields(await self._clients.defaults()))
+        return await self._form(request, await self._clients.defaults())
 
     async def add(self, request: WebRequest) -> bytes:
-        typed, actor = _read(request.form()), request.login.name
+        form = request.form()
+        settings, groups = _read(form, ClientSettings())
         try:
             client, secret = await self._clients.add(
-                actor, typed.settings, typed.groups, is_public=typed.is_public
+                request.login.name, settings, groups, is_public="is_public" in form.fields
             )
         except (BadApplication, NoSuchGroup) as error:
-            return await self._form(request, typed, problem=sentence(error))
+            return await self._form(request, settings, groups, sent=form, problem=sentence(error))
         return await self.show(request, client.id, new_secret=secret)
 
     async def show(self, request: WebRequest, client_id: str, **values: Any) -> bytes:
         client = await self._clients.get(client_id)
         groups = await self._clients.group_names(client)
-        fields = _Fields(client.settings, groups, base_of(client.settings, groups))
         failure = (await self._clients.failures()).get(client.id, "")
-        return await self._form(request, fields, client, failure=failure, **values)
+        return await self._form(request, client.settings, groups, client, failure=failure, **values)
 
     async def save(self, request: WebRequest, client_id: str) -> bytes:
-        client = await self._clients.get(client_id)
-        typed, actor = _read(request.form()), request.login.name
+        form, client = request.form(), await self._clients.get(client_id)
+        settings, groups = _read(form, client.settings)
         try:
-            with ask_on_conflict(_LABELS, request.form()):
+            with ask_on_conflict(_LABELS, form):
                 await self._clients.change(
-                    actor, client.id, typed.settings, typed.groups, typed.base
+                    request.login.name, client.id, settings, groups, read_base(form)
                 )
         except (BadApplication, NoSuchGroup) as error:
-            return await self._form(request, typed, client, problem=sentence(error))
+            return await self._form(
+                request, settings, groups, client, form, problem=sentence(error)
+            )
         return see_other(request, f"/admin/applications/{client.id}?done=saved")
 
     async def replace_secret(self, request: WebRequest, client_id: str) -> bytes:
@@ -141,20 +113,26 @@ class ApplicationPages(AdminPages):
         return see_other(request, "/admin/applications?done=removed")
 
     async def _form(
-        self, request: WebRequest, fields: _Fields, client: Client | None = None, **values: Any
+        self,
+        request: WebRequest,
+        shown: ClientSettings,
+        groups: Sequence[str] = (),
+        client: Client | None = None,
+        sent: Form | None = None,
+        **values: Any,
     ) -> bytes:
         settings = await read_settings(self._cloud, [client] if client else [])
         return self._page(
             request,
             "application",
             client=client,
-            fields=fields,
-            labels=_LABELS,
+            inputs=Inputs.of(CLIENT_FIELDS, shown, sent),
+            base=read_base(sent) if sent else base_of(shown, groups),
+            chosen_groups=groups,
             groups=await self._cloud.groups.all(),
             issuer=issuer_of(self._cloud),
             admission=admission_of(client, settings) if client else None,
             widest=admission_of(_FOR_EVERYBODY, settings),
-            max_characters=MAX_NAME_CHARACTERS,
             **values,
         )
 

@@ -8,7 +8,7 @@ from typing import Final
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.base.edits import Base
 from penncloud.services.identity.accounts import BadName, NameTaken
-from penncloud.services.identity.cloud_settings import GUEST_MODES
+from penncloud.services.identity.cloud_settings import CLOUD_FIELDS, GUEST_MODES
 from penncloud.services.identity.guests.guests import CannotInvite
 from penncloud.services.identity.profiles import name_message
 from penncloud.services.joining.feature import JoiningFeature
@@ -17,19 +17,12 @@ from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
 PER_PAGE: Final = 25
-_MODES: Final = {
-    "users": tr("All users"),
-    "administrators": tr("Only administrators"),
-    "off": tr("Nobody, and no guest can log in"),
-}
-_FIELDS: Final[dict[str, str | Shown]] = {
-    "guests": Shown(tr("Who can add guests?"), lambda mode: _MODES[mode]),
-    "last_day": tr("Last day"),
-}
+_LABELS: Final = {**conflict_labels(CLOUD_FIELDS), "last_day": Shown(tr("Last day"))}
 
 
 class GuestAdminPages(AdminPages):
@@ -47,7 +40,7 @@ class GuestAdminPages(AdminPages):
     async def show_all(self, request: WebRequest, problem: str = "", address: str = "") -> bytes:
         search = request.query.text("q", "")
         guests = await self._admin.following(request.query.text("after", ""), PER_PAGE + 1, search)
-        mode = (await self._cloud.settings.stored()).guests
+        settings = await self._cloud.settings.stored()
         return self._page(
             request,
             "guests",
@@ -57,17 +50,15 @@ class GuestAdminPages(AdminPages):
             name_message=name_message,
             search=search,
             address=address,
-            mode=mode,
-            modes=_MODES,
-            base=Base.of({"guests": mode}),
+            mode=settings.guests,
+            inputs=Inputs.of(CLOUD_FIELDS, settings),
         )
 
     async def set_mode(self, request: WebRequest) -> bytes:
         form = request.form()
-        mode = next((each for each in GUEST_MODES if each == form.text("guests")), None)
-        if mode is None:
+        if (mode := form.text("guests")) not in GUEST_MODES:
             raise WebError(400, tr("Choose one of the available options."))
-        with ask_on_conflict(_FIELDS, form):
+        with ask_on_conflict(_LABELS, form):
             await self._cloud.settings.change(request.login.name, read_base(form), guests=mode)
         return see_other(request, "/admin/guests?done=mode")
 
@@ -102,7 +93,7 @@ class GuestAdminPages(AdminPages):
             day = date.fromisoformat(typed) if typed else None
         except ValueError:
             return await self.show(request, name, tr("Enter a date such as 2030-12-31."))
-        with ask_on_conflict(_FIELDS, form):
+        with ask_on_conflict(_LABELS, form):
             guest = await self._admin.set_last_day(request.login.name, name, day, read_base(form))
         return see_other(request, f"/admin/guests/{guest.name}?done=saved")
 

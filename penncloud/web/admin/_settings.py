@@ -4,38 +4,35 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import Final, Unpack
+from typing import Final
+
+from msgspec.structs import replace
 
 from penncloud.platform.i18n import message_of, tr, trc
-from penncloud.platform.i18n.catalogues import ENGLISH, languages
+from penncloud.platform.i18n.catalogues import ENGLISH
 from penncloud.platform.i18n.locales import names_of
-from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
-from penncloud.services.base.edits import Base, values_of
+from penncloud.platform.text.sizes import quota_message
+from penncloud.services.base.edits import Base
+from penncloud.services.base.fields import BadField
 from penncloud.services.cluster.feature import ClusterFeature
-from penncloud.services.identity.cloud_settings import SIGN_UP_MODES, SettingChanges
+from penncloud.services.identity.cloud_settings import CLOUD_FIELDS
 from penncloud.services.identity.meeting_address import BadMeetingService
-from penncloud.services.identity.profiles import BadProfile
+from penncloud.services.identity.profiles import language_options
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
+from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
 _DONE: Final = {"saved": tr("Settings saved."), "parts": tr("Settings saved.")}
-_MODES: Final = {
-    "open": tr("Anyone who can reach this site"),
-    "invitation": tr("People with an invitation link"),
-    "closed": tr("Nobody"),
-}
-_FIELDS: Final[dict[str, str | Shown]] = {
-    "sign_up": Shown(
-        tr("Who can sign up?"), lambda mode: _MODES.get(mode, tr("Use the configured value"))
-    ),
+_LABELS: Final = {
+    **conflict_labels(CLOUD_FIELDS),
     "default_quota_bytes": Shown(tr("Default quota in GB"), quota_message),
     "language": Shown(tr("Default language"), lambda tag: names_of(tag or ENGLISH)[0]),
-    "meeting_service": tr("Video meeting service"),
 }
 
 
@@ -50,14 +47,10 @@ class SettingsPages(AdminPages):
         """Show the settings. After a problem, the form still has what was entered."""
         settings = self._cloud.settings
         stored = await settings.stored()
-        quota = stored.default_quota_bytes
-        values = {
-            "sign_up": stored.sign_up or "",
-            "quota": "" if quota is None else quota_message(quota),
-            "meeting_service": stored.meeting_service,
-        }
-        if problem:
-            values = {name: request.form().text(name, value) for name, value in values.items()}
+        shown = replace(stored, language=stored.language or ENGLISH)
+        sent = _sent(request)
+        # A language that was refused is not among the options.
+        keeps_input = problem and "language" not in sent.fields
         report = None
         with suppress(Unavailable):  # The form does not need the coordinators.
             report = await self._cloud.feature(ClusterFeature).configuration()
@@ -67,33 +60,27 @@ class SettingsPages(AdminPages):
             problem,
             settings=settings,
             report=report,
-            modes=_MODES,
+            inputs=Inputs.of(CLOUD_FIELDS, shown, sent if keeps_input else None),
             configured_sign_up=settings.configured_sign_up(is_private=request.is_private),
-            base_for=partial(base_to_show, values_of(stored, _FIELDS), request.form()),
+            base_for=partial(base_to_show, CLOUD_FIELDS.read(stored), request.form()),
             asks_for_configuration=request.query.text("section", "") == "configuration",
             parts=self._cloud.parts.all,
             parts_base=Base.of(self._cloud.parts.states),
-            default_language=stored.language or ENGLISH,
-            language_names={each: names_of(each)[0] for each in languages()},
-            **values,
+            languages=language_options(),
         )
 
     async def save(self, request: WebRequest) -> bytes:
+        """Save the settings that one of the page's forms has."""
         form = request.form()
-        mode = next((each for each in SIGN_UP_MODES if each == form.text("sign_up")), None)
-        if mode is None and form.text("sign_up"):
-            raise WebError(400, tr("Invalid request."))
+        values = CLOUD_FIELDS.parse(_sent(request).fields)
         try:
-            quota = parse_quota(form.text("quota").strip() or "default")
-        except BadSize as error:
+            with ask_on_conflict(_LABELS, form):
+                await self._cloud.settings.change(request.login.name, read_base(form), **values)
+        except BadMeetingService as error:  # Its messages are sentences, and one ends with a URL.
+            return await self.show(request, message_of(error))
+        except BadField as error:
             return await self.show(request, sentence(error))
-        await self._change(request, sign_up=mode, default_quota_bytes=quota)
         return see_other(request, "/admin/settings?done=saved")
-
-    async def _change(self, request: WebRequest, **changes: Unpack[SettingChanges]) -> None:
-        form = request.form()
-        with ask_on_conflict(_FIELDS, form):
-            await self._cloud.settings.change(request.login.name, read_base(form), **changes)
 
     async def save_parts(self, request: WebRequest) -> bytes:
         form, parts = request.form(), self._cloud.parts
@@ -104,18 +91,10 @@ class SettingsPages(AdminPages):
             )
         return see_other(request, "/admin/settings?done=parts")
 
-    async def save_language(self, request: WebRequest) -> bytes:
-        language = request.form().text("language")
-        try:
-            await self._change(request, language=language)
-        except BadProfile as error:
-            return await self.show(request, sentence(error))
-        return see_other(request, "/admin/settings?done=saved")
 
-    async def save_meeting_service(self, request: WebRequest) -> bytes:
-        typed = request.form().text("meeting_service")
-        try:
-            await self._change(request, meeting_service=typed)
-        except BadMeetingService as error:
-            return await self.show(request, message_of(error))
-        return see_other(request, "/admin/settings?done=saved")
+def _sent(request: WebRequest) -> Form:
+    """Return the posted form, with the input `quota` under the name of its setting."""
+    fields = dict(request.form().fields)
+    if quota := fields.pop("quota", None):
+        fields["default_quota_bytes"] = [quota[0].strip() or "default"]
+    return Form(fields)

@@ -30,7 +30,10 @@ _WITH_BODY: Final = (408, 415)
 # The server refuses NUL in a path, and a slash ends a variable even if it is percent-encoded.
 _VARIABLE: Final = {"pattern": r"^[^/\x00]+$"}
 # Generated clients name their classes after the schemas, so a schema keeps its name when its type is renamed.
-_PUBLISHED_NAMES: Final = {"GuestItem": "Reached"}
+_PUBLISHED_NAMES: Final = {
+    "GuestItem": "Reached",
+    "penncloud.web.notifications.SettingsChange": "penncloud.services.notifications.choices.SettingsChange",
+}
 
 
 def describe(endpoints: Sequence[Endpoint], password_scopes: Sequence[str]) -> dict[str, Any]:

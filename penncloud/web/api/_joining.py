@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
-from msgspec import UNSET, Meta, UnsetType
+from msgspec import Meta
 
 from penncloud.services.base.audit.log import AuditKind
+from penncloud.services.base.fields import BadField
 from penncloud.services.cluster.configuration import ConfigurationReport
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.formats.csv_tables import NotATable
 from penncloud.services.formats.readings import chosen_codec
 from penncloud.services.formats.times import utc_time
-from penncloud.services.identity.cloud_settings import GuestMode, Settings, SignUp
+from penncloud.services.identity.cloud_settings import CLOUD_FIELDS, Settings
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
 from penncloud.services.identity.meeting_address import BadMeetingService
 from penncloud.services.identity.profiles import BadProfile
@@ -25,6 +26,7 @@ from penncloud.web.api._users import BAD_NAME, NAME_TAKEN
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.encodings import UNKNOWN_ENCODING, Encoding
 from penncloud.web.core.endpoints import Base64, Body, Name, Page, Paging, Refusal
+from penncloud.web.core.fields import with_fields
 
 api = Endpoints(ADMIN_SCOPE)
 
@@ -52,18 +54,16 @@ class UserImport(Body, frozen=True):
     change_addresses: bool = False
 
 
+_Bytes = Annotated[int, Meta(ge=0, le=10**18)]
+
+
+@with_fields(CLOUD_FIELDS, "patch", types={"default_quota_bytes": _Bytes})
 class SettingsChange(Body, frozen=True):
     """Changes to the cloud's settings.
 
     Omitted fields stay unchanged. Null restores the configured value, or turns video calls off for
     `meeting_service`.
     """
-
-    sign_up: SignUp | UnsetType | None = UNSET
-    default_quota_bytes: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
-    meeting_service: str | UnsetType | None = UNSET
-    language: str | UnsetType | None = UNSET
-    guests: GuestMode | UnsetType = UNSET
 
 
 class AuditRecord(msgspec.Struct):
@@ -133,13 +133,12 @@ async def get_configuration(call: Call) -> ConfigurationReport:
     "/settings",
     Refusal(409, "bad_meeting_service", BadMeetingService),
     Refusal(409, "bad_language", BadProfile),
+    Refusal(409, "bad_settings", BadField),
 )
 async def change_settings(call: Call, body: SettingsChange) -> Settings:
     """Change who can sign up or add guests, the default quota, the meeting service or the language."""
-    given: Any = {
-        key: each for key, each in msgspec.structs.asdict(body).items() if each is not UNSET
-    }
-    return await call.cloud.settings.change(call.user, **given)
+    removed = {name: "" for name in ("meeting_service", "language") if getattr(body, name) is None}
+    return await call.cloud.settings.change(call.user, **CLOUD_FIELDS.read(body), **removed)
 
 
 @api.route("GET", "/audit", items="entries")

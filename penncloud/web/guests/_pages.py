@@ -5,31 +5,27 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
-from msgspec.structs import replace
-
 from penncloud.platform.i18n import message_of, tr
-from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.locales import names_of
-from penncloud.services.base.edits import Base, values_of
 from penncloud.services.identity.guests.codes import GuestCode
 from penncloud.services.identity.guests.guests import CannotInvite
 from penncloud.services.identity.logins.device_labels import describe_device
 from penncloud.services.identity.profiles import (
-    FREE_TEXTS,
     MAX_FULL_NAME_CHARS,
+    PROFILE_FIELDS,
     BadProfile,
-    Person,
     ProfileChange,
     check_full_name,
+    language_options,
 )
 from penncloud.services.identity.rows import Guest
 from penncloud.services.joining.feature import JoiningFeature
-from penncloud.services.notifications.choices import SettingsChange
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
 from penncloud.web.core.security import local_path, needs_new_login
 
@@ -37,9 +33,9 @@ from penncloud.web.core.security import local_path, needs_new_login
 _TARGET_COOKIE: Final = "penncloud_guest_next"
 _TARGET_S: Final = 3600.0
 _MAX_NAMED: Final = 3  # shared items on the page of a valid link
-_FIELDS: Final[dict[str, str | Shown]] = {
-    "full_name": tr("Your name"),
-    **{name: each.label for name, each in FREE_TEXTS.items()},
+_LABELS: Final = {
+    **conflict_labels(PROFILE_FIELDS),
+    "full_name": Shown(tr("Your name")),
     "language": Shown(tr("Language"), lambda tag: tag and names_of(tag)[0]),
 }
 
@@ -149,44 +145,38 @@ class GuestPages(Pages):
             request, "guests/home.html", guest=guest, items=items, owners=owners
         )
 
-    async def account(
-        self, request: WebRequest, problem: str = "", typed: Person | None = None
-    ) -> bytes:
+    async def account(self, request: WebRequest, problem: str = "") -> bytes:
         guest = await self._guest(request)
         settings = await self._cloud.notifications.settings(guest.name)
         gets_mail = settings.missed_mail != "off"
-        stored = values_of(request.login.person, _FIELDS) | {"mail": gets_mail}
-        if typed:
-            gets_mail = bool(request.form().text("mail", ""))
+        sent = request.form() if problem else None
+        inputs = Inputs.of(PROFILE_FIELDS, request.login.person, sent)
         return self._context.page(
             request,
             "guests/account.html",
             problem,
             guest=guest,
-            gets_mail=gets_mail,
-            typed=typed or request.login.person,
-            base=read_base(request.form()) if typed else Base.of(stored),
-            free_texts=FREE_TEXTS,
-            languages={each: names_of(each)[0] for each in languages()},
-            max_name_chars=MAX_FULL_NAME_CHARS,
+            gets_mail=bool(sent.text("mail", "")) if sent else gets_mail,
+            inputs=inputs,
+            base=inputs.base.with_defaults({"mail": gets_mail}),
+            languages=language_options(),
             done=tr("Saved.") if request.query.text("saved", "") else "",
         )
 
     async def save(self, request: WebRequest) -> bytes:
         guest, form = await self._guest(request), request.form()
         base = read_base(form)
-        texts: dict[str, Any] = {each: form.text(each) for each in _FIELDS if form.all(each)}
+        texts = PROFILE_FIELDS.parse(form.fields)
         try:
             texts["full_name"] = _own_name(form.text("full_name"))
             change = ProfileChange(**texts)
-            with ask_on_conflict(_FIELDS, form):
+            with ask_on_conflict(_LABELS, form):
                 await self._cloud.people.change(guest.name, change, base)
         except BadProfile as error:
-            typed = replace(request.login.person, **texts)
-            return await self.account(request, sentence(error), typed)
+            return await self.account(request, sentence(error))
         wants_mail = bool(form.text("mail", ""))
         if not base.has_seen("mail", wants_mail):
-            mail = SettingsChange(missed_mail="mailbox" if wants_mail else "off")
+            mail = {"missed_mail": "mailbox" if wants_mail else "off"}
             await self._cloud.feature(NotificationsFeature).choices.change(guest.name, mail)
         return see_other(request, "/guest/account?saved=1")
 

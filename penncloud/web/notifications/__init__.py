@@ -4,20 +4,16 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import UNSET, Meta, UnsetType
+from msgspec import UNSET, Meta, Struct, UnsetType
 
-from penncloud.services.notifications.administration import (
-    NotificationList,
-    NotificationSettings,
-    public_list,
-    public_settings,
-)
-from penncloud.services.notifications.choices import BadSettings, SettingsChange
+from penncloud.services.notifications.administration import NotificationList, public_list
+from penncloud.services.notifications.choices import NOTIFICATION_FIELDS, BadSettings
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Body, Name, Refusal
+from penncloud.web.core.fields import with_fields
 from penncloud.web.core.home_cards import HomeCard, Visit
 from penncloud.web.core.settings import NOTIFICATIONS
 from penncloud.web.notifications._live import NewsTopic
@@ -32,6 +28,19 @@ class ReadNotifications(Body, frozen=True):
     """The notifications to clear. Without `keys`, all are cleared. Unknown keys are ignored."""
 
     keys: Annotated[list[Name], Meta(max_length=1000)] | UnsetType = UNSET
+
+
+@with_fields(NOTIFICATION_FIELDS, "response")
+class NotificationSettings(Struct, frozen=True):
+    """A user's notification settings.
+
+    `levels` has the level for every kind of notification. Quiet hours are in the profile's time zone.
+    """
+
+
+@with_fields(NOTIFICATION_FIELDS, "patch")
+class SettingsChange(Body, frozen=True):
+    """A change to a user's notification settings. Kinds that are not in `levels` keep their level."""
 
 
 @api.route("GET", "/notifications")
@@ -49,14 +58,16 @@ async def read_notifications(call: Call, body: ReadNotifications) -> None:
 @api.route("GET", "/notifications/settings")
 async def get_notification_settings(call: Call) -> NotificationSettings:
     """Return your notification settings."""
-    return public_settings(await call.cloud.feature(NotificationsFeature).choices.get(call.user))
+    settings = await call.cloud.feature(NotificationsFeature).choices.get(call.user)
+    return NotificationSettings(**NOTIFICATION_FIELDS.read(settings))
 
 
 @api.route("PATCH", "/notifications/settings", Refusal(409, "bad_settings", BadSettings))
 async def change_notification_settings(call: Call, body: SettingsChange) -> NotificationSettings:
     """Change your notification settings. Omitted fields stay unchanged."""
     choices = call.cloud.feature(NotificationsFeature).choices
-    return public_settings(await choices.change(call.user, body))
+    settings = await choices.change(call.user, NOTIFICATION_FIELDS.read(body))
+    return NotificationSettings(**NOTIFICATION_FIELDS.read(settings))
 
 
 def mount(app: Application, context: WebContext) -> None:

@@ -4,20 +4,17 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-import msgspec
-
 from penncloud.platform.i18n import tr, trc
-from penncloud.platform.stored import convert_input
 from penncloud.services.base.concurrency import both
-from penncloud.services.base.notifications import Settings
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account
-from penncloud.services.notifications.choices import BadSettings, SettingsChange, edited_values
+from penncloud.services.notifications.choices import NOTIFICATION_FIELDS, BadSettings, edited_values
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.notifications._live import state_of
@@ -27,14 +24,9 @@ _LEVELS: Final = {
     "silent": tr("List without an alert"),
     "off": trc("state", "Off"),
 }
-_MISSED_MAIL: Final = {
-    "mailbox": tr("Inbox"),
-    "recovery": tr("Recovery email"),
-    "off": tr("Do not send"),
-}
-_FIELDS: Final = {
+_LABELS: Final = {
+    **conflict_labels(NOTIFICATION_FIELDS),
     "quiet_hours": Shown(tr("Do not disturb"), lambda times: "\u2013".join(filter(None, times))),
-    "missed_mail": Shown(tr("Missed activity emails"), lambda choice: _MISSED_MAIL[choice]),
 }
 
 
@@ -82,34 +74,26 @@ class NotificationPages(Pages):
             each.name: Shown(each.label, lambda level: _LEVELS[level])
             for each in self._cloud.notifications.kinds
         }
-        entered = {
-            "levels": {kind: form.text(kind) for kind in kinds if form.all(kind)},
-            **{name: form.text(name) for name in ("quiet_from", "quiet_until", "missed_mail")},
-        }
+        levels = {kind: form.text(kind) for kind in kinds if form.all(kind)}
+        if not _LEVELS.keys() >= set(levels.values()):
+            raise WebError(400, tr("Choose one of the available options."))
+        changes = NOTIFICATION_FIELDS.parse(form.fields) | {"levels": levels}
         try:
-            change = msgspec.convert(entered, SettingsChange)
-        except msgspec.ValidationError as error:
-            raise WebError(400, tr("Choose one of the available options.")) from error
-        try:
-            with ask_on_conflict(_FIELDS | kinds, form):
+            with ask_on_conflict(_LABELS | kinds, form):
                 await self._feature.choices.change(
-                    request.login.name, change, str(time_zone(request)), read_base(form)
+                    request.login.name, changes, str(time_zone(request)), read_base(form)
                 )
         except BadSettings as error:
-            typed = convert_input(entered, Settings)
-            return await self.settings(request, typed, sentence(error))
+            return await self.settings(request, sentence(error))
         section = "&section=kinds" if request.query.text("section", "") == "kinds" else ""
         return see_other(request, f"/notifications/settings?saved=1{section}")
 
-    async def settings(
-        self, request: WebRequest, typed: Settings | None = None, problem: str = ""
-    ) -> bytes:
+    async def settings(self, request: WebRequest, problem: str = "") -> bytes:
         if request.login.is_guest:
             return see_other(request, "/guest/account")
         done = tr("Saved.") if request.query.text("saved", "") else ""
-        entered: dict[str, Any] = {"settings": typed} if typed else {}
         return await self._context.settings_page(
-            request, "notifications/settings.html", problem, done=done, **entered
+            request, "notifications/settings.html", problem, done=done
         )
 
     async def read_settings(self, request: WebRequest) -> dict[str, Any]:
@@ -118,11 +102,12 @@ class NotificationPages(Pages):
             self._feature.choices.get(user), get_account(self._cloud.table, user)
         )
         kinds = self._cloud.notifications.shown_kinds
+        form = request.form()
+        sent = form if "missed_mail" in form.fields else None
         return {
+            "inputs": Inputs.of(NOTIFICATION_FIELDS, stored, sent),
             "settings": stored,
-            "base": base_to_show(
-                edited_values(stored, stored.levels), request.form(), "missed_mail"
-            ),
+            "base": base_to_show(edited_values(stored, stored.levels), form, "missed_mail"),
             "levels": _LEVELS,
             "zone": str(time_zone(request)),
             "kinds": kinds,

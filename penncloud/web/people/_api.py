@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Final
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -12,8 +11,9 @@ from penncloud.services.base.edits import values_of
 from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount, get_account
 from penncloud.services.identity.logins.api_tokens import ACCOUNT_SCOPE, ADMIN_SCOPE
 from penncloud.services.identity.profiles import (
-    PROFILE_TEXTS,
+    PROFILE_FIELDS,
     BadProfile,
+    LocaleTag,
     Person,
     Photo,
     ProfileChange,
@@ -22,6 +22,7 @@ from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import FORM_BYTES
 from penncloud.web.core.endpoints import Base64, Body, Name, Refusal
+from penncloud.web.core.fields import with_fields
 
 own_api = Endpoints(ACCOUNT_SCOPE)
 api = Endpoints(ADMIN_SCOPE)
@@ -31,30 +32,11 @@ _REFUSALS: Final = (
     Refusal(409, "bad_profile", BadProfile),
     Refusal(409, "being_deleted", AccountLeaving),
 )
-_PUBLIC: Final = [name for name, each in PROFILE_TEXTS.items() if each.is_public]
+_PRIVATE: Final = [name for name, each in PROFILE_FIELDS.items() if isinstance(each, LocaleTag)]
 _Text = Annotated[str, Meta(max_length=1000)]
-_Struct = TypeVar("_Struct", bound=msgspec.Struct)
 
 
-def _with_texts(
-    names: Iterable[str], kind: Any = str, default: Any = msgspec.NODEFAULT
-) -> Callable[[type[_Struct]], type[_Struct]]:
-    """Return a class decorator that adds some of `PROFILE_TEXTS` as fields."""
-    fields: list[Any] = [
-        (name, Annotated[kind, Meta(description=PROFILE_TEXTS[name].help)], default)
-        for name in names
-    ]
-
-    def extend(base: type[_Struct]) -> type[Any]:
-        namespace = {"__doc__": base.__doc__}
-        return msgspec.defstruct(
-            base.__name__, fields, bases=(base,), module=__name__, namespace=namespace
-        )
-
-    return extend
-
-
-@_with_texts(_PUBLIC)
+@with_fields(PROFILE_FIELDS, "response", without=_PRIVATE)
 class Profile(msgspec.Struct):
     """The profile of a user or group, as others see it. Unset fields are empty strings."""
 
@@ -65,7 +47,7 @@ class Profile(msgspec.Struct):
     is_group: bool
 
 
-@_with_texts(PROFILE_TEXTS)
+@with_fields(PROFILE_FIELDS, "response")
 class FullProfile(Profile):
     """A profile including its private settings. Empty settings follow the browser."""
 
@@ -81,7 +63,7 @@ class ProfilePhoto(msgspec.Struct):
     content: Base64
 
 
-@_with_texts(PROFILE_TEXTS, _Text | UnsetType, UNSET)
+@with_fields(PROFILE_FIELDS, "patch", types=dict.fromkeys(PROFILE_FIELDS, _Text))
 class NewProfile(Body, frozen=True):
     """Changes to a profile.
 
@@ -94,12 +76,12 @@ class NewProfile(Body, frozen=True):
 
 
 def _profile(person: Person) -> Profile:
-    texts = values_of(person, _PUBLIC)
+    texts = values_of(person, PROFILE_FIELDS.keys() - _PRIVATE)
     return Profile(person.name, bool(person.photo), person.is_group, **texts)
 
 
 def _full_profile(person: Person) -> FullProfile:
-    texts = values_of(person, PROFILE_TEXTS)
+    texts = PROFILE_FIELDS.read(person)
     return FullProfile(person.name, bool(person.photo), person.is_group, **texts)
 
 
@@ -113,7 +95,7 @@ async def _change(call: Call, name: str, body: NewProfile) -> FullProfile:
         photo = await make_photo(call.context.renderer, call.user, body.photo)
     else:
         photo = body.photo
-    change = ProfileChange(photo=photo, **values_of(body, PROFILE_TEXTS))
+    change = ProfileChange(photo=photo, **PROFILE_FIELDS.read(body))
     return _full_profile(await call.cloud.user_admin.change_profile(call.user, name, change))
 
 

@@ -5,22 +5,17 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any, Final
 
-from msgspec.structs import replace
-
 from penncloud.platform.i18n import tr
-from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.formats import date_text
 from penncloud.platform.i18n.locales import names_of
-from penncloud.services.base.edits import Base, values_of
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.identity.profiles import (
-    FREE_TEXTS,
-    MAX_FULL_NAME_CHARS,
-    PROFILE_TEXTS,
+    PROFILE_FIELDS,
     BadProfile,
     Person,
     ProfileChange,
     city_zones,
+    language_options,
 )
 from penncloud.services.identity.regions import REGIONS, region_label
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
@@ -28,10 +23,12 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.fields import Inputs, conflict_labels
+from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 
-_FIELDS: Final[dict[str, str | Shown]] = {
-    **{name: each.label for name, each in PROFILE_TEXTS.items()},
+_LABELS: Final = {
+    **conflict_labels(PROFILE_FIELDS),
     "photo": Shown(tr("Photo"), lambda photo: photo and tr("New photo")),
     "language": Shown(tr("Language"), lambda tag: tag and names_of(tag)[0]),
     "region": Shown(tr("Date and number format"), lambda tag: tag and region_label(tag)),
@@ -51,19 +48,18 @@ class ProfilePages(Pages):
         """Save the submitted profile fields, all or none."""
         form, picture = request.form_with_file("photo")
         actor, person = request.login.name, await self._person(request, name)
-        base = read_base(form)
-        texts: dict[str, Any] = {each: form.text(each) for each in PROFILE_TEXTS if form.all(each)}
         try:
-            changes = ProfileChange(**texts)
+            changes = ProfileChange(**PROFILE_FIELDS.parse(form.fields))
             if "remove_photo" in form.fields:
                 changes.photo = None
             elif picture:
                 changes.photo = await make_photo(self._context.renderer, actor, picture)
         except BadProfile as error:
-            values = _form_values(person) | {"typed": replace(person, **texts), "base": base}
-            return await self._page(request, name, values, sentence(error))
-        with ask_on_conflict(_FIELDS, form, has_file=bool(picture)):
-            await self._cloud.user_admin.change_profile(actor, person.name, changes, base)
+            return await self._page(request, name, _form_values(person, form), sentence(error))
+        with ask_on_conflict(_LABELS, form, has_file=bool(picture)):
+            await self._cloud.user_admin.change_profile(
+                actor, person.name, changes, read_base(form)
+            )
         path = f"/admin/users/{person.name}/profile" if name else "/account/profile"
         return see_other(request, f"{path}?saved=1")
 
@@ -117,15 +113,14 @@ class ProfilePages(Pages):
         )
 
 
-def _form_values(person: Person) -> dict[str, Any]:
+def _form_values(person: Person, sent: Form | None = None) -> dict[str, Any]:
+    inputs = Inputs.of(PROFILE_FIELDS, person, sent)
     return {
         "who": person,
-        "typed": person,
-        "base": Base.of(values_of(person, _FIELDS)),
-        "languages": {each: names_of(each)[0] for each in languages()},
+        "inputs": inputs,
+        "base": inputs.base.with_defaults({"photo": person.photo}),
+        "languages": language_options(),
         "regions": {each: region_label(each) for each in (*REGIONS, person.region) if each},
-        "free_texts": FREE_TEXTS,
         "zones": city_zones(),
-        "max_name_chars": MAX_FULL_NAME_CHARS,
         "max_bytes": MAX_PICTURE_BYTES,
     }

@@ -5,7 +5,7 @@ import io
 import json
 
 from penncloud.deploy.data_directory.layout import Layout
-from penncloud.services.applications.clients import BadApplication
+from penncloud.services.applications.settings import BadApplication
 from tests.cli.command_case import CommandCase
 from tests.cli.running.stolen_case import StolenCase
 

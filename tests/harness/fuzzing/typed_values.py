@@ -146,5 +146,5 @@ def typed_name(given):
     for each in keywords.label_keywords([text, keywords.keyword_for(text)]):
         assert keywords.name_for(each).isprintable()
     with suppress(appearance.BadAppearance):
-        assert "\n" not in appearance.parse_name(text)
+        assert "\n" not in appearance.APPEARANCE_FIELDS.check({"name": text})["name"]
         assert re.fullmatch("#[0-9a-f]{6}", appearance.parse_colour(text))

@@ -18,7 +18,7 @@ from penncloud.platform.i18n.catalogues import PSEUDO, languages
 from penncloud.platform.i18n.locales import choose_locale, speaking
 from penncloud.platform.resources import manual_dir
 from penncloud.services.applications.feature import ApplicationsFeature
-from penncloud.services.applications.rows import ClientSettings
+from penncloud.services.applications.settings import ClientSettings
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.contacts.regional import date_order

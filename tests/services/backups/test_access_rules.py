@@ -2,7 +2,8 @@
 
 from msgspec.structs import replace
 
-from penncloud.services.applications.rows import CLIENTS, PROVIDER_ROW, Client, ClientSettings
+from penncloud.services.applications.rows import CLIENTS, PROVIDER_ROW, Client
+from penncloud.services.applications.settings import ClientSettings
 from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, LINKS
 from penncloud.services.calendars.view import LINK
 from penncloud.services.collections.cells import COLLECTIONS, TRASHED_COLLECTIONS

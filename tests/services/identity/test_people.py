@@ -46,11 +46,12 @@ class TypedProfileTests(TestCase):
             ("\u202eAda\u202c", "Ada"),
             ("علی\u200cرضا", "علی\u200cرضا"),  # noqa: RUF001
             ("\u200d ", ""),
+            ("a\0b\ud800", "ab"),
         ):
             self.assertEqual(check_full_name(typed), name)
 
     def test_names_that_are_refused(self):
-        for typed in ("ada@example.org", "ada\uff20example.org", "a\0b", "\ud800", "x" * 101):
+        for typed in ("ada@example.org", "ada\uff20example.org", "x" * 101):
             self.assertRaises(BadProfile, check_full_name, typed)
 
     @settings(max_examples=200, derandomize=True, deadline=None, database=None)

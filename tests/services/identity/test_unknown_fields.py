@@ -4,12 +4,11 @@ from penncloud.platform.stored import unknown_fields
 from penncloud.services.base.notifications import Settings
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.identity.accounts import Account, ProviderLink, _Leaving
-from penncloud.services.identity.cloud_settings import _AccountSettings
+from penncloud.services.identity.cloud_settings import Settings as SettingsOfCloud
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import Grant, Terms
 from penncloud.services.identity.profiles import PROFILE, Person
 from penncloud.services.identity.rows import USER_ROWS, Group
-from penncloud.services.notifications.choices import SettingsChange
 from penncloud.services.notifications.feature import NotificationsFeature
 from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
@@ -78,11 +77,9 @@ class UnknownFieldTests(OwnersCase):
 
     def test_the_settings_of_the_cloud(self):
         first, second = (self.cloud.settings.change("ann", sign_up=x) for x in ("open", "closed"))
-        self.check(first, second, _AccountSettings)
+        self.check(first, second, SettingsOfCloud)
 
     def test_the_settings_of_notifications(self):
         choices = self.cloud.feature(NotificationsFeature).choices
-        first, second = (
-            choices.change("ann", SettingsChange(missed_mail=x)) for x in ("off", "mailbox")
-        )
+        first, second = (choices.change("ann", {"missed_mail": x}) for x in ("off", "mailbox"))
         self.check(first, second, Settings)

@@ -3,7 +3,8 @@
 from penncloud.services.applications.access import find_standing
 from penncloud.services.applications.claims import claims_of
 from penncloud.services.applications.clients import Clients
-from penncloud.services.applications.rows import Client, ClientSettings
+from penncloud.services.applications.rows import Client
+from penncloud.services.applications.settings import ClientSettings
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.mail.addresses.aliases import Aliases
 from penncloud.services.mail.feature import MailFeature

@@ -16,9 +16,9 @@ from penncloud.services.applications.rows import (
     PROVIDER_ROW,
     REVIEW_LOGINS,
     TELL_CLIENT,
-    ClientSettings,
     SigningKey,
 )
+from penncloud.services.applications.settings import ClientSettings
 from penncloud.services.base.edits import NO_BASE
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.web.api.case import PASSWORD, ApiCase, basic

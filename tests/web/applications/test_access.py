@@ -8,8 +8,9 @@ import jwt
 import pyotp
 from msgspec.structs import replace
 
-from penncloud.services.applications.clients import BadApplication, base_of
+from penncloud.services.applications.clients import base_of
 from penncloud.services.applications.rows import LOGIN_ROWS, LOGINS, TELL_CLIENT, KnownUser
+from penncloud.services.applications.settings import BadApplication
 from penncloud.services.applications.tokens import MAX_LOGINS
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.health.thefts import Thefts

@@ -6,9 +6,9 @@ import re
 from msgspec.structs import replace
 
 from penncloud.services.applications.admission import admission_of, read_settings
-from penncloud.services.applications.clients import BadApplication
 from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.applications.rows import CLIENTS, PROVIDER_ROW
+from penncloud.services.applications.settings import BadApplication
 from penncloud.services.identity.cloud_settings import GUEST_MODES, SIGN_UP_MODES
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.services.ldap.server import DirectoryCase

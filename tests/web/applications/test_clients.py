@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.applications.claims import split_name
-from penncloud.services.applications.clients import BadApplication
+from penncloud.services.applications.settings import BadApplication
 from penncloud.services.base.rights import SYSTEM
 from tests.web.api.case import PASSWORD
 from tests.web.applications.case import (
