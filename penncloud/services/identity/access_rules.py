@@ -3,24 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
 
 from penncloud.services.base.access_rules import AccessRule, Comparison, Difference
 from penncloud.services.base.consequences import Consequence
-from penncloud.services.base.strictness import intersection, stricter
+from penncloud.services.base.strictness import intersection, stricter, strictness_of
 from penncloud.services.identity.accounts import find_person_account
-from penncloud.services.identity.cloud_settings import SETTINGS_ROW, find_renamed
+from penncloud.services.identity.cloud_settings import (
+    DEFAULT_SETTINGS,
+    SETTINGS_ROW,
+    Settings,
+    find_renamed,
+)
 from penncloud.services.identity.grants import GRANT_ROWS, Grant
 from penncloud.services.identity.groups import find_group, find_owner
 from penncloud.services.identity.invitations import INVITATION_ROW
 from penncloud.services.identity.renamed_users import AccountNames
 from penncloud.services.identity.rows import DELETION_ROW, DELETIONS, GROUP_ROW, Group
 
-# From the most open to the most closed. None stands for the default.
-_SIGN_UP: Final = ("open", None, "invitation", "closed")
-_GUEST_MODES: Final = ("users", "administrators", "off", None)
 _SWITCHES: Final = ("has_folder", "has_mailbox", "has_channel", "has_calendar", "is_list")
 
 
@@ -206,32 +209,31 @@ async def _invitation(cell: Difference[Any]) -> Any:
     return cell.choose(None, "invitation", creator, text)
 
 
-async def _sign_up(cell: Difference[Any]) -> Any:
-    saved = cell.saved and cell.saved.sign_up
-    present = cell.present and cell.present.sign_up
-    if _SIGN_UP.index(present) <= _SIGN_UP.index(saved):
-        return cell.saved
-    settings: Any = cell.saved or cell.present
-    closed = replace(settings, sign_up=present)
-    return cell.choose(closed, "setting", "sign-up", "Signing up stays as limited as it is now.")
+async def _sign_up(cell: Difference[Settings | None]) -> Settings | None:
+    saved, present = cell.saved or DEFAULT_SETTINGS, cell.present or DEFAULT_SETTINGS
+    texts = {"sign_up": "Signing up stays as limited as it is now."}
+    closed = cell.comparison.restrict(saved, present, "setting", "sign-up", texts)
+    return cell.saved if closed == saved else closed
 
 
 async def _guest_mode(cell: Difference[str]) -> str | None:
-    if cell.saved == "off" or _GUEST_MODES.index(cell.present) < _GUEST_MODES.index(cell.saved):
-        return cell.saved
-    return cell.choose(cell.present, "setting", "guests", "Guests stay as limited as they are now.")
+    closed = strictness_of(Settings)["guests"].merge(cell.saved, cell.present or "off")
+    return cell.choose(closed, "setting", "guests", "Guests stay as limited as they are now.")
 
 
 async def _parts(cell: Difference[dict[str, bool]]) -> dict[str, bool] | None:
-    parts = dict(cell.saved or {})
-    for part, is_on in (cell.present or {}).items():
-        if (
-            not is_on
-            and parts.get(part, True)
-            and cell.comparison.keeps_closed("setting", part, f"“{part}” stays switched off.")
-        ):
+    """Keep features switched off. One that has no entry follows the configuration, which may disable it."""
+    parts, present = dict(cell.saved or {}), cell.present or {}
+    keeps_closed = partial(cell.comparison.keeps_closed, "setting")
+    for part in sorted({*parts, *present}):
+        if not parts.get(part, True) or present.get(part):
+            continue
+        if part not in present:
+            if keeps_closed(part, f"“{part}” still follows the configuration."):
+                del parts[part]
+        elif keeps_closed(part, f"“{part}” stays switched off."):
             parts[part] = False
-    return parts or cell.saved
+    return parts or None
 
 
 SHARING_RULES: Final = (

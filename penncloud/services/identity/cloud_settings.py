@@ -150,6 +150,7 @@ class Settings(Stored, frozen=True, omit_defaults=True):
             },
             help="who can add guests; while guests are off, no guest can log in",
         ),
+        ranked("users", "administrators", "off"),
     ] = "off"
 
 

@@ -43,7 +43,7 @@ def conflict_labels(fields: Mapping[str, Field]) -> dict[str, Shown]:
 
 def _shown(field: Field) -> Shown:
     if isinstance(field, Choice):
-        return Shown(field.label, lambda value: field.options.get(value, value))
+        return Shown(field.label, lambda value: field.options.get(field.format(value), value))
     return Shown(field.label, plain_text, is_long=isinstance(field, Text) and field.rows > 0)
 
 

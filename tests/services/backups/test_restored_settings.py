@@ -89,3 +89,19 @@ class CloudSettingsTests(RuleCase):
             for saved, present in (stricter, laxer), (laxer, stricter):
                 found = self.restored_settings({name: saved}, {name: present})
                 self.assertEqual(getattr(found, name), stricter, (saved, present))
+
+    def test_a_later_quota_does_not_stay_with_a_later_sign_up(self):
+        self.back_up()
+        self.wait(self.cloud.settings.change("root", sign_up="closed", default_quota_bytes=0))
+        self.restore()
+        found = self.wait(self.cloud.settings.stored())
+        self.assertEqual((found.sign_up, found.default_quota_bytes), ("closed", None))
+
+    def test_a_feature_stays_off_that_the_console_had_enabled_against_the_configuration(self):
+        settings, configured = self.cloud.settings, {"forms": False}
+        self.wait(settings.switch_parts("root", {"forms": True}, configured, NO_BASE))
+        self.back_up()
+        self.wait(settings.switch_parts("root", {"forms": False}, configured, NO_BASE))
+        self.assertIn("[setting:forms]", str(self.restore()))
+        self.wait(settings.stored())
+        self.assertEqual(settings.switched_parts, {})
