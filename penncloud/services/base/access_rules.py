@@ -80,13 +80,16 @@ class Comparison:
         return True
 
     def restrict(
-        self, saved: _S, present: _S, kind: str, name: str, texts: Mapping[str, str]
+        self, saved: _S, present: _S, kind: str, name: str, texts: Mapping[str, str], **kinds: str
     ) -> _S:
-        """Return the `stricter` record, and report each of its changed fields with its entry in `texts`."""
+        """Return the `stricter` record, and report each of its changed fields with its entry in `texts`.
+
+        `kinds` has the fields that `--reopen` selects by another kind.
+        """
         for each in strictness_of(type(saved)):
             limited = stricter(saved, present, each)
             text = texts.get(each, f"{name} keeps its present value of `{each}`.")
-            if limited != saved and self.keeps_closed(kind, name, text):
+            if limited != saved and self.keeps_closed(kinds.get(each, kind), name, text):
                 saved = limited
         return saved
 

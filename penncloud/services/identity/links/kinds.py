@@ -142,7 +142,9 @@ class LinkKind:
 
         Without an `actor`, there is no audit entry.
         """
-        await self.unlist(services.table, item)
+        # A key without a token is also that of the item's next link, which may be listed already.
+        if item.is_trashed or "{token}" in self.key:
+            await self.unlist(services.table, item)
         if actor:
             await LinkChange(self, services, "revoke link", item).record(actor)
 

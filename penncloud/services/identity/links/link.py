@@ -87,6 +87,7 @@ class Linked(Generic[AnyLink]):
 
     title: the item's name or path, or None if it is deleted and has none.
     is_trashed: the item is in a trash. Its link can return with it for as long as it is in the index.
+    last_day: the item's own deadline, which administrators see if the link has none.
     """
 
     owner: str
@@ -94,6 +95,7 @@ class Linked(Generic[AnyLink]):
     link: AnyLink
     title: str | None = None
     is_trashed: bool = False
+    last_day: date | None = None
 
 
 def last_day_of(expires: float | None) -> date | None:

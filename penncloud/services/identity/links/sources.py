@@ -118,7 +118,7 @@ class PublicLinks(LinkSource, GivenSource, Generic[AnyLink]):
         if item := await self.locate(link.id):
             if not item.is_trashed:
                 await self.store(item, None)
-            await self.kind.unlist(self._table, item)
+            await self.kind.revoked(self._services, "", item)
 
     async def makers(self, link: LinkInfo) -> Collection[str]:
         """Return the members on whose rights a group's link depends."""
@@ -147,7 +147,7 @@ class PublicLinks(LinkSource, GivenSource, Generic[AnyLink]):
                 created=utc_time(created),
                 creator=creators[link.creator].name if is_by_member else None,
                 has_password=bool(link.password_hash),
-                last_day=link.last_day,
+                last_day=link.last_day or item.last_day,
                 **self.details(link),
             )
 
