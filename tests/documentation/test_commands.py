@@ -219,6 +219,7 @@ NOT_EXECUTED = {
     r"time python -X importtime .*": "measures a command that local_cluster.sh runs",
     r"git fetch --unshallow": "needs the network",
     r"scripts/fuzz( .*)?": "installs atheris. tests.harness.fuzzing runs its targets",
+    r"scripts/mutate( .*)?": "installs mutmut. tests.harness.mutation runs its parts",
     r"scripts/screenshots": "changes the images of the documents",
     r"scripts/check-install": "downloads Debian and runs tests",
     r"wapiti .*": "scans for a minute, and Debian 12 does not have version 3.2",
