@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 from jinja2 import Environment as Templates
-from markupsafe import escape
+from markupsafe import Markup, escape
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import trc
@@ -118,11 +118,8 @@ def rendered_list(
     messages: Sequence[Message],
     people: Persons,
     first_unread: str = "",
-) -> str:
-    """Render consecutive messages, with a divider before each day and before the first unread message.
-
-    Templates output this HTML without escaping. Jinja would copy `Markup` twice for each page.
-    """
+) -> Markup:
+    """Render consecutive messages, with a divider before each day and before the first unread message."""
     lines: list[str] = []
     before, last_day, zone = None, None, reader_zone.get()
     for each in messages:
@@ -138,7 +135,7 @@ def rendered_list(
         follows = before is not None and _continues(before, each)
         lines.append(_html(context, channel, each, people, follows=follows))
         before, last_day = each, day
-    return "\n".join([*lines, ""])
+    return Markup("\n".join([*lines, ""]))
 
 
 def _continues(before: Message, message: Message) -> bool:

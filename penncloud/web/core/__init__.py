@@ -3,7 +3,7 @@
 - `site`, `request`, `body`: HTTP. `routing` finds the route, and `application` checks the login: start there
 - `security`, `conditions`, `held_rights`, `errors`: checking and refusing requests
 - `context`: what a feature's `mount` gets
-- `forms`, `rendering`, `compiled_templates`, `statics`: pages
+- `forms`, `rendering`, `template_optimizer`, `compiled_templates`, `statics`: pages
 - `languages`, `translations`, `time_zones`: the reader's language and time
 - `people_field`, `encodings`, `group_members`, `fields`: parts that several pages share
 - `api`, `endpoints`: the JSON API

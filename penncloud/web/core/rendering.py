@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import operator
 import re
 from collections.abc import Callable, Hashable, MutableMapping
 from datetime import UTC, date, datetime, tzinfo
@@ -12,10 +11,9 @@ from importlib.resources import files
 from typing import Any, Final, cast
 
 import msgspec
-from jinja2 import BytecodeCache, FunctionLoader, StrictUndefined, nodes
+from jinja2 import BytecodeCache, FunctionLoader, StrictUndefined
 from jinja2 import Environment as Templates
 from jinja2.ext import Extension
-from jinja2.visitor import NodeTransformer
 from markupsafe import Markup
 
 from penncloud.platform.cache import Cache, memoized
@@ -28,6 +26,7 @@ from penncloud.services.formats.links import linked_html
 from penncloud.services.formats.times import local_message, local_text
 from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.web.core.languages import catalogue_url, translate_message
+from penncloud.web.core.template_optimizer import FILTERS, optimize
 from penncloud.web.core.time_zones import reader_zone
 from penncloud.web.core.translations import ConstantTexts, tr, trc, trn
 
@@ -79,34 +78,13 @@ def _known_bytes(argument: object) -> int:
     return len(argument) if isinstance(argument, bytes) else getattr(argument, "memory_bytes", 0)
 
 
-class _DirectCalls(NodeTransformer):
-    """Rewrites `f(x)` in a template as `f | call(x)`, which Jinja compiles to a direct call.
-
-    Otherwise it checks each function for the decorator `pass_context` and its relatives, which takes longer
-    than most calls. So only filters can have those decorators. Without this, the home, inbox and chat pages
-    take a tenth more instructions.
-    """
-
-    def visit_Call(self, call: nodes.Call) -> nodes.Filter:
-        self.generic_visit(call)
-        arguments = call.args, call.kwargs, call.dyn_args, call.dyn_kwargs
-        return nodes.Filter(call.node, "call", *arguments, lineno=call.lineno)
-
-    def visit_CallBlock(self, block: nodes.CallBlock) -> nodes.CallBlock:
-        """Keep the outermost call, to which Jinja adds the argument `caller`."""
-        call = block.call
-        self.generic_visit(block)
-        block.call = call
-        return block
-
-
 class _Templates(Templates):
     language = ENGLISH
 
     def compile(
         self, source: Any, name: Any = None, filename: Any = None, *args: Any, **kwargs: Any
     ) -> Any:
-        tree = _DirectCalls().visit(self.parse(source, name, filename))
+        tree = optimize(self.parse(source, name, filename))
         return super().compile(tree.set_environment(self), name, filename, *args, **kwargs)
 
     def make_globals(self, d: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
@@ -163,7 +141,7 @@ def create_templates(
     if compiled is not None:
         templates.bytecode_cache = compiled
     templates.filters.update(
-        call=operator.call,
+        FILTERS,
         with_links=lambda text: Markup(linked_html(text)),
         static_url=static_url,
         size=lambda size_bytes: str(Size(size_bytes)),

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 from attrs import frozen
+from markupsafe import Markup
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import tr
@@ -96,8 +97,7 @@ class _Page:
     crumbs: list[dict[str, str]]
     can_edit: bool
     denied: tuple[Use, ...]
-    # HTML. Jinja would copy `Markup` twice for each page.
-    rows: str
+    rows: Markup
     cursor: str
     is_gallery: bool
 
@@ -176,7 +176,7 @@ class FolderPages(FilePages):
             is_gallery=_is_gallery(found, items),
         )
 
-    async def _render(self, items: list[_Item]) -> str:
+    async def _render(self, items: list[_Item]) -> Markup:
         macros: Any = self._context.templates.get_template("files/parts.html").module
         shown_for, rows = reader(), []
         async for some in paced(self._context.environment, chunks(items, _ROWS_PER_STEP)):
@@ -189,7 +189,7 @@ class FolderPages(FilePages):
                     size_bytes = row.__sizeof__() + 3 * len(msgspec.msgpack.encode(item.entry))
                     self._rows.put(key, row, item, size_bytes=size_bytes)
                 rows.append(row)
-        return "".join(rows)
+        return Markup("".join(rows))
 
     def _respond(self, request: WebRequest, page: _Page, warning: str) -> bytes:
         shows_hidden(request)  # sets the cookie

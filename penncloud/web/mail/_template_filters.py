@@ -102,17 +102,14 @@ def _with_digest(row: Markup) -> str:
     return html.replace(" data-id=", f' data-digest="{digest}" data-id=', 1)
 
 
-def _joined_rows(rows: Iterable[str], known: Container[str]) -> str:
-    """Return the HTML of rows, with a placeholder for each row that the browser already has.
-
-    Templates output it without escaping. Jinja would copy `Markup` twice.
-    """
+def _joined_rows(rows: Iterable[str], known: Container[str]) -> Markup:
+    """Return the HTML of rows, with a placeholder for each row that the browser already has."""
 
     def shortened(row: str) -> str:
         digest = _DIGEST.search(row)
         return f'<li data-known="{digest[1]}"></li>' if digest and digest[1] in known else row
 
-    return "".join(map(shortened, rows) if known else rows)
+    return Markup("".join(map(shortened, rows) if known else rows))
 
 
 def shown_messages(item: MailboxMessage | Conversation) -> Sequence[MailboxMessage]:
