@@ -5,6 +5,6 @@
 - Markdown: `markdown`, `markdown_dialect`, `markdown_tags`
 - values: `addresses`, `times`, `zone_names`, `media_types`, `base64url`
 - files: `csv_tables`, `headed_tables`, `content_lines`, `archives`, `zip_format`, `compression`,
-  `stored_results`
+  `stored_results`, `xml_prolog`
 - imports: `sources`, `ledger`, `check_results`, `import_notes`
 """

@@ -26,6 +26,7 @@ _TOO_LONG: Final = tr("This file is too long to be shown in full.")
 # About what fits across a printed page, and the least that a column takes of it.
 _PAGE_CHARS, _COLUMN_CHARS = 80, 12
 _HEADING: Final = re.compile(r"title|heading ?([1-9])", re.IGNORECASE)
+_EMPTY_CELL: Final = "<td></td>"
 _BODIES: Final = ("document", "workbook", "presentation", "text", "spreadsheet", "drawing")
 
 
@@ -139,7 +140,7 @@ def _block(package: Package, element: Element, label: Label, tag: str = "p") -> 
         for cell in _outermost(row, ("tc", "table-cell", "covered-table-cell")):
             span = min(int(value_of(cell, "tcPr/gridSpan") or 1), MAX_COLUMNS)
             count = min(int(cell.get("number-columns-repeated", "1")), MAX_COLUMNS)
-            cells += [_cell(package.text(cell, label))] * count + [_cell("")] * (span - 1)
+            cells += [_cell(package.text(cell, label))] * count + [_EMPTY_CELL] * (span - 1)
         rows.append(f"<tr>{''.join(cells)}</tr>")
     return f'<table tabindex="0">{"".join(rows)}</table>'
 
@@ -151,7 +152,7 @@ def _outermost(element: Element, tags: tuple[str, ...]) -> Iterator[Element]:
 
 def _cell(text: str) -> str:
     if not text:
-        return "<td></td>"
+        return _EMPTY_CELL
     attribute = 'class="number"' if NUMBER.fullmatch(text) else 'dir="auto"'
     mark = "<sup>†</sup>" if isinstance(text, Uncertain) else ""
     return f"<td {attribute}>{escape(text)}{mark}</td>"
@@ -168,9 +169,9 @@ def _sheets(package: Package) -> Iterator[str]:
 
 def _sheet(name: str, rows: Iterator[Row], max_chars: int) -> str:
     """Render a sheet as HTML, without its empty rows and columns."""
-    shown: list[Row] = []
+    shown: list[tuple[int, dict[int, str]]] = []  # with the HTML of the cells
     widths: dict[int, int] = {}
-    size, notes = 0, []
+    size, notes, has_uncertain = 0, [], False
     for number, cells in rows:
         if len(shown) == MAX_ROWS or len(shown) * len(widths) >= MAX_CELLS or size > max_chars:
             notes.append(
@@ -180,13 +181,16 @@ def _sheet(name: str, rows: Iterator[Row], max_chars: int) -> str:
                 )
             )
             break
-        shown.append((number, cells))
+        html = {}
         for column, text in cells.items():
+            html[column] = _cell(text)
             widths[column] = max(widths.get(column, _COLUMN_CHARS), len(text))
-        size += sum(len(_cell(cells.get(column, ""))) for column in widths)
+            has_uncertain |= isinstance(text, Uncertain)
+        shown.append((number, html))
+        size += sum(map(len, html.values())) + (len(widths) - len(html)) * len(_EMPTY_CELL)
     if not shown:
         return ""
-    if any(isinstance(text, Uncertain) for _, cells in shown for text in cells.values()):
+    if has_uncertain:
         notes.append(tr("† marks the results of formulas that may be outdated."))
     columns = sorted(widths)[:MAX_COLUMNS]
     if len(widths) > MAX_COLUMNS:
@@ -195,8 +199,8 @@ def _sheet(name: str, rows: Iterator[Row], max_chars: int) -> str:
         )
     head = "".join(f'<th scope="col">{_letters(column)}</th>' for column in columns)
     body = "".join(
-        f'<tr><th scope="row">{number}</th>{"".join(_cell(cells.get(at, "")) for at in columns)}</tr>'
-        for number, cells in shown
+        f'<tr><th scope="row">{number}</th>{"".join([html.get(at, _EMPTY_CELL) for at in columns])}</tr>'
+        for number, html in shown
     )
     width = sum(widths.values()) + (max(widths) - len(widths)) * _COLUMN_CHARS
     kind = "sheet wide" if width > _PAGE_CHARS else "sheet"

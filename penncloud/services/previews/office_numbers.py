@@ -10,7 +10,7 @@ import json
 import math
 import re
 from decimal import Decimal
-from typing import Final
+from typing import Any, Final
 
 import quickjs
 from babel.numbers import get_decimal_symbol, get_group_symbol
@@ -25,13 +25,14 @@ from penncloud.services.previews.office_format_codes import (
 
 _CONTEXT: Final = javascript.load(javascript.read_program("js/sheets/engine/viewer.js"))
 _add_locale: Final = _CONTEXT.get("addLocale")
-_format_cell: Final = _CONTEXT.get("formatCell")
+_cell_formatter: Final = _CONTEXT.get("cellFormatter")
 _PLAIN_CODES: Final = ("", "general", "@")
 # Only an empty section and optional digits are meant to show nothing.
 _MAY_HIDE: Final = re.compile("[;#?]")
 _SPACES: Final = re.compile("  +")
 
 
+@memoized(10_000)  # Columns repeat their dates and prices, and the library is slow.
 def format_number(value: str, code: str, region: str = "", *, is_from_1904: bool = False) -> str:
     """Return the text of a cell with a number. A value that does not fit its format is shown without it."""
     try:
@@ -58,7 +59,7 @@ def _formatted(value: float | str, code: str, region: str, is_from_1904: bool) -
     if code.strip().lower() in _PLAIN_CODES:
         return None
     try:
-        text: str | None = _format_cell(value, *_prepare(code, region), is_from_1904)
+        text: str | None = _formatter(code, region, is_from_1904)(value)
     except quickjs.JSException:
         return None
     return text and text.strip()
@@ -78,12 +79,12 @@ def _separators(region: str) -> dict[str, str]:
 
 
 @memoized(1000)
-def _prepare(code: str, region: str) -> tuple[str, str]:
-    """Return the code and the name of the locale with which the library shows a format."""
+def _formatter(code: str, region: str, is_from_1904: bool) -> Any:
+    """Return the script's function that shows values in a format."""
     regional = regional_code(code, region)
     has_day = re.search(r"\bdd?\b", regional, re.IGNORECASE) is not None
     locale = _locale(region, region_of_names(code, region), has_day, "上午/下午" in code)
-    return regional, locale
+    return _cell_formatter(regional, locale, is_from_1904)
 
 
 @memoized(100)

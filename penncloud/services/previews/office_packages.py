@@ -12,11 +12,11 @@ from collections.abc import Callable, Collection, Iterator
 from io import BytesIO
 from typing import Final
 from urllib.parse import unquote
-from xml.etree.ElementTree import Element
+from xml.etree.ElementTree import Element, iterparse
 from zipfile import ZipFile
 
-from defusedxml.ElementTree import iterparse
-
+from penncloud.platform.cache import memoized
+from penncloud.services.formats.xml_prolog import check_prolog
 from penncloud.services.previews.office import COMPOUND_FILE, Encrypted, is_encrypted
 
 # Copies for older programs, deleted and moved text, pronunciations, comments, styles and descriptions.
@@ -88,10 +88,13 @@ class Package:
         """
         outer = None
         stream = self._archive.open(self._names[part.lower()])
+        check_prolog(stream, allows_doctype=True)
+        stream.seek(0)
         for event, element in iterparse(stream, ("start", "end")):
             if event == "start":
                 element.tag = _local(element.tag)
-                element.attrib = {_local(name): value for name, value in element.items()}
+                if "}" in "".join(element.keys()):  # not those of cells, which are the most
+                    element.attrib = {_local(name): value for name, value in element.items()}
                 if outer is None and (element.tag in whole or element.tag in _SKIPPED):
                     outer = element
                 elif outer is None and element.tag in begun:
@@ -161,6 +164,7 @@ def integer(text: str | None, default: int) -> int:
     return int(text) if text and re.fullmatch("[0-9]{1,9}", text) else default
 
 
+@memoized(1000)
 def _local(name: str) -> str:
     # A slide has both `id` and `r:id`.
     return "r:id" if name.endswith("/relationships}id") else name.rpartition("}")[2]

@@ -6,9 +6,11 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import groupby
+from string import digits
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.i18n import reader_locale, translate, trc
 from penncloud.services.formats import stored_results
 from penncloud.services.previews.office_data_styles import DataStyles, day_number
@@ -139,12 +141,13 @@ class _Workbook:
                 continue
             number, column, cells = int(each.get("r", number + 1)), 0, {}
             for cell in each.findall("c"):
-                column = _column_number(cell.get("r", "")) or column + 1
+                column = _column_number(cell.get("r", "").rstrip(digits)) or column + 1
                 if self._is_uncertain(cell):
                     last_row, last_column = _end_of_results(cell) or (number, column)
                     uncertain_until |= dict.fromkeys(range(column, last_column + 1), last_row)
                 if column not in hidden and (text := self._text(cell)):
-                    text = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), text)
+                    if "_x" in text:
+                        text = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), text)
                     is_uncertain = number <= uncertain_until.get(column, 0)
                     cells[column] = Uncertain(text) if is_uncertain else text
             if cells and not is_hidden:
@@ -182,6 +185,7 @@ def _end_of_results(cell: Element) -> tuple[int, int] | None:
     return (int(end[2]), _column_number(end[1])) if end else None
 
 
+@memoized(_LAST_COLUMN)
 def _column_number(reference: str) -> int:
     number = 0
     for letter in filter(str.isalpha, reference[:3].upper()):

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterable
-from contextlib import suppress
 from io import BytesIO
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 from xml.etree.ElementTree import Element, fromstring
-from xml.parsers import expat
+from xml.parsers.expat import ExpatError
 from zipfile import ZIP_DEFLATED, ZIP_STORED, ZipFile
 
+from penncloud.services.formats.xml_prolog import check_prolog
 from penncloud.services.previews.office import COMPOUND_FILE
 from penncloud.services.word.protocol import (
     MAX_DEPTH,
@@ -167,12 +167,11 @@ def is_on(switch: Element | None) -> bool:
     return switch is not None and is_true(attribute(switch, "val", "1"))
 
 
-class _RootReached(Exception):
-    pass
-
-
 def _parse(content: bytes) -> Element:
-    _refuse_doctype(content)
+    try:
+        check_prolog(BytesIO(content))
+    except ExpatError as error:
+        raise Refused("damaged") from error
     root = fromstring(content)
     level = [root]
     for _ in range(MAX_DEPTH):
@@ -182,22 +181,6 @@ def _parse(content: bytes) -> Element:
         if not level:
             return root
     raise Refused("nesting")
-
-
-def _refuse_doctype(content: bytes) -> None:
-    """Raise Refused if the XML has a DOCTYPE. `defusedxml` would do that too, but parses more slowly."""
-
-    def refuse(*_: object) -> None:
-        raise Refused("damaged")
-
-    def stop(*_: object) -> None:
-        raise _RootReached
-
-    parser = expat.ParserCreate()
-    parser.StartDoctypeDeclHandler = refuse
-    parser.StartElementHandler = stop
-    with suppress(_RootReached):
-        parser.Parse(content, True)
 
 
 def part_name(name: str) -> str:

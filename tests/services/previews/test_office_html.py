@@ -1,12 +1,20 @@
 """The text of office files as HTML."""
 
 import re
+from xml.parsers.expat import ExpatError
 
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.i18n import Locale, speaking
 from penncloud.services.previews.office_html import render
-from tests.services.previews.office_files import changed, open_document, sample, sheet, texts
+from tests.services.previews.office_files import (
+    changed,
+    open_document,
+    packed,
+    sample,
+    sheet,
+    texts,
+)
 from tests.services.sheets.workbooks import workbook
 
 SHEET = "xl/worksheets/sheet1.xml"
@@ -51,6 +59,18 @@ class TextTests(SynchronousTestCase):
             html = render(open_document(kind, body)).decode()
             self.assertIn(markup, html)
             self.assertNotIn("<img", html)
+
+    def test_entities_are_refused_but_a_document_type_is_not(self):
+        def document(doctype, text, encoding):
+            xml = f"{doctype}<document-content><body><text><p>{text}</p></text></body></document-content>"
+            return packed({"content.xml": xml.encode(encoding)})
+
+        for encoding in ("utf-8", "utf-16"):
+            harmless = document('<!DOCTYPE a PUBLIC "b" "office.dtd">', "word", encoding)
+            self.assertEqual(texts(harmless), "word")
+            for padding in ("", f"<!-- {'x' * 100_000} -->"):
+                doctype = f'{padding}<!DOCTYPE a [<!ENTITY b "word">]>'
+                self.assertRaises(ExpatError, render, document(doctype, "&b;", encoding))
 
     def test_cells_keep_their_places(self):
         row = '<row r="9"><c r="AB9" t="inlineStr"><is><t>far</t></is></c><c><f>B1*2</f></c></row>'

@@ -78,5 +78,5 @@ export function formatDate(numfmt, format, serial, options) {
   // numfmt rounds the time up to midnight, but keeps the day.
   const isMidnight = (Math.ceil(serial) - serial) * DAY_S <= 0.5 / 10 ** secondPlaces;
   const text = numfmt.format(forDates, isMidnight ? Math.ceil(serial) : serial, options);
-  return text.replace(/\ue000(?:(.).AM|.(.)PM|..)/g, "$1$2");
+  return forDates === format ? text : text.replace(/\ue000(?:(.).AM|.(.)PM|..)/g, "$1$2");
 }

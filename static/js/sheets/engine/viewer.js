@@ -18,22 +18,26 @@ export function addLocale(json) {
 }
 
 /**
- * Return the text of a cell. Throws if the format is invalid, or does not fit the value.
- * @param {number | string} value @param {string} format @param {string} locale @param {boolean} isFrom1904
+ * Return a function that gives the text of a cell. It throws if the format is invalid, or does not fit the value.
+ * @param {string} format @param {string} locale @param {boolean} isFrom1904
+ * @returns {(value: number | string) => string}
  */
-export function formatCell(value, format, locale, isFrom1904) {
+export function cellFormatter(format, locale, isFrom1904) {
   const options = { locale, dateErrorThrows: true, dateSpanLarge: true };
-  if (typeof value === "string") {
-    return numfmt.format(format, value, options);
-  }
-  if (!numfmt.isDateFormat(format)) {
-    return formatNumber(numfmt, format, value, options);
-  }
+  const isDate = numfmt.isDateFormat(format);
   const { year, month, day } = numfmt.getFormatDateInfo(format);
-  if (value < 0 && !year && !day) {
-    // numfmt would count the minutes of a negative time from the hour before.
-    return `-${formatDate(numfmt, format, -value, options)}`;
-  }
   const shift = isFrom1904 && (year || month || day) ? DAYS_BEFORE_1904 : 0;
-  return formatDate(numfmt, format, value + shift, options);
+  return (value) => {
+    if (typeof value === "string") {
+      return numfmt.format(format, value, options);
+    }
+    if (!isDate) {
+      return formatNumber(numfmt, format, value, options);
+    }
+    if (value < 0 && !year && !day) {
+      // numfmt would count the minutes of a negative time from the hour before.
+      return `-${formatDate(numfmt, format, -value, options)}`;
+    }
+    return formatDate(numfmt, format, value + shift, options);
+  };
 }
