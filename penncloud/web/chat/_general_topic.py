@@ -2,22 +2,31 @@
 
 from __future__ import annotations
 
+from attrs import frozen
+
+from penncloud.services.chat.access import find_access
 from penncloud.services.chat.history import History
-from penncloud.services.chat.model import GENERAL, channel_row, is_message_id
+from penncloud.services.chat.model import GENERAL, is_message_id
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.store.table import Table
 from penncloud.web.core.topics import Batch, Event, Feed
 
 
+@frozen
 class GeneralTopic:
-    """Every user may read it. `after` in an event is the cursor of the message before its messages."""
-
-    def __init__(self, table: Table) -> None:
-        self._history = History(channel_row(table, GENERAL.id))
-        self.rows = (GENERAL.row,)
+    _table: Table
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
-        return None if parameter else self
+        access = None if parameter else await find_access(self._table, session.name, GENERAL.id)
+        return None if access is None else _Messages(access.history)
+
+
+@frozen
+class _Messages:
+    """`after` in an event is the cursor of the message before its messages."""
+
+    _history: History
+    rows = (GENERAL.row,)
 
     async def read(self, cursor: str, version: int) -> Batch:
         if is_message_id(cursor) and "-" not in cursor:
