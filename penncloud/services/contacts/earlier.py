@@ -30,8 +30,9 @@ from penncloud.services.formats.readings import CODECS
 
 CONTENT_UID: Final = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-5[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}")
 _ENCODINGS: Final = ("utf-8", *CODECS)
-# Reverses a wrong decoding as Windows-1252. The usual byte that it lacks is 0x81, the ü of MS-DOS.
+# Reverses a wrong decoding as Windows-1252, in which five bytes become U+FFFD. They all come back as 0x81.
 _AS_LATIN_1: Final = {ord(bytes([x]).decode("cp1252", "replace")): x for x in range(0x9F, 0x7F, -1)}
+_AS_DAMAGED: Final = bytes.maketrans(b"\x8d\x8f\x90\x9d", b"\x81" * 4)
 _WORD: Final = re.compile(rb"[^\s,;=\"']+")
 # The á of MS-DOS is a non-breaking space in other encodings, which the import trims.
 _LATIN_A0: Final = re.compile(rb"(?<=[A-Za-z])\xa0|\xa0(?=[A-Za-z])")
@@ -83,13 +84,13 @@ def _match(stored: Iterable[StoredObject], wanted: Mapping[int, str], year: int)
     found = {}
     for each in stored:
         with suppress(BadObject):
-            if shared := fingerprints(read_card(each.data), year) & wanted.keys():
+            if shared := fingerprints(read_card(each.data), year, is_stored=True) & wanted.keys():
                 found[min(wanted[x] for x in shared)] = each.uid
     return found
 
 
-def fingerprints(card: Card, year: int) -> set[int]:
-    """Return hashes of which two readings of a contact share at least one. `year` is the current one."""
+def fingerprints(card: Card, year: int, *, is_stored: bool = False) -> set[int]:
+    """Return hashes of which a stored and a new reading of a contact share one. `year` is the current one."""
     fields = fields_of(card)
     if sorted(fields.full_name.replace(" ", "")) == sorted(fields.composed_name.replace(" ", "")):
         fields = replace(fields, full_name="")  # The import has composed it.
@@ -101,7 +102,7 @@ def fingerprints(card: Card, year: int) -> set[int]:
             names[field] = value
         elif field != IGNORED:
             values.append(value)
-    return _hashes(_joined(names.values()), _joined(values))
+    return _hashes(_joined(names.values()), _joined(values), is_stored=is_stored)
 
 
 def _details(fields: Fields) -> list[str]:
@@ -141,16 +142,24 @@ def _joined(values: Iterable[str]) -> str:
     return " ".join(each for each in values if not is_placeholder(each))
 
 
-def _hashes(name: str, details: str) -> set[int]:
+def _hashes(name: str, details: str, *, is_stored: bool) -> set[int]:
     readings = [(name, details, "utf-8")]
     if not (name.isascii() and details.isascii()):
         readings = [(name, details, each) for each in _ENCODINGS]
         readings.append((name.translate(_AS_LATIN_1), details.translate(_AS_LATIN_1), "latin-1"))
+    # Two cards agree in this only if one of them is damaged, so that intact Åse and Øse stay different.
+    stored_is_damaged = is_stored == ("\ufffd" in name + details)
     hashes = set()
     for *texts, encoding in readings:
         with suppress(UnicodeError):
-            name_words, other_words = [
-                _WORD.findall(_LATIN_A0.sub(b" ", each.encode(encoding))) for each in texts
-            ]
-            hashes.add(hash((*dict.fromkeys(name_words), frozenset(other_words))))
+            encoded = [each.encode(encoding) for each in texts]
+            hashes.add(_hash_words(*encoded))
+            damaged = [each.translate(_AS_DAMAGED) for each in encoded]
+            if any(b"\x81" in each for each in damaged):
+                hashes.add(hash((stored_is_damaged, _hash_words(*damaged))))
     return hashes
+
+
+def _hash_words(name: bytes, details: bytes) -> int:
+    name_words, other_words = [_WORD.findall(_LATIN_A0.sub(b" ", each)) for each in (name, details)]
+    return hash((*dict.fromkeys(name_words), frozenset(other_words)))

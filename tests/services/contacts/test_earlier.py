@@ -54,6 +54,8 @@ class EarlierReadingTests(SynchronousTestCase):
         for name, actual, assumed in (
             ("Jürgen Möller", "cp850", "cp1252"),
             ("Jürgen Möller", "cp850", "latin-1"),
+            ("Åsa Ødegård", "cp850", "cp1252"),
+            ("Françoise Lefèvre", "mac-roman", "cp1252"),
             ("Jürgen Bär", "cp1252", "mac-roman"),
             ("Иван Петров", "cp1251", "cp1252"),
             ("山田 太郎", "cp932", "gb18030"),
@@ -79,6 +81,7 @@ class EarlierReadingTests(SynchronousTestCase):
             ("Иванов,123,,", "Иванова,123,,"),
             ("Нина,123,,", "Рина,123,,"),
             ("Müller,123,,", "Möller,123,,"),
+            ("Åse,123,,", "Øse,123,,"),
         ):
             self.setUp()
             self.imported((headings + first).encode())
