@@ -35,6 +35,7 @@ LEGACY = [
 WESTERN = [
     *("café", "Grüße", "Zoë", "à", "été", "ação", "¿Qué?", "città", "Åse Ødegård"),
     *("5 €", "½ kg", "20°C", "“Hi”", "don\u2019t", "© Nestlé®", "1º"),
+    *("£5", "Tea is £5, or £ 7 with cake.", "Item,Price (£)", "¥500", "José owes 5£"),
     *("Test äöüß", "ÄÖÜ", "æøå", "éèà", "José Müller, Søren", "Guðrún Þórsdóttir"),
     "name;city\nJosé;São Paulo\nSøren;Århus\nFrançois;Orléans\nJürgen;Köln\nNiccolò;Forlì\n",
 ]
@@ -58,6 +59,10 @@ class DecodeTests(SynchronousTestCase):
     def test_western_text_stays_windows_1252(self):
         for text in WESTERN:
             self.assertEqual(text_of(text.encode("cp1252")), text)
+
+    def test_letters_with_the_byte_of_a_currency_sign_stay(self):
+        for codec, text in (("cp1250", "Ł. Kowalski"), ("cp1250", "Łukasz"), ("big5", "世上")):
+            self.assertEqual(text_of(text.encode(codec)), text)
 
     def test_other_characters_are_found_after_much_ascii(self):
         text = "x = 1\n" * 50_000 + f"# {RUSSIAN}\n" + "y = 2\n" * 50_000

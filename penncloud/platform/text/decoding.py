@@ -30,6 +30,9 @@ _NOT_ASCII: Final = re.compile(rb"[\x80-\xff]|\x1b\$")
 # The detector holds the GIL, so it gets only this much.
 _SAMPLE_BYTES: Final = 16 * 1024
 _CONTEXT_BYTES: Final = 32
+# The detector takes the £ and ¥ of Windows-1252 for Ł and Ľ. These bytes are signs unless they are in a word,
+# an initial, or a four-byte character of GB 18030.
+_CURRENCY_SIGN: Final = re.compile(rb"(?<![@-\xff])(?<![\x81-\xfe]\d)[\xa3\xa5](?![.@-\xff])")
 # The detector allows the characters that Windows adds to these.
 _SUPERSETS: Final = {"euc_jp": "euc_jis_2004", "iso2022_jp": "iso2022_jp_ext"}
 
@@ -72,7 +75,8 @@ def detect_charset(data: bytes, *, is_cut: bool = False) -> str:
     start = max(0, first.start() - _CONTEXT_BYTES) if first else 0
     end = start + _SAMPLE_BYTES
     detector = chardetng_py.EncodingDetector()
-    detector.feed(data[start:end], last=not is_cut and end >= len(data))
+    sample = _CURRENCY_SIGN.sub(b"$", data[start:end])
+    detector.feed(sample, last=not is_cut and end >= len(data))
     guess: str = detector.guess(tld=None, allow_utf8=_JIS_ESCAPE in data).lower()
     return guess.replace("cp874", "windows-874")  # The library has renamed this one for Python.
 
