@@ -56,7 +56,7 @@ def _show(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         notes = NoteAdministration(cloud.files.trees, cloud.audit)
         note = await notes.open(cloud.renamed.key(name), arguments.path, actor=actor())
-        content = _decode(arguments, arguments.path, note.content.data)
+        content = _reread(arguments, arguments.path, note.content)
         text, charset = content.text, content.charset
         if arguments.json:
             print(format_json(text=text, etag=note.entry.etag, charset=charset))
@@ -69,7 +69,7 @@ def _show(arguments: argparse.Namespace) -> int:
 def _save(arguments: argparse.Namespace) -> int:
     name, data = get_user_name(arguments, arguments.name), sys.stdin.buffer.read(MAX_NOTE_BYTES + 1)
     check_size(len(data))
-    text = _decode(arguments, "-", data).text
+    text = _reread(arguments, "-", StoredText.decode(data)).text
 
     async def save(cloud: Cloud) -> int:
         notes = NoteAdministration(cloud.files.trees, cloud.audit)
@@ -92,11 +92,11 @@ def _save(arguments: argparse.Namespace) -> int:
     return with_cloud(arguments, save)
 
 
-def _decode(arguments: argparse.Namespace, name: str, data: bytes) -> StoredText:
-    return StoredText.decode(data, _codec_of(arguments, name, data))
+def _reread(arguments: argparse.Namespace, name: str, text: StoredText) -> StoredText:
+    return StoredText.decode(text.data, _codec_of(arguments, name, text) or text.codec)
 
 
-def _codec_of(arguments: argparse.Namespace, name: str, data: bytes) -> str:
+def _codec_of(arguments: argparse.Namespace, name: str, text: StoredText) -> str:
     """Return the codec of stdin or the file. `--encoding` serves both, but not one in Unicode."""
-    readings = StoredText.decode(data).read_as("")[1]
-    return choose_codec(arguments.encoding, name, data, lambda _: readings) if readings else ""
+    readings = text.read_as("")[1]
+    return choose_codec(arguments.encoding, name, text.data, lambda _: readings) if readings else ""

@@ -26,6 +26,7 @@ from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.sheets.model import Dialect
 
 
 class WaitingEdits(Protocol):
@@ -72,6 +73,17 @@ class EditorLogs(WaitingEdits, EditWriter):
         if not _text_waits(head.value, last.value) and not _cells_wait(sheet.value, tip.value):
             return None
         return await self._sheets.unsaved_content(tree, file, row)
+
+    async def codec(self, file: Entry, document_id: str) -> str:
+        row = self._documents.row(document_id)
+        head, sheet = await row.get(HEAD), await row.get(SHEET)
+        if sheet and sheet.etag == file.etag and isinstance(sheet.format, Dialect):
+            return sheet.format.codec
+        if head and head.etag != file.etag and not head.codec.startswith("utf-"):
+            # The merge of the outside change decides whether the codec stays.
+            with suppress(NotEditable, NoSuchEntry, NoSuchDocument, QuotaExceeded):
+                head = (await self._documents.save(document_id)).head
+        return head.codec if head and head.etag == file.etag else ""
 
     async def _save(self, file: Entry, document_id: str) -> None:
         # After these errors, the file has been replaced or deleted.

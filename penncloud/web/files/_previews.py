@@ -7,7 +7,7 @@ The viewer has the URL of the file with `?preview=1`. It is a page; scripts show
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Literal
@@ -21,6 +21,7 @@ from penncloud.services.files.contents.pictures import PictureKind, Pictures
 from penncloud.services.files.documents.pasted_pictures import PastedPictures
 from penncloud.services.files.home.addresses import Address, addresses_of
 from penncloud.services.files.home.home import Home
+from penncloud.services.files.home.latest import codec_in_editors
 from penncloud.services.files.tree.document_marks import is_markdown
 from penncloud.services.files.tree.entries import Denied, Entry, FileVersion, share_of
 from penncloud.services.files.tree.reading import Reader
@@ -72,6 +73,7 @@ async def requested_preview(
             folder_url,
             content,
             editor=file.get("edit", ""),
+            default_codec=partial(codec_in_editors, home, entry),
             pictures_url=await _pictures_url(context, home, entry, token),
         )
     kinds: tuple[Literal["thumbnail", "picture"], ...] = ("thumbnail", "picture")
@@ -118,6 +120,7 @@ async def _page_with_versions(
         folder_url,
         ViewedContent.of(context.table, home, shown),
         editor="" if version else edit_url(entry.folder, entry.name),
+        default_codec=None if version else partial(codec_in_editors, home, entry),
         pictures_url=await _pictures_url(context, home, entry),
         entry=entry,
         version=version,
@@ -181,13 +184,15 @@ async def viewer_page(
     content: ViewedContent,
     *,
     editor: str = "",
+    default_codec: Callable[[], Awaitable[str]] | None = None,
     pictures_url: str = "",
     **stored: Any,
 ) -> bytes:
     """Render a file's viewer page, or with `?preview=pdf`, an office file as PDF.
 
     `editor` is the URL at which the user can edit or follow a text file. `stored` has the additional template
-    values for a file in Files. For `pictures_url`, see `texts.render`.
+    values for a file in Files. For `pictures_url`, see `texts.render`. `default_codec` replaces the
+    detection for a text that is not Unicode.
     """
     values: dict[str, Any] = {"kind": viewer_kind(file["name"])}
     if component_for(file["name"]) and file["size"]:
@@ -204,7 +209,10 @@ async def viewer_page(
         # The name tells the format, but the URL of a mail's attachment does not end with it.
         path = f"{file['url'].rpartition('/')[0]}/{quote(file['name'], safe='')}"
         path += f"#{pictures_url}" if pictures_url else ""
-        path = with_choice(path, request.query.text("charset", ""))
+        codec = request.query.text("charset", "")
+        if default_codec and not codec:
+            codec = await default_codec()
+        path = with_choice(path, codec)
         with suppress(CannotRender):  # It is not a text.
             html = await context.renderer.render(
                 _client(request), "text", path, content.read(max_bytes)

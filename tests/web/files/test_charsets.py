@@ -5,8 +5,10 @@ import json
 
 from msgspec.structs import replace
 
+from penncloud.services.base.rights import Edit
 from penncloud.services.files.documents.access import User
 from penncloud.services.files.documents.rows import HEAD
+from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.home.addresses import addresses_of
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.previews.documents import load_reader
@@ -59,6 +61,29 @@ class CharsetTests(NotesCase):
         body = {"path": "/a.txt", "text": "Süd", "etag": entry.etag, "encoding": found["charset"]}
         await self.ada.call("PUT", "/text", body)
         self.assertEqual(await self.content("/a.txt"), "Süd".encode("mac-roman"))
+
+    async def choose_in_editor(self, name, text, codec, *, is_text):
+        file = await self.home.create_file(ROOT, name, text.encode(codec))
+        address = (await addresses_of(self.home.places, [file]))[0]
+        document = await self.cloud.documents.open_file(User("ada"), address, as_text=is_text)
+        await self.cloud.feature(FilesFeature).sheets.choose_codec(
+            document.require(Edit), codec, is_text=is_text
+        )
+
+    async def test_the_choice_in_an_editor_applies_to_the_api_and_the_viewer(self):
+        for name, is_text in (("a.txt", True), ("a.csv", False)):
+            await self.choose_in_editor(name, GERMAN, "mac-roman", is_text=is_text)
+            self.assertEqual((await self.read(self.ada, f"/{name}"))["text"], GERMAN)
+            viewer = f"/files/{name}?preview=1"
+            self.assertIn("read as MAC-ROMAN", await self.page(viewer))
+            self.assertIn("read as CP850", await self.page(f"{viewer}&charset=cp850"))
+
+    async def test_saves_of_the_api_keep_the_encoding_that_was_chosen_in_an_editor(self):
+        await self.choose_in_editor("a.txt", GERMAN, "mac-roman", is_text=True)
+        for word in ("Süd", "Öl"):
+            found = await self.read(self.ada, "/a.txt")
+            await self.save(self.ada, "/a.txt", f"{found['text']} {word}", found["etag"])
+        self.assertEqual(await self.content("/a.txt"), f"{GERMAN} Süd Öl".encode("mac-roman"))
 
     async def test_unicode_has_no_warning_and_no_other_reading(self):
         await self.home.create_file(ROOT, "a.csv", GERMAN.encode())

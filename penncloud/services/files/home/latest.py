@@ -32,6 +32,9 @@ class EditWriter(Protocol):
     async def unwritten(self, tree: Tree[Read], file: Entry, document_id: str) -> bytes | None:
         """Return the content that a file will have with its waiting edits, or None if none wait."""
 
+    async def codec(self, file: Entry, document_id: str) -> str:
+        """Return the codec in which the editors read a file, or "" if they have none for its content."""
+
 
 async def with_edits(files: Home | Tree[Read], file: Entry) -> Entry:
     """Write the waiting edits of a file, and return it with its latest content. Raises NoSuchEntry.
@@ -68,6 +71,15 @@ async def unwritten_content(files: Home | Tree[Read], file: Entry) -> bytes | No
     if mark is None:
         return None
     return await tree.storage.common.offered(EditWriter).unwritten(tree, file, mark.document_id)
+
+
+async def codec_in_editors(files: Home | Tree[Read], file: Entry) -> str:
+    """Return the codec in which the editors read a file, where a user may have chosen it, or ""."""
+    tree = await _tree_of(files, share_of(file))
+    mark = await tree.row.get(MARKS[file.id])
+    if mark is None:
+        return ""
+    return await tree.storage.common.offered(EditWriter).codec(file, mark.document_id)
 
 
 async def files_with_documents(

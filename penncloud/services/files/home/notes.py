@@ -13,7 +13,7 @@ from penncloud.platform.i18n import Size, tr, translate, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
 from penncloud.services.files.home.home import Home
-from penncloud.services.files.home.latest import with_edits
+from penncloud.services.files.home.latest import codec_in_editors, with_edits
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import (
     Changed,
@@ -98,7 +98,7 @@ class Notes:
     ) -> SavedNote:
         """Save a text that is based on the content `etag`, or "" for a new file. A retry is harmless.
 
-        `codec` is that of the existing file.
+        `codec` is that of the existing file. The default is that of the editors, or else the detected one.
 
         Raises NotInCharset, unless `as_utf8` allows to change the charset.
         """
@@ -155,7 +155,12 @@ class Notes:
             raise NotEditable(tr("“{name}” is a folder", name=entry.name))
         check_size(entry.size)
         content = await self._read(entry)
-        return await self._environment.run_in_thread(StoredText.decode, content, codec)
+        stored = await self._environment.run_in_thread(StoredText.decode, content, codec)
+        if codec or stored.codec.startswith("utf-"):
+            return stored
+        if chosen := await codec_in_editors(self._home, entry):
+            return await self._environment.run_in_thread(StoredText.decode, content, chosen)
+        return stored
 
     async def _has_content(self, entry: Entry, content: bytes) -> bool:
         is_candidate = not entry.is_folder and entry.size == len(content)
@@ -187,7 +192,7 @@ class NoteAdministration:
         *,
         as_utf8: bool,
         actor: str,
-        choose_codec: Callable[[bytes], str] = lambda _: "",
+        choose_codec: Callable[[StoredText], str] = lambda _: "",
     ) -> SavedNote:
         """Save a text file like `Notes.save`. Without `etag`, the text replaces the current content.
 
@@ -203,7 +208,7 @@ class NoteAdministration:
             present = None  # The text is saved as a copy.
         if etag is None:
             etag = present.entry.etag if present else ""
-        codec = choose_codec(present.content.data) if present else ""
+        codec = choose_codec(present.content) if present else ""
         saved = await notes.save(*place, text, etag, as_utf8=as_utf8, codec=codec)
         await self._audit.record(actor, "save text file", user)
         return saved
