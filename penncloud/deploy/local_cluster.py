@@ -29,6 +29,7 @@ from penncloud.deploy.agents.configuration_duty import ConfigurationDuty
 from penncloud.deploy.agents.coordinator_keeper import AgentCoordinators, CoordinatorKeeper
 from penncloud.deploy.agents.processes import end_orphans
 from penncloud.deploy.cloud_access import as_administrator, ensure_records_key
+from penncloud.deploy.conversion_wait import wait_for_conversion
 from penncloud.deploy.data_directory import cluster_file, url_choice
 from penncloud.deploy.data_directory.certificates import (
     Renewal,
@@ -277,7 +278,8 @@ class LocalCluster:
 
         In a new cloud, also wait for the first administrator, whose password is then removed from the
         configuration. Returns "" if `stop` fires first. Raises NotReady, after discarding the settings.
-        If the cloud has other machines, the login page may depend on them: see `is_serving`.
+        If the cloud has other machines, the login page may depend on them: see `is_serving`. The timeout
+        begins again after a conversion of old data.
         """
         clock = self._environment.reactor
         deadline = clock.seconds() + timeout_s
@@ -295,7 +297,11 @@ class LocalCluster:
             if has_others and clock.seconds() >= patience:
                 await self._share_configuration()
                 return url
-            if await self._has_login_page() and await self._is_admin_set_up():
+            has_page = await self._has_login_page()
+            if has_page and await self._wait_for_conversion(stop):
+                deadline = clock.seconds() + timeout_s
+                patience = clock.seconds() + OTHER_MACHINES_WAIT_S
+            elif has_page and await self._is_admin_set_up():
                 remove_admin_password(self._layout)
                 self.is_serving = True
                 await self._share_configuration()
@@ -320,6 +326,21 @@ class LocalCluster:
         topology = self.agent.topology
         url = balancer_url(self._layout, topology)
         return await has_login_page(self._environment.reactor, topology.host, url)
+
+    async def _wait_for_conversion(self, stop: Deferred[None]) -> bool:
+        """Return whether a frontend had old data to convert. Its login page loads meanwhile."""
+
+        async def may_wait() -> bool:
+            return not stop.called and await self._has_login_page()
+
+        # The frontends of other machines can have the previous release, which converts nothing.
+        has_frontend = any(server.role == "http" for server in self.agent.topology.servers)
+        if self._is_new or not has_frontend:
+            return False
+        async with self.open_table() as table:
+            return await wait_for_conversion(
+                self._environment.reactor, table, may_wait, self._report
+            )
 
     async def _share_configuration(self) -> None:
         assert self._configuration is not None

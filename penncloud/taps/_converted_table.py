@@ -16,7 +16,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.migrations.old_data import is_converted
 from penncloud.store.client.cluster_table import DEFAULT_DEADLINE_S
 from penncloud.store.client.store_table import StoreTable
-from penncloud.store.table import StorageFailed, Unavailable
+from penncloud.store.table import StorageFailed, Table, Unavailable
 
 _REQUESTS: Final = (
     *("get", "get_many", "get_with_ranges", "scan", "row_stamps"),
@@ -31,12 +31,20 @@ def converted(environment: Environment, cluster: Cluster, table: StoreTable) -> 
         if await is_converted(table):
             return
         cloud = Cloud(table, environment, cluster)
+        waiting.is_converting = True
         try:
             await convert_old_data(cloud.features)
         finally:
+            waiting.is_converting = False
             await cloud.stop()
 
-    return cast(StoreTable, WaitingTable(environment.reactor, table, convert))
+    waiting = WaitingTable(environment.reactor, table, convert)
+    return cast(StoreTable, waiting)
+
+
+def is_converting(table: Table) -> bool:
+    """Return whether the requests of a `converted` table wait for the conversion, not just for the store."""
+    return isinstance(table, WaitingTable) and table.is_converting
 
 
 class WaitingTable:
@@ -50,6 +58,7 @@ class WaitingTable:
     def __init__(
         self, reactor: Any, table: StoreTable, prepare: Callable[[], Awaitable[None]]
     ) -> None:
+        self.is_converting = False
         self._reactor = reactor
         self._table = table
         self._prepare = prepare

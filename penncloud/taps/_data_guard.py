@@ -1,4 +1,4 @@
-"""Stops a server whose release is too old for the stored data."""
+"""Stops a server whose release is too old for the stored data, and reports data that is not usable yet."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from twisted.internet.task import deferLater
 from penncloud.platform.config import Role
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.migrations import DataTooNew, Migrations
+from penncloud.store.table import Table
+from penncloud.taps._converted_table import is_converting
 
 _RETRY_S: Final = 1.0
 
@@ -29,6 +31,7 @@ class DataGuard:
     _reactor: Any
     _migrations: Migrations
     _fail: Callable[[str], None]
+    _table: Table
     _guarding: Deferred[None] | None = None
 
     async def start(self) -> None:
@@ -41,6 +44,8 @@ class DataGuard:
             guarding.cancel()
 
     def readiness_error(self) -> str:
+        if is_converting(self._table):
+            return "the data of an earlier release is being converted"
         return ""
 
     def reload(self, role: Role) -> frozenset[str]:

@@ -84,7 +84,7 @@ def create_server(options: RoleOptions) -> RoleServer:
             may_be_private=options.is_private(),
         )
         registry.register(JobMetrics(node.cloud.job_runner, environment.now))
-        guard = DataGuard(environment.reactor, node.cloud.migrations, server.fail)
+        guard = DataGuard(environment.reactor, node.cloud.migrations, server.fail, backend.table)
         return [node, guard, *mail_server]
 
     return RoleServer(options, build)

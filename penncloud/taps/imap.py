@@ -25,7 +25,7 @@ def create_server(options: RoleOptions) -> RoleServer:
         data = converted(environment, cluster, table)
         node = ImapNode(environment, cluster, role, data, server.registry, directory=directory)
         node.cloud.authenticator.is_private = options.is_private()
-        return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail)]
+        return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail, data)]
 
     return RoleServer(options, build)
 

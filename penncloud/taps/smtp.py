@@ -20,17 +20,18 @@ def create_server(options: RoleOptions) -> RoleServer:
 
         cluster, environment = options.cluster, server.environment
         table = connect_table(environment, cluster)
+        data = converted(environment, cluster, table)
         node = SmtpNode(
             environment,
             cluster,
             cast(Smtp, options.role),
-            converted(environment, cluster, table),
+            data,
             server.registry,
             directory=connect_directory(environment, cluster, table),
             waits_for_port=options.other_section("http").smtp_standby,
             may_be_private=options.is_private(),
         )
-        return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail)]
+        return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail, data)]
 
     return RoleServer(options, build)
 

@@ -156,7 +156,7 @@ class NewerDataTests(CloudCase):
 
     def guard(self):
         reasons = []
-        guard = DataGuard(self.clock, self.cloud().migrations, reasons.append)
+        guard = DataGuard(self.clock, self.cloud().migrations, reasons.append, self.table)
         self.do(guard.start())
         return guard, reasons
 

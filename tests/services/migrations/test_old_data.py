@@ -1,5 +1,7 @@
 """The conversion of old data before its first use, whatever the converters do."""
 
+from itertools import groupby
+
 from twisted.internet.defer import CancelledError, Deferred
 
 from penncloud.platform.config import Cluster
@@ -9,6 +11,7 @@ from penncloud.services.migrations.converter import Converter
 from penncloud.services.migrations.old_data import OLD_DATA, OldData, is_converted
 from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.taps._converted_table import WaitingTable, converted
+from penncloud.taps._data_guard import DataGuard
 from tests.services.base.jobs_case import CloudCase
 
 
@@ -138,6 +141,15 @@ class WaitingTableTests(CloudCase):
         self.assertFalse(self.do(is_converted(self.table)))
         self.do(table.get(b"row", b"col"))
         self.assertTrue(self.do(is_converted(self.table)))
+
+    def test_a_server_is_not_ready_while_it_converts_the_data(self):
+        table = converted(self.environment, Cluster(), self.table)
+        guard = DataGuard(self.clock, self.cloud().migrations, self.fail, table)
+        reasons = []
+        self.table.is_row_unavailable = lambda _: reasons.append(guard.readiness_error())
+        self.do(table.get(b"row", b"col"))
+        changes = [reason for reason, _ in groupby(reasons)]
+        self.assertEqual(changes, ["", "the data of an earlier release is being converted", ""])
 
     def test_a_failed_store_is_served_and_converted_when_it_works_again(self):
         def fail(_row):
