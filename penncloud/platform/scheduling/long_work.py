@@ -36,6 +36,7 @@ MAX_WAIT_S: Final = 0.01
 _BUSY_SHARE: Final = 0.25
 # Items that simple code, such as a comprehension or `sorted`, handles in about one slice.
 CHUNK_ITEMS: Final = 500
+_MAX_DIRECT_BYTES: Final = 64 * 1024
 
 
 class Pace:
@@ -77,6 +78,15 @@ async def threaded(environment: Environment, items: Iterable[_T]) -> AsyncIterat
     while part := await environment.run_in_thread(lambda: context.run(lambda: next(parts, []))):
         async for item in paced(environment, part):
             yield item
+
+
+async def threaded_if_large(
+    environment: Environment, function: Callable[[bytes], _T], data: bytes
+) -> _T:
+    """Call a function on some bytes: in a thread, unless they are so few that the hop would cost more."""
+    if len(data) <= _MAX_DIRECT_BYTES:
+        return function(data)
+    return await environment.run_in_thread(function, data)
 
 
 def chunks(items: Iterable[_T], size: int = CHUNK_ITEMS) -> Iterator[list[_T]]:

@@ -77,7 +77,8 @@ async def _imported_cards(
         if len(batch) == _CARDS_PER_READ:
             yield batch
             batch = []
-    yield batch
+    if batch:
+        yield batch
 
 
 def _match(stored: Iterable[StoredObject], wanted: Mapping[int, str], year: int) -> dict[str, str]:

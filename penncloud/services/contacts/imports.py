@@ -17,7 +17,7 @@ from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import as_sentence, tr
-from penncloud.platform.scheduling.long_work import paced, threaded
+from penncloud.platform.scheduling.long_work import paced, threaded, threaded_if_large
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, Read
@@ -165,7 +165,9 @@ async def read_cards(
 
     Without a `codec`, a warning names the one that is detected. Raises BadImport.
     """
-    if not codec and (readings := await book.environment.run_in_thread(contact_readings, data)):
+    if not codec and (
+        readings := await threaded_if_large(book.environment, contact_readings, data)
+    ):
         codec, note = readings[0].codec, as_sentence(readings[0].note)
         ledger.leave_out("contacts", Skipped(position, note, is_failure=False, is_warning=True))
     year = datetime.fromtimestamp(book.environment.now(), UTC).year

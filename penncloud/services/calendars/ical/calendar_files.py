@@ -25,7 +25,7 @@ from attrs import define, field
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Number, message_of, tr
-from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.platform.scheduling.long_work import chunks, paced, threaded_if_large
 from penncloud.services.calendars.ical.components import (
     MAX_LINES,
     TOO_MANY_LINES,
@@ -128,8 +128,8 @@ class CalendarFile:
                 tr("it is larger than {limit} MB", limit=MAX_FILE_BYTES // 1000000)
             )
         data = in_utf8_if_wide(data, codec)
-        readings = await environment.run_in_thread(
-            lambda: readings_of(undeclared_text(data), codec)
+        readings = await threaded_if_large(
+            environment, lambda text: readings_of(undeclared_text(text), codec), data
         )
         file = cls(environment, readings[0].codec if readings else "", is_joined=is_joined)
         if readings and not codec:
