@@ -238,7 +238,7 @@ SHARES = [
     sees(f"GET /file/share?{FILE}", SHARE, shows="newcomer"),
     sees("GET (/file/shared|/api/v1/links)", SHARE, shows="$link"),
     changes(f"POST /file/share {FILE}&do=(share|unshare|create-link)&user=newcomer", SHARE),
-    changes(f"POST /file/share {FILE}&do=(change|delete)-link&token=$link&password=x", SHARE),
+    changes(f"POST /file/share {FILE}&do=delete-link&token=$link", SHARE),
     changes(f"POST /file/share {FILE}&do=share&user=newcomer&role=edit&base=x:y", SHARE),
     changes(f"POST /file/share {FILE}&do=change-link&token=$link&password=x&base=x:y", SHARE),
     changes("POST /file/shared (link=$link|share=$share)", SHARE),

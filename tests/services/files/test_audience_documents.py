@@ -81,9 +81,9 @@ class AudienceTests(TestCase):
             folders = AudienceFolders(self.cloud.files.trees)
             self.table.mutations_left = writes
             with contextlib.suppress(Unavailable):
-                await folders.run("ann")
+                await folders.pass_on("ann")
             self.table.mutations_left = None
-            await folders.run("ann")
+            await folders.pass_on("ann")
             opens = [await self.can_open(user, document) for user in ("ann", "bob")]
             self.assertEqual(opens, [False, True], writes)
             self.assertFalse((await self.cloud.files.home("ann").trashed()).entries, writes)

@@ -17,6 +17,7 @@ from penncloud.services.identity.quotas import (
 )
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
 from penncloud.services.mail.sending.outbox import MailboxesFull
+from penncloud.services.migrations.files_counters import count_used
 from penncloud.store.table import LimitExceeded
 from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import SCANS, WRITES, Request
@@ -101,7 +102,7 @@ class FileQuotaTests(FilesCase):
                 await self.home.delete([moves.pop()])
 
         self.world.table.before(SCANS, move)
-        self.run_now(self.world.migrate())
+        self.run_now(count_used(self.world.files.as_owner("ann")))
         self.assertEqual(moves, [])
         self.assertEqual(self.used(), 600)
 
@@ -121,7 +122,7 @@ class FileQuotaTests(FilesCase):
         """A migration counts files that were stored without a counter."""
         self.run_now(self.world.upload(ROOT, "a", b"x" * 600))
         self.run_now(self.world.table.delete(ROW, b"used"))
-        self.run_now(self.world.migrate())
+        self.run_now(count_used(self.world.files.as_owner("ann")))
         self.assertEqual(self.used(), 600)
 
     def test_text(self) -> None:
