@@ -29,6 +29,10 @@ _NOT_MUTATED: Final = (
 )
 _MESSAGE: Final = m.Call(m.Name("tr") | m.Name("trc") | m.Name("trn"))
 _COPY: Final = m.Name("replace") | m.Name("evolve") | m.Attribute(attr=m.Name("replace"))
+# As in `names or ()`.
+_DEFAULT: Final = (
+    m.Name("None") | m.SimpleString() | m.FormattedString() | m.Tuple() | m.List() | m.Dict()
+)
 _STORE: Final = m.Assign([m.AssignTarget(m.Attribute() | m.Subscript())]) | m.AugAssign()
 _STEP: Final = m.Raise() | m.Expr(m.Call() | m.Await()) | _STORE
 _MAX_SHOWN: Final = 70
@@ -98,7 +102,7 @@ def _forced_conditions(node: cst.CSTNode) -> Iterator[tuple[cst.BaseExpression, 
         # Each operand in turn gets the value with which it has no effect.
         for operand in (node.left, node.right):
             is_chain = type(getattr(operand, "operator", None)) is type(node.operator)
-            if not is_chain and not isinstance(operand, cst.BaseString):
+            if not is_chain and not m.matches(operand, _DEFAULT):
                 yield operand, isinstance(node.operator, cst.And)
 
 

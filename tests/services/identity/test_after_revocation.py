@@ -151,6 +151,7 @@ class RequesterTests(IdentityCase):
             lambda _, name: self.accounts.set_enabled(name, False),
         ):
             account = self.account("bob")
+            self.assertMayAdd(account)
             self.do(self.accounts.set_quota("bob", 1))
             self.assertMayAdd(account)
             self.assertMayAdd(Session("bob", account=account))
