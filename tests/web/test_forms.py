@@ -310,3 +310,16 @@ class FormsTests(ApiCase):
             sorted(x["user"] for x in first["answers"] + second["answers"]), ["ada", "grace"]
         )
         self.assertIn("Fair", (await self.owner.get("/forms?answered=1")).text)
+
+    async def test_a_member_takes_over_the_link_of_one_who_has_left(self):
+        await self.cloud.groups.create("lab", members=["ada", "grace"])
+        body = {"owner": "lab", "design": {"title": "Fair", "is_public": True}}
+        link = (await self.ada.call("POST", "/forms", body))["path"]
+        member, visitor = self.frontend.browser(), self.frontend.browser()
+        await member.log_in("grace")
+        self.assertNotIn("Take over", (await member.get(link)).text)
+        await self.cloud.groups.remove("lab", "ada")
+        self.assertEqual((await visitor.get(link)).status, 404)
+        self.assertIn("Take over", (await member.get(link)).text)
+        await member.post(f"{link}/take-over", {})
+        self.assertEqual((await visitor.get(link)).status, 200)

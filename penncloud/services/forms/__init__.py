@@ -1,6 +1,6 @@
 """Forms (surveys and sign-up sheets), polls, and polls for a date, with their answers.
 
 `questions` and `totals` are the rules, and `rows` the cells. `forms` and `answers` have the use cases,
-`upkeep` the job with the confirmations, and `links` the public links for administrators. `polls` and
+`upkeep` the job with the confirmations, and `links` the listing and pausing of public links. `polls` and
 `dates` make forms with one question, for chat and for the calendar.
 """

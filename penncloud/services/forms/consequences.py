@@ -8,17 +8,17 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.common import Common
 from penncloud.services.forms.forms import Forms
+from penncloud.services.forms.links import FormLinks
 from penncloud.services.identity.consequences import link_consequences
-from penncloud.services.identity.public_links import LinkSource
 
 
 async def form_consequences(
-    common: Common, forms: Forms, links: LinkSource, action: Action
+    common: Common, forms: Forms, links: FormLinks, action: Action
 ) -> AsyncIterator[Consequence]:
-    if action.verb == "remove":
-        return
     async for each in link_consequences(common, links, action, are_transferred=True):
         yield each
+    if action.verb == "remove":
+        return
     async for access in forms.all_of(action.name):
         form = access.form
         # Only the members of its channel may read the question of a poll.

@@ -27,7 +27,6 @@ from penncloud.services.forms.answers import Answers, id_for
 from penncloud.services.forms.consequences import form_consequences
 from penncloud.services.forms.dates import DatePolls
 from penncloud.services.forms.forms import SEALED, Access, Change, Forms
-from penncloud.services.forms.given_access import GivenForms
 from penncloud.services.forms.links import FormLinks
 from penncloud.services.forms.polls import AudiencePolls
 from penncloud.services.forms.rows import (
@@ -35,10 +34,10 @@ from penncloud.services.forms.rows import (
     ANSWERS,
     FILES,
     FORM,
+    FORM_LINK,
     FORM_ROWS,
     ID_CHARS,
     LINK_ROW,
-    LINKS,
     ORDER,
     OWNED,
     OWNER_ROWS,
@@ -53,7 +52,6 @@ from penncloud.services.forms.rows import (
 from penncloud.services.forms.trash import TRASH_EXPIRY, FormTrash, as_restored
 from penncloud.services.forms.upkeep import FormMaintenance, FormNotifications
 from penncloud.services.identity.accounts import find_identity
-from penncloud.services.identity.public_links import StolenLinks
 from penncloud.services.identity.quotas import QuotaExceeded
 
 
@@ -91,11 +89,7 @@ class FormsFeature(Feature):
         self._upkeep = FormMaintenance(common, self.forms, self.answers, self.dates)
 
     def offers(self) -> Sequence[object]:
-        return (
-            AudiencePolls(self._table, self.forms),
-            self.links,
-            GivenForms(self._common, self.forms),
-        )
+        return AudiencePolls(self._table, self.forms), self.links
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {UPKEEP: self._upkeep.run, TRASH_EXPIRY: self._trash.expire}
@@ -107,9 +101,8 @@ class FormsFeature(Feature):
         return FormNotifications(self.forms)
 
     def secrets(self) -> list[Secret]:
-        links = StolenLinks(self._table, self._common.credential_issuer, self.links, "/forms")
         effect = "Public links to forms are deleted. Their owners have to send new ones."
-        return [Secret("form-links", tr("public links to forms"), links.find, links.delete, effect)]
+        return [self.links.secret(tr("public links to forms"), effect)]
 
     async def as_csv(self, access: Access[Read], zone: tzinfo) -> AsyncGenerator[bytes, None]:
         """Yield a form's answers as CSV. Raises NotAllowed."""
@@ -193,11 +186,9 @@ class FormsFeature(Feature):
         async def apply(change: Change) -> None:
             # A poll stays with its message. A new owner outside its audience cannot read it.
             creator = Identity(owner) if change.form.audience else UNKNOWN
-            # The former owner knows the URL of a public link.
-            is_paused = change.form.is_paused or bool(change.form.link_secret)
-            change.form = replace(
-                change.form, owner=new_owner, creator=creator, is_paused=is_paused
-            )
+            change.form = replace(change.form, owner=new_owner, creator=creator)
+            if item := change.form.linked:
+                change.form = change.form.with_link(item.link.transferred())
 
         async for access in self.forms.all_of(owner):
             inherited = replace(access.form, owner=new_owner)
@@ -218,7 +209,7 @@ class FormsFeature(Feature):
                 await self.forms.erase(entry.key[-ID_CHARS:])
             elif access.form.owner == owner:
                 await self.forms.delete(access)
-        await LINK_ROW.open(self._table).delete_all(LINKS.starting_with(f"{owner} "))
+        await FORM_LINK.unlist_all(self._table, owner)
         await super().delete(owner)
 
     async def empty_trash(self, key: str) -> None:

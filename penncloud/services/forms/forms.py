@@ -8,10 +8,10 @@ A form with an *audience*, such as the members of a chat channel, is a poll that
 from __future__ import annotations
 
 import hashlib
-import hmac
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, Generic, TypeVar, cast
 
 from attrs import define, evolve, field, frozen
@@ -33,6 +33,7 @@ from penncloud.services.base.rights import (
     check_right,
 )
 from penncloud.services.base.signed_tokens import SignedTokens
+from penncloud.services.base.strictness import allows_more
 from penncloud.services.common import Common
 from penncloud.services.forms.merging import merge_designs
 from penncloud.services.forms.questions import BadForm, Design, checked_design, revised
@@ -41,6 +42,7 @@ from penncloud.services.forms.rows import (
     DELETED,
     FILES,
     FORM,
+    FORM_LINK,
     FORM_ROWS,
     ID_CHARS,
     LINK_ROW,
@@ -61,6 +63,8 @@ from penncloud.services.identity.audiences import Audiences
 from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.group_changes import AccessStamp, read_group_state
 from penncloud.services.identity.groups import find_group, find_owner
+from penncloud.services.identity.links.kinds import LinkChange
+from penncloud.services.identity.links.link import Linked, PublicLink
 from penncloud.store.table import Conflict, SubOperation, Unavailable
 
 _T = TypeVar("_T")
@@ -97,6 +101,7 @@ class Access(Generic[Checked]):
 
     is_insider: the owner, or any member of the owning group.
     is_sealed: only the number of the answers may be shown, see the function of this name.
+    can_take_over: the public link is suspended until this user, or another editor, takes it over.
     """
 
     form: Form
@@ -105,6 +110,7 @@ class Access(Generic[Checked]):
     right: Right
     is_insider: bool = False
     is_sealed: bool = False
+    can_take_over: bool = False
 
     @property
     def can_edit(self) -> bool:
@@ -141,6 +147,11 @@ class Change:
     totals: Totals
     operations: list[SubOperation] = field(factory=list)
     leaves_garbage: bool = False
+    audit: Callable[[], Awaitable[None]] | None = None  # called after the mutation
+
+    def set_link(self, change: LinkChange[PublicLink], user: str) -> None:
+        self.form = self.form.with_link(change.link)
+        self.audit = partial(change.record, user)
 
 
 class Forms:
@@ -182,32 +193,36 @@ class Forms:
         form_id = common.environment.entropy(ID_CHARS // 2).hex()
         if token:
             form_id = await self._id_for_token(user, owner, audience, token)
-        design = self.checked(design)
-        form = self._with_link(
-            Form(
-                id=form_id,
-                owner=owner,
-                kind=kind,
-                design=design,
-                created_s=int(common.environment.now()),
-                audience=audience,
-                zone=zone,
-            )
+        form = Form(
+            id=form_id,
+            owner=owner,
+            kind=kind,
+            design=self.checked(design),
+            created_s=int(common.environment.now()),
+            audience=audience,
+            zone=zone,
         )
         if owner != user:
             form = replace(form, creator=await find_identity(self._table, user))
         if audience:
             await common.jobs.schedule(UPKEEP, form_id, _POSTING_S)  # for `is_abandoned`
         if not await self.row(form_id).has_any():
-            totals = Totals(size_bytes=len(FORM.encode(form)))
-            (await common.quotas.room(owner)).check(totals.size_bytes)
-            await self.enlist(form)
-            conditions = [FORM.if_missing(), DELETED.if_missing()]
-            with suppress(Conflict):
-                await self.row(form_id).mutate([*conditions, FORM.put(form), TOTALS.put(totals)])
+            await self._add(user, form)
         access = (await self.open(user, form_id)).require(Edit)
         await self.count(access.form)
         return access
+
+    async def _add(self, user: str, form: Form) -> None:
+        (await self._common.quotas.room(form.owner)).check(len(FORM.encode(form)))
+        change = Change(self.row(form.id), form, Totals())
+        await self._switch_link(change, user)
+        await self.enlist(form)
+        written = FORM.put(change.form)
+        totals = TOTALS.put(Totals(size_bytes=len(written.value)))
+        with suppress(Conflict):
+            await change.row.mutate([FORM.if_missing(), DELETED.if_missing(), written, totals])
+            if change.audit:
+                await change.audit()
 
     async def _check_may_create(self, user: str, owner: str, audience: str) -> None:
         may_own = (
@@ -243,18 +258,24 @@ class Forms:
         owner = await find_owner(self._table, form.owner)
         if owner is None:
             return None
+        item, now = form.linked, self._common.environment.now()
+        can_take_over = False
         if isinstance(owner, Account):
-            if owner.is_suspended(self._common.environment.now()) and not form.audience:
+            if owner.is_suspended(now) and not form.audience:
                 return None
             right = Right.EDIT if user == form.owner else Right.NONE
         elif owner.is_leaving:
             return None
         else:
             right = member_right(owner, user) if user else Right.NONE
+            if item and right >= Right.EDIT:
+                can_take_over = await FORM_LINK.is_orphaned(self._table, owner, item.link, now)
         if right:
-            return evolve(found, form=form, user=user, right=right)
+            return evolve(found, form=form, user=user, right=right, can_take_over=can_take_over)
         has_link = (
-            bool(secret) and not form.is_paused and hmac.compare_digest(secret, form.link_secret)
+            item
+            and item.link.has_token(secret or "")
+            and await FORM_LINK.state(self._table, owner, item.link, now) == "active"
         )
         if form.audience or has_link or (user and await find_account(self._table, user)):
             return evolve(found, form=form, user=user, right=Right.READ, is_insider=False)
@@ -330,6 +351,7 @@ class Forms:
         Raises BadForm, EditConflict, FormChanged, QuotaExceeded.
         """
         design = self.checked(design)
+        user = access.user or access.form.owner
         room = await self._common.quotas.room(access.form.owner)
 
         async def apply(change: Change) -> Form:
@@ -344,20 +366,46 @@ class Forms:
                 return old
             if not base and revision not in (None, old.revision):
                 raise FormChanged(tr("Somebody has changed this form in the meantime."))
-            change.form = self._with_link(replace(old, design=new, revision=old.revision + 1))
-            if new.is_public > old.design.is_public or new.shows_results > old.design.shows_results:
-                opened = change.form.opened(
-                    access.user or old.owner, self._common.environment.now()
-                )
+            change.form = replace(old, design=new, revision=old.revision + 1)
+            if new.is_public > old.design.is_public or allows_more(new, old.design):
+                opened = change.form.opened(user, self._common.environment.now())
                 change.form = replace(opened, is_paused=old.is_paused and old.is_shared)
+            await self._switch_link(change, user)
             if (added := len(FORM.encode(change.form)) - len(FORM.encode(old))) > 0:
                 room.check(added)
             change.totals.promote(new)
-            if change.form.link_secret and not old.link_secret:
-                await self.enlist(change.form)
             return change.form
 
         return await self.change(access.form.id, apply)
+
+    async def _switch_link(self, change: Change, user: str) -> None:
+        """Create or revoke the link of a form, if its design asks for that. Raises BadForm."""
+        form, old = change.form, change.form.linked
+        if form.design.is_public and not old:
+            change.set_link(await self.new_link(user, form), user)
+        elif old and not form.design.is_public:
+            change.form = form.with_link(None)
+            change.audit = partial(FORM_LINK.revoked, self._common, user, old)
+
+    async def new_link(self, user: str, form: Form) -> LinkChange[PublicLink]:
+        """Prepare a user's new public link to a form. Raises BadForm."""
+        if form.audience:
+            raise BadForm(tr("This poll cannot have a public link."))
+        link = PublicLink(created=0.0, is_paused=form.is_paused)
+        return await FORM_LINK.create(self._common, user, Linked(form.owner, form.id, link))
+
+    async def take_over_link(self, access: Access[Edit]) -> None:
+        """Make the user the creator of a group's link, if one of its makers has left."""
+        common, user = self._common, access.user or access.form.owner
+
+        async def apply(change: Change) -> None:
+            if old := change.form.linked:
+                change.form = change.form.opened(user, common.environment.now())
+                taken = await FORM_LINK.change(common, user, old, old.link, takes_over=True)
+                change.set_link(taken, user)
+
+        if access.can_take_over:
+            await self.change(access.form.id, apply)
 
     async def set_closed(self, access: Access[Edit], *, is_closed: bool, outcome: str = "") -> Form:
         """Close or reopen a form. The first `outcome` stays until it is reopened.
@@ -436,6 +484,8 @@ class Forms:
             change.operations.append(written)
             totals.size_bytes += len(written.value) - form.size
         await row.mutate([*stored.replace(totals), *change.operations])
+        if change.audit:
+            await change.audit()
         with suppress(Unavailable):  # The job that is requested already makes up for it.
             if totals.size_bytes != old_size_bytes:
                 await self.count(change.form)
@@ -458,8 +508,8 @@ class Forms:
             await OWNER_ROWS.open(self._table, form.owner).mutate(
                 [entry.if_missing(), entry.put(0)]
             )
-        if form.link_secret:
-            await LINK_ROW.open(self._table).mark(LINKS[form.link_position])
+        if form.linked:
+            await FORM_LINK.enlist(self._table, form.linked)
         if form.audience:
             await POLL_ROW.open(self._table).mark(POLLS[form.audience, form.id])
 
@@ -473,7 +523,7 @@ class Forms:
         size = found.totals.size_bytes if found and found.form.owner == form.owner else None
         # The link of a form in the trash stays listed, so that administrators can revoke it.
         if size is None and not await self.row(form.id).read(TRASHED):
-            await LINK_ROW.open(self._table).delete(LINKS[form.link_position])
+            await LINK_ROW.open(self._table).delete(LINKS[f"{form.owner} {form.id}"])
         if size != entry.value:
             await row.mutate([*entry.replace(size), USED.add((size or 0) - entry.value_or(0))])
 
@@ -488,16 +538,6 @@ class Forms:
     def watched_rows(self, form_id: str) -> Sequence[bytes]:
         """Return the store rows to watch for changes of a form's results (`Totals.changes`)."""
         return (FORM_ROWS.row(form_id),)
-
-    def _with_link(self, form: Form) -> Form:
-        if not form.design.is_public:
-            return replace(form, link_secret="")
-        if form.audience:
-            raise BadForm(tr("This poll cannot have a public link."))
-        return replace(form, link_secret=form.link_secret or self.new_link_secret())
-
-    def new_link_secret(self) -> str:
-        return self._common.environment.entropy(12).hex()
 
     def _new_id(self) -> str:
         return self._common.environment.entropy(4).hex()

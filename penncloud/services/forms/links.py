@@ -1,84 +1,102 @@
-"""The public links of forms, as administrators see them."""
+"""The public links of forms, for listing, revoking and pausing them."""
 
 from __future__ import annotations
 
-from datetime import UTC
+from collections.abc import Collection
+from contextlib import suppress
+from functools import partial
 
-from attrs import frozen
+from attrs import evolve
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.records import name_of
 from penncloud.services.common import Common
-from penncloud.services.formats.times import day_ending_at, utc_time
-from penncloud.services.forms.forms import ADDRESS, Change, Forms
-from penncloud.services.forms.rows import FORM, ID_CHARS, LINK_ROW, LINKS, TRASHED, Form
-from penncloud.services.identity.public_links import LinkInfo, LinkSource, LinkState
-from penncloud.store.table import Table
+from penncloud.services.forms.forms import ADDRESS, Change, Forms, NoSuchForm
+from penncloud.services.forms.rows import FORM, FORM_LINK, FORM_ROWS, TRASHED, Form
+from penncloud.services.identity.given_access import Given, given_id
+from penncloud.services.identity.links.link import Linked, PublicLink
+from penncloud.services.identity.links.sources import PublicLinks
+from penncloud.store.table import Conflict, Table
 
 
-async def is_listed(table: Table, form: Form) -> bool:
-    """Return whether a form is in the list of links. Revoking its link in the trash removes it from that."""
-    return bool(await LINK_ROW.open(table).read(LINKS[form.link_position]))
+async def find_link(table: Table, form_id: str) -> Linked[PublicLink] | None:
+    """Return the link of a form, also in the trash."""
+    form, trashed = await FORM_ROWS.open(table, form_id).read_many((FORM, TRASHED))
+    if trashed.value and trashed.value.form.linked:
+        return evolve(trashed.value.form.linked, is_trashed=True)
+    return form.value.linked if form.value else None
 
 
-@frozen
-class FormLinks(LinkSource):
-    """The public links of forms, for administrators. The id of a link is its `Form.address`."""
+class FormLinks(PublicLinks[PublicLink]):
+    """The links of forms. Their shown results are paused with them, and also without a link."""
 
-    _common: Common
-    _forms: Forms
+    kind = FORM_LINK
+    page = "/forms"
+    parts = ("forms",)
 
-    async def following(self, position: str, limit: int, owner: str) -> list[LinkInfo]:
-        span = LINKS.starting_with(f"{owner} ") if owner else LINKS
-        links: list[LinkInfo] = []
-        async for entry in LINK_ROW.open(self._common.table).scan(span.after(position)):
-            form = await self._linked(entry.key[-ID_CHARS:])
-            if form and form.link_position == entry.key:
-                links.append(await self._describe(form))
-            if len(links) == limit:
-                break
-        return links
+    def __init__(self, common: Common, forms: Forms) -> None:
+        super().__init__(common)
+        self._forms = forms
 
-    async def find(self, text: str) -> LinkInfo | None:
+    async def owned_by(self, owner: str) -> list[Linked[PublicLink]]:
+        return [each.form.linked async for each in self._forms.all_of(owner) if each.form.linked]
+
+    async def load(self, owner: str, keys: Collection[str]) -> list[Linked[PublicLink]]:
+        found = await gather(find_link(self._table, each) for each in keys)
+        return [each for each in found if each and each.owner == owner]
+
+    async def locate(self, text: str) -> Linked[PublicLink] | None:
         match = ADDRESS.fullmatch(text.rpartition("/forms/")[2].partition("?")[0])
-        if match is None or not match[2]:
-            return None
-        form = await self._linked(match[1])
-        return await self._describe(form) if form and form.address == match[0] else None
+        item = await find_link(self._table, match[1]) if match else None
+        return item if match and item and item.link.has_token(match[2] or "") else None
 
-    async def _linked(self, form_id: str) -> Form | None:
-        """Return a form that has a link, or that is in the trash and can get its link back."""
-        present, trashed = await self._forms.row(form_id).read_many((FORM, TRASHED))
-        form = present.value
-        if trashed.value and await is_listed(self._common.table, trashed.value.form):
-            form = trashed.value.form
-        return form if form and form.link_secret else None
+    async def store(self, item: Linked[PublicLink], link: PublicLink | None) -> None:
+        async def apply(change: Change) -> bool:
+            if change.form.linked != item:
+                return False
+            change.form = replace(change.form.with_link(link), revision=change.form.revision + 1)
+            return True
 
-    async def delete(self, link: LinkInfo) -> None:
-        if trashed := await self._forms.row(link.id[:ID_CHARS]).get(TRASHED):
-            await LINK_ROW.open(self._common.table).delete(LINKS[trashed.form.link_position])
-            return
+        with suppress(NoSuchForm):
+            if await self._forms.change(item.item_id, apply):
+                return
+        raise Conflict(0, None)
 
-        async def apply(change: Change) -> None:
-            old = change.form
-            design = replace(old.design, is_public=False)
-            change.form = replace(old, design=design, link_secret="", revision=old.revision + 1)
+    def label(self, item: Linked[PublicLink]) -> str:
+        return tr("Public link to the form “{title}”", title=item.title)
 
-        await self._forms.change(link.id[:ID_CHARS], apply)
+    async def given(self, owner: str) -> list[Given]:
+        forms = [each.form async for each in self._forms.all_of(owner)]
+        return [self._given(each) for each in forms if each.is_shared]
 
-    async def _describe(self, form: Form) -> LinkInfo:
-        closes_s = form.design.closes_s
-        state: LinkState = "active"
-        if not await self._forms.find(None, form.address):
-            state = "paused" if form.is_paused else "suspended"
-            if await self._forms.row(form.id).read(TRASHED):
-                state = "deleted"
-        return LinkInfo(
-            id=form.address,
-            kind="form",
-            address=f"/forms/{form.address}",
-            owner=form.owner,
-            path=form.design.title,
-            state=state,
-            created=utc_time(form.created_s),
-            last_day=day_ending_at(closes_s, UTC) if closes_s else None,
+    def _given(self, form: Form) -> Given:
+        results = tr("Results of the form “{title}”", title=form.design.title)
+        return Given(
+            id=given_id(form.owner, form.id),
+            label=self.label(form.linked) if form.linked else results,
+            makers={name_of(form.creator), *form.opened_by},
+            opened_s=max(form.created_s, form.opened_s),
+            is_paused=form.is_paused,
+            pause=partial(self._pause_form, form.id),
+            resume=partial(self._resume_form, form.id),
         )
+
+    async def _pause_form(self, form_id: str) -> None:
+        async def apply(change: Change) -> None:
+            change.form = replace(change.form, is_paused=True)
+
+        with suppress(NoSuchForm):
+            await self._forms.change(form_id, apply)
+
+    async def _resume_form(self, form_id: str, user: str) -> None:
+        async def apply(change: Change) -> None:
+            if old := change.form.linked:
+                resumed = replace(old.link, is_paused=False)
+                change.set_link(await FORM_LINK.change(self._services, user, old, resumed), user)
+            opened = change.form.opened(user, self._services.environment.now())
+            change.form = replace(opened, is_paused=False)
+
+        with suppress(NoSuchForm):
+            await self._forms.change(form_id, apply)

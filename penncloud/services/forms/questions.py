@@ -29,6 +29,7 @@ from penncloud.services.base.fields import (
     clean_line,
     clean_text,
 )
+from penncloud.services.base.strictness import BOTH, EARLIEST
 from penncloud.services.formats.addresses import BadAddress, parse_plain_address
 from penncloud.services.formats.times import day_message, period_message
 
@@ -199,9 +200,9 @@ class Design(Stored, frozen=True, omit_defaults=True):
     ] = False
     is_anonymous: Annotated[bool, Switch(tr("Anonymous"), hint=_ANONYMOUS_HINT)] = False
     shows_results: Annotated[
-        bool, Switch(tr("Show the results summary to respondents"), hint=_RESULTS_HINT)
+        bool, Switch(tr("Show the results summary to respondents"), hint=_RESULTS_HINT), BOTH
     ] = False
-    closes_s: Annotated[float | None, Field(tr("Last day"), clean=_check_deadline)] = None
+    closes_s: Annotated[float | None, Field(tr("Last day"), clean=_check_deadline), EARLIEST] = None
     places: Annotated[int | None, Integer(tr("Total spots"), 0, MAX_ANSWERS, empty=None)] = None
     has_waiting_list: Annotated[bool, Switch(tr("Waiting list"), hint=_WAITING_HINT)] = False
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Final, Literal, TypeAlias
+from datetime import UTC
+from typing import Annotated, Final, Literal, TypeAlias
 
 from msgspec.structs import replace
 
@@ -21,9 +22,13 @@ from penncloud.services.base.records import (
     json_of,
 )
 from penncloud.services.base.references import BackupCell, Reference, ReferenceFinder
+from penncloud.services.base.strictness import EITHER
 from penncloud.services.base.trash_list import TRASH_CELLS, TRASH_LIST
+from penncloud.services.formats.times import day_ending_at
 from penncloud.services.forms.questions import Design, Values
 from penncloud.services.forms.totals import Totals
+from penncloud.services.identity.links.kinds import LinkKind
+from penncloud.services.identity.links.link import Linked, PublicLink
 
 ID_CHARS: Final = 24
 FormKind: TypeAlias = Literal["form", "poll", "date"]
@@ -52,6 +57,7 @@ class Form(Stored, frozen=True, omit_defaults=True):
 
     audience: only its people have any right, see `identity.audiences`.
     link_secret: ends the address while the design `is_public`.
+    link_details: the rest of that link, see `linked`. They count only while they have that secret.
     outcome: the id of the option that was chosen when it was closed.
     revision: counts the changes of the design.
     creator: the member who has made the form of a group, and is told of its answers. For the poll of
@@ -68,15 +74,36 @@ class Form(Stored, frozen=True, omit_defaults=True):
     created_s: int
     audience: str = ""
     link_secret: str = ""
-    is_closed: bool = False
+    is_closed: Annotated[bool, EITHER] = False
     outcome: str = ""
     revision: int = 1
     zone: str = ""
     event: ChosenEvent | None = None
     creator: Identity = UNKNOWN
-    is_paused: bool = False
+    is_paused: Annotated[bool, EITHER] = False
     opened_s: float = 0.0
     opened_by: tuple[str, ...] = ()
+    link_details: PublicLink | None = None
+
+    @property
+    def linked(self) -> Linked[PublicLink] | None:
+        """The form with its public link, if it has one."""
+        if not self.link_secret:
+            return None
+        link, closes_s = self.link_details, self.design.closes_s
+        if link is None or link.token != self.link_secret:
+            link = PublicLink(token=self.link_secret, created=self.created_s)
+        link = replace(link, is_paused=self.is_paused)
+        last_day = day_ending_at(closes_s, UTC) if closes_s else None
+        return Linked(self.owner, self.id, link, self.design.title, last_day=last_day)
+
+    def with_link(self, link: PublicLink | None) -> Form:
+        if self.linked and link == self.linked.link:
+            return self
+        form = replace(self, design=replace(self.design, is_public=bool(link)), link_details=link)
+        if link is None:
+            return replace(form, link_secret="")
+        return replace(form, link_secret=link.token, is_paused=link.is_paused)
 
     @property
     def is_shared(self) -> bool:
@@ -99,10 +126,6 @@ class Form(Stored, frozen=True, omit_defaults=True):
         Channel polls are the forms that have an `audience`.
         """
         return f"{'a' if self.audience else 'f'}{10**12 - self.created_s:013d}{self.id}"
-
-    @property
-    def link_position(self) -> str:
-        return f"{self.owner} {self.id}"
 
     def is_open(self, now: float) -> bool:
         return not self.is_closed and (self.design.closes_s is None or now < self.design.closes_s)
@@ -158,6 +181,16 @@ ANSWERED: Final = OWNER_ROWS.columns(
 
 LINK_ROW: Final = RowKind("form-links", "The forms of all owners that have or had a public link.")
 LINKS: Final = LINK_ROW.columns("POSITION", MARK, "the owner and the id of a form")
+FORM_LINK: Final = LinkKind(
+    name="form",
+    url="/forms/{item}-{token}",
+    id="{item}-{token}",
+    key="{item}",
+    index=LINK_ROW,
+    entries=LINKS,
+    new_token=lambda entropy: entropy(12).hex(),
+    is_offered=lambda group: not group.is_leaving,
+)
 
 POLL_ROW: Final = RowKind("form-audiences", "The polls of all channels.")
 POLLS: Final = POLL_ROW.columns(

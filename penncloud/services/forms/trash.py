@@ -33,10 +33,10 @@ from penncloud.services.base.trash_list import latest_entries
 from penncloud.services.common import Common
 from penncloud.services.forms.answers import MAX_FORM_BYTES
 from penncloud.services.forms.forms import ADDRESS, Access, Forms
-from penncloud.services.forms.links import is_listed
 from penncloud.services.forms.rows import (
     DELETED,
     FORM,
+    FORM_LINK,
     OWNER_ROWS,
     TOTALS,
     TRASHED,
@@ -47,6 +47,7 @@ from penncloud.services.forms.rows import (
 from penncloud.services.forms.totals import Totals
 from penncloud.services.identity.grants import may_purge, member_right
 from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.links.link import PublicLink
 from penncloud.services.identity.restored_access import check_stamp, credentials_stamp
 from penncloud.store.table import Conflict, SubOperation
 
@@ -55,12 +56,11 @@ _OWNERS_AT_ONCE: Final = 16
 
 
 def as_restored(
-    old: Form, totals: Totals, *, is_closed: bool, link_secret: str = ""
+    old: Form, totals: Totals, *, is_closed: bool, link: PublicLink | None = None
 ) -> tuple[Form, Totals]:
     """Prepare a form for restoring: set its public link, if any, and drop its unsent notifications."""
-    design = replace(old.design, is_public=bool(link_secret))
-    form = replace(old, design=design, link_secret=link_secret, is_closed=is_closed)
-    if design != old.design:
+    form = replace(old.with_link(link), is_closed=is_closed)
+    if form.design != old.design:
         form = replace(form, revision=old.revision + 1)
     if old.event and old.event.step == "chosen":
         form = replace(form, event=None, outcome="")
@@ -134,15 +134,15 @@ class FormTrash(TrashBin):
         slot, trashed = await self._open(user, key)
         row, old = self._forms.row(key), trashed.form
         old_totals = await row.get(TOTALS, Totals())
+        await self._common.quotas.check(old.owner, old_totals.size_bytes)
         former = await self._access(trashed)
-        kept_link = old.link_secret if LINK_ACCESS in returning(former, access) else ""
+        link = old.linked.link if old.linked and LINK_ACCESS in returning(former, access) else None
+        new_link = None
         # A poll for a date has no editor in which its owner could switch a link on.
-        needs_link = old.kind == "date" and old.link_secret and not closes and not kept_link
-        new_link = self._forms.new_link_secret() if needs_link else ""
-        form, totals = as_restored(
-            old, old_totals, is_closed=closes or old.is_closed, link_secret=kept_link or new_link
-        )
-        await self._common.quotas.check(form.owner, totals.size_bytes)
+        if old.kind == "date" and old.link_secret and not closes and not link:
+            new_link = await self._forms.new_link(user, old)
+            link = new_link.link
+        form, totals = as_restored(old, old_totals, is_closed=closes or old.is_closed, link=link)
         await self._forms.enlist(form)
         operations = [*slot.replace(None), FORM.put(form), TOTALS.put(totals)]
         await self._common.jobs.mutate(row, operations, UPKEEP, key)
@@ -150,6 +150,7 @@ class FormTrash(TrashBin):
         await self._list(form.owner).delete(trashed.entry)
         remarks, title = [], form.design.title
         if new_link:
+            await new_link.record(user)
             remarks.append(
                 tr("“{title}” has a new public link. The old one no longer works.", title=title)
             )
@@ -162,10 +163,10 @@ class FormTrash(TrashBin):
         ).with_access(former, access)
 
     async def _access(self, trashed: TrashedForm) -> tuple[FormerAccess, ...]:
-        if not (trashed.stamp and trashed.form.link_secret):
+        if not (trashed.stamp and trashed.form.linked):
             return ()
         problem = await check_stamp(self._common.table, trashed.stamp)
-        if not await is_listed(self._common.table, trashed.form):
+        if not await FORM_LINK.is_listed(self._common.table, trashed.form.linked):
             problem = LINK_REVOKED
         return (FormerAccess(LINK_ACCESS, tr("Public link"), problem),)
 

@@ -53,6 +53,7 @@ def mount(app: Application, context: WebContext) -> None:
     get("/forms/<address>/edit")(editor.show)
     post("/forms/<address>/edit")(editor.save)
     post("/forms/<address>/closed")(editor.set_closed)
+    post("/forms/<address>/take-over")(editor.take_over_link)
     post("/forms/<address>/delete")(editor.delete)
     get("/forms/<address>", access="public")(answering.show)
     submit = post(

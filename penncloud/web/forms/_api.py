@@ -56,11 +56,13 @@ class FormChange(Body, frozen=True):
     """Changes to a form.
 
     `design` replaces the whole design; with `revision`, only if the form is still at that revision.
+    `take_over` makes a group's public link work again after one of its makers has left.
     """
 
     design: FormDesign | None = None
     revision: int | None = None
     is_closed: bool | None = None
+    take_over: bool = False
 
 
 class FormResults(msgspec.Struct, frozen=True):
@@ -132,6 +134,7 @@ class PublicForm(msgspec.Struct, frozen=True):
     revision: int
     is_closed: bool
     is_paused: bool
+    can_take_over: bool
     design: FormDesign
     results: FormResults | None
     chosen_option: str | None
@@ -237,6 +240,8 @@ async def change_form(call: Call, form: str, body: FormChange) -> PublicForm:
         await forms.revise(access, _design(body.design), body.revision)
     if body.is_closed is not None:
         await forms.set_closed(access, is_closed=body.is_closed)
+    if body.take_over:
+        await forms.take_over_link(access)
     return _public(await _open(call, form))
 
 
@@ -339,6 +344,7 @@ def _public(access: Access[Read]) -> PublicForm:
         revision=form.revision,
         is_closed=form.is_closed,
         is_paused=form.is_paused and form.is_shared,
+        can_take_over=access.can_take_over,
         design=FormDesign(**fields, closes=None if closes_s is None else utc_time(closes_s)),
         results=FormResults(totals.count(), len(totals.waiting), counts)
         if access.sees_totals and not access.is_sealed

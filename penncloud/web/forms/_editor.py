@@ -135,6 +135,11 @@ class EditorPages:
         await self._forms.set_closed(access, is_closed=is_closed)
         return see_other(request, f"{path_of(access)}/results")
 
+    async def take_over_link(self, request: WebRequest, address: str) -> bytes:
+        access = await self._open(request, address)
+        await self._forms.take_over_link(access)
+        return see_other(request, f"{path_of(access)}/results")
+
     async def delete(self, request: WebRequest, address: str) -> bytes:
         access = await self._open(request, address)
         if not request.form().text("confirmed", ""):

@@ -30,7 +30,7 @@ ROWS = [
         "deletes",
         "/forms/<address>/delete /forms/<address>/withdraw /forms/<address>/answers/<answer_id>/delete",
     ),
-    NoEdit("sets one state", "/forms/<address>/closed"),
+    NoEdit("sets one state", "/forms/<address>/closed /forms/<address>/take-over"),
     TestedBy(
         "/polls/<poll_id>", "tests/web/test_polls.py: test_ticks_from_two_devices_are_combined"
     ),

@@ -58,6 +58,7 @@ ROWS = [
     changes("POST /trash?part=forms id=forms:$trashed&action=delete", HOLD),
     does(f"GET {PAGE}/edit", EDIT),
     changes(f"POST {PAGE}/(edit title=New|closed closed=1)", EDIT),
+    does(f"POST {PAGE}/take-over", EDIT),
     changes(f"POST {PAGE}(|/answers/$answer)/delete confirmed=1", EDIT),
     changes(f'PATCH {API} {{"is_closed": true}}', EDIT),
     changes(f"DELETE {API}(|/answers/$answer)", EDIT),

@@ -30,6 +30,15 @@ class FormTests(RuleCase):
         for saved, present in (form, early), (late, early), (early, late):
             self.assertEqual(self.restored(row, FORM, saved, present), early)
 
+    def test_each_revocation_is_reopened_by_its_kind(self):
+        design = Design(title="Tea", questions=(NOTE,), is_public=True, shows_results=True)
+        form = self.wait(self.cloud.feature(FormsFeature).forms.create("ada", design)).form
+        row = FORM_ROWS.open(self.table, form.id)
+        closed = replace(form, design=replace(design, shows_results=False), is_closed=True)
+        unlinked, present = (replace(x.with_link(None), is_paused=True) for x in (form, closed))
+        for reopened, expected in (([], present), (["form:ada"], unlinked), (["link:ada"], closed)):
+            self.assertEqual(self.restored(row, FORM, form, present, reopened=reopened), expected)
+
 
 class TrashTests(RuleCase):
     def revoke_and_restore(self, feature):

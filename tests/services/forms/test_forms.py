@@ -22,7 +22,7 @@ from penncloud.services.forms.answers import (
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.forms.forms import FormChanged
 from penncloud.services.forms.questions import BadAnswer, BadForm, Option, Question
-from penncloud.services.forms.rows import UPKEEP
+from penncloud.services.forms.rows import FORM, UPKEEP
 from penncloud.services.forms.totals import NoPlace
 from penncloud.services.identity.rows import GROUP_ROW, GROUPS, Group
 from penncloud.store.table import Unavailable
@@ -464,11 +464,13 @@ class DataTests(FormsCase):
             )
 
     def test_an_heir_gets_the_form_with_its_link_and_size(self):
-        self.do(self.cloud.given_access.pause("ada", ()))  # The pause takes some bytes.
-        used = self.do(self.feature.usage("ada"))
+        def used_by_answers(owner):
+            return self.do(self.feature.usage(owner)) - len(FORM.encode(self.open(owner).form))
+
+        used = used_by_answers("ada")
         self.do(self.feature.hand_over("ada", "cyd"))
         self.do(self.feature.delete("ada"))
-        self.assertEqual(self.do(self.feature.usage("cyd")), used)
+        self.assertEqual(used_by_answers("cyd"), used)
         [paused] = self.do(self.cloud.given_access.paused("cyd"))
         self.do(paused.resume("cyd"))
         self.assertEqual(self.open(None).form.owner, "cyd")
