@@ -35,7 +35,7 @@ from penncloud.services.base.blobs import BlobDamaged
 from penncloud.services.base.jobs.retention import Retention
 from penncloud.services.mail.message.summary import HEAD_BYTES
 from penncloud.services.mail.queue.items import (
-    LIST_LANE,
+    LIST_KEY_PREFIX,
     RENEW_S,
     SHARDS,
     Claimed,
@@ -69,19 +69,19 @@ _RECORD_ATTEMPTS: Final = 20
 _STOP_TIMEOUT_S: Final = 10.0
 
 
-class _BusyLanes:
-    """The queue lanes (see `Item.lane`) that are at their concurrency limit, given the active items."""
+class _BusyKeys:
+    """The values of `Item.concurrency_key` that have reached their limit, given the active items."""
 
     def __init__(self, active: Iterable[str]) -> None:
         self._tally = Tally(active)
-        copies = sum(count for lane, count in self._tally.items() if lane.startswith(LIST_LANE))
+        copies = sum(count for key, count in self._tally.items() if key.startswith(LIST_KEY_PREFIX))
         self._is_full_of_copies = copies >= MAX_ACTIVE_COPIES
         self.is_full = self._tally.total() - copies >= MAX_ACTIVE_ITEMS
 
-    def __contains__(self, lane: object) -> bool:
-        if self._is_full_of_copies and str(lane).startswith(LIST_LANE):
+    def __contains__(self, key: object) -> bool:
+        if self._is_full_of_copies and str(key).startswith(LIST_KEY_PREFIX):
             return True
-        return bool(lane) and self._tally[str(lane)] >= MAX_ACTIVE_ITEMS_PER_DOMAIN
+        return bool(key) and self._tally[str(key)] >= MAX_ACTIVE_ITEMS_PER_DOMAIN
 
     def __bool__(self) -> bool:
         return any(each in self for each in self._tally)
@@ -107,7 +107,7 @@ class QueueRunner:
     _is_running: bool = field(default=False, init=False)
     _watches: list[Subscription] = field(factory=list, init=False)
     _wakeups: dict[int, Deferred[None]] = field(factory=dict, init=False)  # by shard
-    _active: dict[str, str] = field(factory=dict, init=False)  # item id -> lane
+    _active: dict[str, str] = field(factory=dict, init=False)  # item id -> concurrency key
     # Shards with due items that have to wait for an active one to end.
     _waiting_shards: set[int] = field(factory=set, init=False)
     # Shards that may have times from a wrong clock.
@@ -159,8 +159,8 @@ class QueueRunner:
             if clock.has_jumped():
                 self._unchecked_shards.add(shard)
             wakeup = self._wakeups[shard] = Deferred()  # a change during the scan counts, too
-            pause_s = await self._scan(shard)
-            wakeup.addTimeout(pause_s, self._environment.reactor, lambda *_: None)
+            wait_s = await self._scan(shard)
+            wakeup.addTimeout(wait_s, self._environment.reactor, lambda *_: None)
             await wakeup
 
     def _wake(self, *shards: int) -> None:
@@ -171,14 +171,14 @@ class QueueRunner:
     async def _scan(self, shard: int) -> float:
         """Claim the due items of a shard. Return the seconds until the next scan."""
         try:
-            busy = _BusyLanes(self._active.values())
+            busy = _BusyKeys(self._active.values())
             if busy:
                 self._waiting_shards.add(shard)
             items, next_due = await self._queue.due(shard, _SCAN_LIMIT, busy)
             for item, version in items:
                 await self._claim(shard, item, version)
             if next_due is not None and shard in self._unchecked_shards:
-                await self._queue.correct_times(shard, longest_pause_s(self.config))
+                await self._queue.correct_times(shard, longest_backoff_s(self.config))
             self._unchecked_shards.discard(shard)
         except Unavailable as error:
             self.log.info("cannot read queue shard {shard}: {error}", shard=shard, error=str(error))
@@ -194,11 +194,11 @@ class QueueRunner:
         """Claim an item and process it in the background, unless too many items are active."""
         if item.id in self._active or not self._is_running:
             return
-        busy = _BusyLanes(self._active.values())
-        if busy.is_full or item.lane in busy:
+        busy = _BusyKeys(self._active.values())
+        if busy.is_full or item.concurrency_key in busy:
             self._waiting_shards.add(shard)
             return
-        self._active[item.id] = item.lane
+        self._active[item.id] = item.concurrency_key
         claimed = None
         try:
             claimed = await self._queue.claim(item, version)
@@ -294,7 +294,7 @@ class QueueRunner:
             recipients=delayed,
             attempts=item.attempts + 1,
             told_delay=item.told_delay or is_delay_notice_due,
-            due=now + retry_pause_s(self.config, item.attempts, self._environment.random),
+            due=now + backoff_s(self.config, item.attempts, self._environment.random),
         )
         await self._record(lambda: lease.run_last(lambda: self._queue.put_back(claimed, retry)))
 
@@ -413,12 +413,12 @@ class _LeaseRenewal:
             self.log.failure("cannot renew a lease", failure)
 
 
-def retry_pause_s(config: Smtp, attempts: int, random: Random) -> float:
-    pauses_s = config.retry_seconds or Smtp().retry_seconds
-    return pauses_s[min(attempts, len(pauses_s) - 1)] * random.uniform(0.9, 1.1)
+def backoff_s(config: Smtp, attempts: int, random: Random) -> float:
+    steps_s = config.retry_seconds or Smtp().retry_seconds
+    return steps_s[min(attempts, len(steps_s) - 1)] * random.uniform(0.9, 1.1)
 
 
-def longest_pause_s(config: Smtp) -> float:
+def longest_backoff_s(config: Smtp) -> float:
     return max(config.retry_seconds or Smtp().retry_seconds) * 1.1
 
 

@@ -19,5 +19,5 @@
     - `follower`, `followed_copies`: sync later changes on the old server
 - `checker`: looks for each message of a source in a mailbox
     - `inventories`, `holdings`: list the source, and the mailbox
-    - `suspects`: compares contents, and reports missing messages
+    - `unmatched`: compares contents, and reports missing messages
 """

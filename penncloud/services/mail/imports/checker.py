@@ -3,7 +3,7 @@
 The source is listed afresh, and the mailbox is read. A message is found if a mailbox entry has its
 Message-ID, and its size or date. Each entry accounts for one message, which *claims* it. A message is
 downloaded if no entry matches, if several messages claim the same entry, or if the entry may be another
-version of it. `suspects` then compares the contents.
+version of it. `unmatched` then compares the contents.
 
 An *identity* is a hash that the copies of a message share (see `holdings`). For *marks*, see `earlier`; for
 *sightings*, see `follower`.
@@ -40,7 +40,7 @@ from penncloud.services.mail.imports.source import (
     SourceMessage,
     thread_for,
 )
-from penncloud.services.mail.imports.suspects import UnmatchedMessage, UnmatchedMessages, must_last
+from penncloud.services.mail.imports.unmatched import UnmatchedMessage, UnmatchedMessages, must_last
 from penncloud.services.mail.mailbox.folders import DEFAULT_FOLDERS
 from penncloud.services.mail.mailbox.import_marks import IMPORTED
 from penncloud.services.mail.mailbox.mailbox import Mailbox
@@ -124,7 +124,7 @@ class Checker:
         self._source = source
         self._clock = common.environment.reactor
         self._row = IMPORT_ROWS.open(common.table, mailbox.name)
-        self._suspects = UnmatchedMessages(mailbox, self._row, ledger, source.id, missing)
+        self._unmatched = UnmatchedMessages(mailbox, self._row, ledger, source.id, missing)
         self._max_bytes = common.cluster.max_message_bytes
         self._run_in_thread = thread_for(source, common.environment)
         self._holdings = MailboxInventory()
@@ -158,7 +158,7 @@ class Checker:
             await self._fetch(folder, doubtful)
         if isinstance(self._source, Server):
             await self._take_newcomers()
-        await self._suspects.finish()
+        await self._unmatched.finish()
         self._warn_of_expiry()
 
     def _warn_of_unconfirmed(self, folder: SourceFolder, number: int) -> None:
@@ -280,7 +280,7 @@ class Checker:
         if identity_of(message_id, "", 0, None) in self._holdings.everywhere:
             return False
         subject = listed_subject(listed.headers)
-        return await self._suspects.explain_absent(
+        return await self._unmatched.explain_absent(
             folder, listed, subject, may_be_copied=may_be_copied
         )
 
@@ -305,21 +305,21 @@ class Checker:
                 return
             for message in chosen(self._source, folder, self._max_bytes, set(keys)):
                 with closing(message.content):
-                    yield self._as_suspect(folder, message) if message.is_mail else message
+                    yield self._as_unmatched(folder, message) if message.is_mail else message
 
         if not keys:
             return
         async for each in self._patiently(folder, start):
             if isinstance(each, UnmatchedMessage):
                 keys.discard(each.message.key)
-                await self._suspects.add(each)
+                await self._unmatched.add(each)
             elif each.note:
                 self._report(each.note)
             elif failure := each.omission:
                 keys.discard(each.key)
-                await self._suspects.add_withheld(folder, each.key, failure)
+                await self._unmatched.add_withheld(folder, each.key, failure)
 
-    def _as_suspect(self, folder: SourceFolder, message: SourceMessage) -> UnmatchedMessage:
+    def _as_unmatched(self, folder: SourceFolder, message: SourceMessage) -> UnmatchedMessage:
         headers = parse_headers(message.content.head())[0]
         size = message.content.size
         identity = _identity(headers, size, message.date)

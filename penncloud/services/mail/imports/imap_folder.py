@@ -87,7 +87,7 @@ class FolderScan:
         self._has_counted_known = False
         # The UIDs of the requested messages by their numbers, and those when a connection broke.
         self._fetching: dict[int, int] = {}
-        self._suspects = set(self._done.failed)
+        self._risky_uids = set(self._done.failed)
         # Failures of earlier imports get one attempt each.
         self._to_retry = set(self._done.failed)
         self._can_ask_sizes = True
@@ -134,13 +134,13 @@ class FolderScan:
         """Handle a disconnect. Skip a message that has caused two, as damaged ones do with Dovecot."""
         fetching, self._fetching = self._fetching, {}
         self._to_retry.difference_update(fetching.values())
-        if len(fetching) == 1 and self._suspects.issuperset(fetching.values()):
+        if len(fetching) == 1 and self._risky_uids.issuperset(fetching.values()):
             problem = tr(
                 "the server closes the connection instead of sending the message: {cause}",
                 cause=cause,
             )
             yield self._fail(*fetching.popitem(), problem)
-        self._suspects.update(filter(None, fetching.values()))
+        self._risky_uids.update(filter(None, fetching.values()))
 
     def _find(self, uids: Collection[int], passed: int) -> dict[int, int]:
         """Map sequence numbers to UIDs for the given `uids` that this pass has not reached yet."""
@@ -184,7 +184,7 @@ class FolderScan:
     def _fetch(self, uids: Mapping[int, int]) -> Iterator[SourceMessage]:
         """Request the messages together. Then request each missing message separately."""
         left = dict(uids)
-        if len(left) > 1 and self._suspects.isdisjoint(left.values()):
+        if len(left) > 1 and self._risky_uids.isdisjoint(left.values()):
             yield from self._stream(left)
         for number, uid in left.items():
             single = {number: uid}
@@ -286,7 +286,7 @@ class FolderScan:
     ) -> None:
         """Advance the checkpoint past a message, but never past a failure that it has no room to record."""
         done = self._done
-        self._suspects.discard(uid)
+        self._risky_uids.discard(uid)
         self._last_uid = uid or self._last_uid
         if not uid or (is_failed and len(done.failed - {uid}) >= _MAX_FAILED):
             self._is_recorded = False

@@ -53,7 +53,7 @@ RENEW_S = 2.5
 MAX_DOMAINS = 100
 # That mutation has room to list this many of them for `waiting`. Others are listed when they are claimed.
 _LISTED_AT_ONCE = 45
-LIST_LANE: Final = "list "
+LIST_KEY_PREFIX: Final = "list "  # see `Item.concurrency_key`
 
 
 class Recipient(Stored, frozen=True):
@@ -140,7 +140,7 @@ class Item(Stored, frozen=True):
     released: float | msgspec.UnsetType = msgspec.UNSET
 
     @property
-    def lane(self) -> str:
+    def concurrency_key(self) -> str:
         """The key of the group of queue items that share a few connections, one group for each domain.
 
         List posts have separate groups, so they do not delay other mail. So has each user's mail from other
@@ -148,7 +148,7 @@ class Item(Stored, frozen=True):
         """
         if self.is_from_other_account and self.domain:
             return f"account {self.user} {self.domain}"
-        return LIST_LANE + self.domain if self.list_fields else self.domain
+        return LIST_KEY_PREFIX + self.domain if self.list_fields else self.domain
 
     @property
     def reference(self) -> str:
@@ -277,7 +277,7 @@ class Queue:
     ) -> tuple[list[tuple[Item, int]], float | None]:
         """Return items that can be claimed now with their versions, and the Unix time to ask again.
 
-        There are at most `limit` items, and none of the lanes in `skip`.
+        There are at most `limit` items, and none whose `concurrency_key` is in `skip`.
         """
         row = self.row(shard)
         now = self._environment.now()
@@ -315,13 +315,13 @@ class Queue:
                 del self._observed[known]
         return claimable, min(retry_times, default=None)
 
-    async def correct_times(self, shard: int, longest_pause_s: float) -> None:
+    async def correct_times(self, shard: int, longest_backoff_s: float) -> None:
         """Make items due now if their times came from a clock that was ahead. Their leases are kept."""
         row = self.row(shard)
         async for found in row.scan(ITEMS):
             item, now = found.value, self._environment.now()
-            pause_s = longest_pause_s if item.lease is None else LEASE_S
-            if is_ahead(item.created, now) or is_ahead(item.due, now + pause_s):
+            ahead_s = longest_backoff_s if item.lease is None else LEASE_S
+            if is_ahead(item.created, now) or is_ahead(item.due, now + ahead_s):
                 # `created` stays: if this clock is the wrong one, the item would be given up early.
                 changed = replace(item, due=now)
                 with contextlib.suppress(Conflict):
@@ -562,7 +562,7 @@ def item_id_at(position: str) -> str:
 def _puts(item: Item, *, is_listed: bool = True) -> list[SubOperation]:
     puts: list[SubOperation] = [ITEMS[item.id].put(item)]
     if not item.is_held:
-        puts.append(_DUE[item.due_ms, item.id].put(item.lane))
+        puts.append(_DUE[item.due_ms, item.id].put(item.concurrency_key))
     if item.is_waiting and is_listed:
         puts.append(WAITING[queue_position(item)].mark())
     return puts

@@ -1,6 +1,6 @@
-"""The second stage of the import check: compares *suspects* by content, and reports missing messages.
+"""The second stage of the import check: compares unmatched messages by content, and reports missing ones.
 
-A suspect is a source message that the check could not match by its headers. It is present if a mailbox entry
+These are source messages that the check could not match by their headers. One is present if a mailbox entry
 has the same content. Import marks (see `earlier`) explain why a message is absent. They are used to match an
 entry only if contents cannot be compared: if the server withholds a message, or an export changes it.
 """
@@ -33,7 +33,7 @@ from penncloud.services.mail.mailbox.cells import DELETED
 from penncloud.services.mail.mailbox.import_marks import IMPORTED, ImportedCopy
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 
-# Each batch of suspects costs one pass through the mailbox.
+# Each batch of unmatched messages costs one pass through the mailbox.
 _AT_ONCE: Final = 10_000
 
 
@@ -74,8 +74,8 @@ class UnmatchedMessages:
         self._waiting: list[UnmatchedMessage] = []
         self._emptied = Counter[str]()
 
-    async def add(self, suspect: UnmatchedMessage) -> None:
-        self._waiting.append(suspect)
+    async def add(self, unmatched: UnmatchedMessage) -> None:
+        self._waiting.append(unmatched)
         if len(self._waiting) == _AT_ONCE:
             await self._judge_waiting()
 
@@ -115,34 +115,38 @@ class UnmatchedMessages:
             )
 
     async def _judge_waiting(self) -> None:
-        suspects, self._waiting = self._waiting, []
-        if not suspects:
+        batch, self._waiting = self._waiting, []
+        if not batch:
             return
-        copies = [await self._copies_for(each) for each in suspects]
+        copies = [await self._copies_for(each) for each in batch]
         body_ids = {copy.id for each in copies for copy in each}
-        shapes = {(x.message_id or x.subject, x.message.content.size) for x in suspects}
+        shapes = {(x.message_id or x.subject, x.message.content.size) for x in batch}
         is_discarded_by_key = await find_exactly(self._mailbox, shapes, body_ids)
-        for suspect, own in zip(suspects, copies, strict=True):
-            keys = [suspect.message.content.digest, *(each.id for each in own)]
+        for unmatched, own in zip(batch, copies, strict=True):
+            keys = [unmatched.message.content.digest, *(each.id for each in own)]
             found = [is_discarded_by_key[each] for each in keys if each in is_discarded_by_key]
             if found:
-                await self._judge(suspect, is_here=True, expires_here=all(found))
+                await self._judge(unmatched, is_here=True, expires_here=all(found))
             else:
                 # An empty mark points to no entry, so a similar one has to be enough.
-                is_here = suspect.is_similar and ImportedCopy() in own
-                await self._judge(suspect, is_here=is_here, expires_here=False)
+                is_here = unmatched.is_similar and ImportedCopy() in own
+                await self._judge(unmatched, is_here=is_here, expires_here=False)
 
-    async def _copies_for(self, suspect: UnmatchedMessage) -> Sequence[ImportedCopy]:
+    async def _copies_for(self, unmatched: UnmatchedMessage) -> Sequence[ImportedCopy]:
         """Return the import records that may belong to a message whose content changed after its import."""
-        if digests := list(filter(None, (suspect.message.digest, suspect.message.former_digest))):
+        if digests := list(
+            filter(None, (unmatched.message.digest, unmatched.message.former_digest))
+        ):
             return [x for each in digests for x in (await self._earlier.copies_of(each)).values()]
-        if not suspect.is_similar:
+        if not unmatched.is_similar:
             return []
-        copy = await self._copy_of(suspect.folder, suspect.message.key, suspect.message.date)
+        copy = await self._copy_of(unmatched.folder, unmatched.message.key, unmatched.message.date)
         return [copy] if copy else []
 
-    async def _judge(self, suspect: UnmatchedMessage, *, is_here: bool, expires_here: bool) -> None:
-        folder, message, subject = suspect.folder, suspect.message, suspect.subject
+    async def _judge(
+        self, unmatched: UnmatchedMessage, *, is_here: bool, expires_here: bool
+    ) -> None:
+        folder, message, subject = unmatched.folder, unmatched.message, unmatched.subject
         listed = message.as_listed(folder)
         if is_here and not (expires_here and must_last(folder, listed)):
             self._ledger.count("mail", Tally(present=1))
@@ -150,18 +154,18 @@ class UnmatchedMessages:
         problem = tr("it is missing")
         if is_here:
             problem = tr("here it is only in Junk or Trash, where it expires")
-        if not await self._was_added(suspect):
+        if not await self._was_added(unmatched):
             self._name_missing(folder, listed, subject, problem)
         elif is_here:
             self._name(listed, subject, problem, "expiring")
         else:
             self._name_deleted(listed, subject)
 
-    async def _was_added(self, suspect: UnmatchedMessage) -> bool:
+    async def _was_added(self, unmatched: UnmatchedMessage) -> bool:
         """Return whether the next import would skip a message because it was already imported."""
-        folder, message = suspect.folder, suspect.message
+        folder, message = unmatched.folder, unmatched.message
         marks = [
-            await self._earlier.has_added(message, folder, each, suspect.message_id)
+            await self._earlier.has_added(message, folder, each, unmatched.message_id)
             for each in message.targets or [folder.target]
         ]
         if all(marks):
