@@ -12,10 +12,10 @@ from penncloud.services.mail.mailbox import listings, uid_arrays
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import SEEN, message_size
 from penncloud.services.mail.mailbox.listings import Listings
+from penncloud.services.mail.maintenance.cleanup import clean_up
 from penncloud.services.mail.message.summary import summarize
 from penncloud.services.mail.search import uid_maps
 from penncloud.services.mail.search.query import parse_query
-from penncloud.services.mail.upkeep.cleanup import clean_up
 from penncloud.store.table import scan_all
 from tests.harness.costs import count_reads
 from tests.imap.world import ImapWorld, SessionTestCase

@@ -20,7 +20,7 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.logins.app_passwords import AppPasswords
-from penncloud.services.mail.upkeep.cleanup import clean_up
+from penncloud.services.mail.maintenance.cleanup import clean_up
 from tests.harness.memory_table import READS, SCANS
 from tests.imap.world import HELLO, PASSWORD, ImapWorld, RawClient, SessionTestCase
 from tests.services.mail.world import MailWorld

@@ -6,7 +6,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.chat.model import CHANNEL_ROWS
 from penncloud.services.files.tree.entries import ROOT
-from penncloud.services.mail.upkeep.cleanup import request_purge
+from penncloud.services.mail.maintenance.cleanup import request_purge
 from tests.harness.chat import say
 from tests.harness.memory_table import READS, WRITES
 from tests.services.leaving_world import LeavingWorld

@@ -20,7 +20,7 @@ from penncloud.services.identity.accounts import AccountLeaving, NameTaken, NoSu
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.services.leaving.deletions import LATE_ROUND_S, DeletionRefused, NotConfirmed
 from penncloud.services.mail.addresses.aliases import BadAlias
-from penncloud.services.mail.mailbox.row import UPKEEP
+from penncloud.services.mail.mailbox.row import MAINTENANCE
 from penncloud.store.table import StorageFailed, Unavailable
 from tests.harness.chat import latest, say
 from tests.harness.memory_table import SCANS
@@ -303,13 +303,13 @@ class DeletionTests(LeavingCase):
 
     def test_upkeep_that_the_lock_has_stopped_continues_after_cancelling(self):
         def check(world):
-            self.assertEqual(world.run(world.cloud.jobs.find(UPKEEP, "leavy")).failures, 0)
+            self.assertEqual(world.run(world.cloud.jobs.find(MAINTENANCE, "leavy")).failures, 0)
 
         self.do(self.cloud.mail.mailbox("leavy").editor.move("inbox", [1], "junk"))
         self.do(self.deletions.start("leavy", "heir", actor="admin", erase_now=True))
-        self.world.clock.advance(UPKEEP.delay_s)
-        self.do(self.cloud.job_runner.run_now(UPKEEP, "leavy"))
-        self.assertIsNone(self.do(self.cloud.jobs.find(UPKEEP, "leavy")))
+        self.world.clock.advance(MAINTENANCE.delay_s)
+        self.do(self.cloud.job_runner.run_now(MAINTENANCE, "leavy"))
+        self.assertIsNone(self.do(self.cloud.jobs.find(MAINTENANCE, "leavy")))
         self.interrupt_everywhere(lambda w: w.cloud.deletions.cancel("leavy", actor="admin"), check)
 
     def test_trash_of_files_needs_no_space_at_the_heir(self):

@@ -16,7 +16,7 @@ from penncloud.services.files.contents.pictures import Pictures, StoredPdf
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.leaving.purge import purge_now
-from penncloud.services.mail.upkeep.garbage_collector import COLLECTION
+from penncloud.services.mail.maintenance.garbage_collector import COLLECTION
 from tests.cells.scenario import receive
 from tests.harness.documents import ReaderWithoutProcess
 from tests.harness.memory_disk import has_marker

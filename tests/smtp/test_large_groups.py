@@ -8,8 +8,8 @@ from penncloud.services.mail.delivery.postponed import (
     MAX_MEMBERS_AT_ONCE,
     MAX_WAITING_BATCHES,
 )
+from penncloud.services.mail.maintenance.garbage_collector import STALE_S
 from penncloud.services.mail.storage.bodies import MessageExpired
-from penncloud.services.mail.upkeep.garbage_collector import STALE_S
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import WRITES
 from tests.services.backups.case import incomplete

@@ -9,7 +9,7 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.scheduling.reception import schedule_tag
 from penncloud.services.calendars.view import SEPARATOR
 from penncloud.services.mail.mailbox.sent_records import KEPT_DAYS, SENT_RECORDS
-from penncloud.services.mail.upkeep.cleanup import clean_up
+from penncloud.services.mail.maintenance.cleanup import clean_up
 from penncloud.web.calendars._attendees import guests_of
 from tests.services.calendars.invitations import mail_with, vcalendar, vevent
 from tests.smtp.forwarding_case import DAY_S, ProgramCase

@@ -16,7 +16,7 @@
 - `lists`, `list_feature`: groups that are mailing lists
 - `unsubscribing`: leaving mailing lists elsewhere
 - `storage`: the bodies of messages
-- `upkeep`: maintenance jobs and expiry
+- `maintenance`: background jobs and expiry
 - `imports`, `export`, `backups`, `leaving`: all mail of an owner at once
 - `administration`: changes of aliases and the queue by administrators
 """

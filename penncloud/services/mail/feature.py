@@ -62,8 +62,11 @@ from penncloud.services.mail.mailbox.cells import INDEX_ROWS, MAILBOX_ROWS
 from penncloud.services.mail.mailbox.listings import renew_restored_listings
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
-from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, MailboxRow
+from penncloud.services.mail.mailbox.row import INDEXING, LATER, MAINTENANCE, MailboxRow
 from penncloud.services.mail.mailbox.sorting_requests import SORTING
+from penncloud.services.mail.maintenance.cleanup import purge_mailbox
+from penncloud.services.mail.maintenance.garbage_collector import COLLECTION, GarbageCollector
+from penncloud.services.mail.maintenance.jobs import MailboxJobs
 from penncloud.services.mail.notifications import MailNotifications
 from penncloud.services.mail.queue.items import QUEUE_ROWS, Queue
 from penncloud.services.mail.queue.refusals import REFUSALS_ROW, HostRefusals
@@ -88,9 +91,6 @@ from penncloud.services.mail.trace.search import MailLog
 from penncloud.services.mail.trace.status import DeliveryStatus
 from penncloud.services.mail.trace.storage import REFUSED_ROW, TRACE_EXPIRY, TRACE_ROW
 from penncloud.services.mail.unsubscribing import Unsubscribing
-from penncloud.services.mail.upkeep.cleanup import purge_mailbox
-from penncloud.services.mail.upkeep.garbage_collector import COLLECTION, GarbageCollector
-from penncloud.services.mail.upkeep.jobs import MailboxJobs
 
 
 class MailFeature(Feature):
@@ -259,7 +259,7 @@ class MailFeature(Feature):
         jobs = MailboxJobs(self._common, self.mailbox, self.scheduling, self.import_rush)
         return {
             GROUP_DELIVERY: self._group_delivery.run,
-            UPKEEP: jobs.keep_up,
+            MAINTENANCE: jobs.maintain,
             INDEXING: jobs.index_new,
             GROUPING: jobs.group,
             SORTING: lambda owner: self.sorter(self.mailbox(owner)).run_job(),

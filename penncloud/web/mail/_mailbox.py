@@ -29,11 +29,11 @@ from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, MailboxMessage, Overview
 from penncloud.services.mail.mailbox.views import Position, is_view
+from penncloud.services.mail.maintenance.cleanup import EXPIRE_DAYS
 from penncloud.services.mail.message import mime
 from penncloud.services.mail.message.summary import shown_snippet
 from penncloud.services.mail.settings.mail_settings import allows_images, set_allows_images
 from penncloud.services.mail.storage.bodies import NoSuchMessage
-from penncloud.services.mail.upkeep.cleanup import EXPIRE_DAYS
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError

@@ -16,7 +16,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.imports import imap_folder
 from penncloud.services.mail.imports.files import MailFiles
 from penncloud.services.mail.imports.folder_names import target_name
-from penncloud.services.mail.upkeep.cleanup import clean_up
+from penncloud.services.mail.maintenance.cleanup import clean_up
 from penncloud.store.table import Unavailable
 from tests.processes.ports import free_ports
 from tests.services.mail.import_case import (

@@ -9,11 +9,11 @@ from penncloud.services.base.jobs.migrator import OWNER_MIGRATION
 from penncloud.services.mail.bulk_changes import BulkChange
 from penncloud.services.mail.imports.rush import MAX_RUSH_S, RUSH_MESSAGES, ImportLoad
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
-from penncloud.services.mail.mailbox.row import INDEXED_TOGETHER, INDEXING, UPKEEP
+from penncloud.services.mail.mailbox.row import INDEXED_TOGETHER, INDEXING, MAINTENANCE
+from penncloud.services.mail.maintenance.cleanup import EXPIRE_DAYS
+from penncloud.services.mail.maintenance.garbage_collector import COLLECTION
+from penncloud.services.mail.maintenance.jobs import MAX_WAIT_S, QUIET_S
 from penncloud.services.mail.search import index
-from penncloud.services.mail.upkeep.cleanup import EXPIRE_DAYS
-from penncloud.services.mail.upkeep.garbage_collector import COLLECTION
-from penncloud.services.mail.upkeep.jobs import MAX_WAIT_S, QUIET_S
 from tests.services.mail.leaving_steps import add, letter
 from tests.services.mail.world import MailWorld
 
@@ -58,7 +58,7 @@ class MailJobTests(TestCase):
     async def test_abandoned_change_is_completed(self):
         for number in range(100):
             await add(self.world, "bob", "inbox", letter(str(number)))
-        self.world.offset_s += UPKEEP.delay_s - 10
+        self.world.offset_s += MAINTENANCE.delay_s - 10
         changes = self.world.mail.bulk_changes(self.box)
         await changes.run(await changes.start(BulkChange("read", folder="inbox", last_uid=101)))
         await self.world.run_jobs(10)
@@ -83,7 +83,7 @@ class MailJobTests(TestCase):
         self.assertFalse(await self.world.bodies.exists(writer.message_id))
 
     async def test_owner_without_a_mailbox_gets_none(self):
-        await self.jobs.schedule(UPKEEP, "carol")
+        await self.jobs.schedule(MAINTENANCE, "carol")
         await self.world.run_jobs()
         self.assertEqual([row for row in self.world.rows(b"mail") if b"carol" in row], [])
 
@@ -167,7 +167,7 @@ class IndexingTests(TestCase):
     async def test_mailbox_of_an_earlier_release_is_indexed(self):
         await self.deliver(3)
         jobs = self.world.cloud.jobs
-        await jobs.cancel(UPKEEP, "bob")  # Earlier releases request no jobs.
+        await jobs.cancel(MAINTENANCE, "bob")  # Earlier releases request no jobs.
         await jobs.schedule(OWNER_MIGRATION, "bob")
         await self.world.run_jobs(1)
         self.assertEqual(await self.unindexed(), 0)

@@ -15,6 +15,7 @@ from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import SEEN
 from penncloud.services.mail.mailbox.folders import BadFolder, FolderExists, NoSuchFolder
 from penncloud.services.mail.mailbox.mailbox import NoSuchEntry
+from penncloud.services.mail.maintenance.cleanup import clean_up
 from penncloud.services.mail.message.summary import summarize
 from penncloud.services.mail.sending.drafts import Drafts
 from penncloud.services.mail.sending.outbox import TooLarge
@@ -24,7 +25,6 @@ from penncloud.services.mail.settings.mail_settings import (
     set_allows_images,
 )
 from penncloud.services.mail.storage.bodies import NoSuchMessage
-from penncloud.services.mail.upkeep.cleanup import clean_up
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import READS, WRITES
 from tests.services.mail.world import MailWorld

@@ -13,9 +13,9 @@ from penncloud.services.base.records import Row
 from penncloud.services.base.text_index import merging, segments
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.mail.mailbox.cells import SEEN
+from penncloud.services.mail.maintenance.cleanup import clean_up
 from penncloud.services.mail.search import index, places, searcher
 from penncloud.services.mail.search.query import parse_query
-from penncloud.services.mail.upkeep.cleanup import clean_up
 from penncloud.store.table import Conflict, Page, Unavailable
 from tests.services.mail.world import MailWorld
 from tests.services.search_case import SearchCase, message

@@ -10,6 +10,8 @@ from twisted.trial.unittest import TestCase
 from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.mail.mailbox.additions import NewEntry
+from penncloud.services.mail.maintenance.cleanup import clean_up
+from penncloud.services.mail.maintenance.garbage_collector import STALE_S
 from penncloud.services.mail.message.compose import (
     Attachment,
     BadHeader,
@@ -33,8 +35,6 @@ from penncloud.services.mail.storage.bodies import (
     MessageExpired,
     NoSuchMessage,
 )
-from penncloud.services.mail.upkeep.cleanup import clean_up
-from penncloud.services.mail.upkeep.garbage_collector import STALE_S
 from penncloud.store.table import MutationResult, PutCell, Unavailable
 from tests.harness.memory_table import WRITES
 from tests.services.mail.world import MailWorld

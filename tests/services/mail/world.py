@@ -16,7 +16,7 @@ from penncloud.platform.environment import Environment
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import NamedAddress, parse_address
 from penncloud.services.identity.accounts import Account
-from penncloud.services.mail.mailbox.row import UPKEEP
+from penncloud.services.mail.mailbox.row import MAINTENANCE
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.queue.items import Queue
 from penncloud.services.mail.sending.outbox import Outbox, Submission
@@ -98,7 +98,7 @@ class MailWorld:
             **limits,
         )
 
-    async def run_jobs(self, after_s: float = UPKEEP.delay_s) -> list[tuple[str, str]]:
+    async def run_jobs(self, after_s: float = MAINTENANCE.delay_s) -> list[tuple[str, str]]:
         """Let time pass, and run the jobs that are due then."""
         count_jumps_as_time(self.cloud.jobs, self.table, self.environment)
         self.offset_s += after_s

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import BY_MESSAGE_ID
-from penncloud.services.mail.mailbox.row import INDEXING, UPKEEP
+from penncloud.services.mail.mailbox.row import INDEXING, MAINTENANCE
 from penncloud.services.mail.message.summary import summarize
 from tests.services.mail.attached_files import PDF, with_files
 from tests.web.mail.mail_case import MailCase, multipart
@@ -96,7 +96,7 @@ class ConversationRuleTests(MailCase):
     async def test_jobs_index_the_words_in_attachments(self):
         await self.deliver_only(with_files("Lab", ("report.pdf", PDF)))
         jobs = self.cloud.mail.jobs()
-        await jobs[UPKEEP]("bob")
+        await jobs[MAINTENANCE]("bob")
         self.assertTrue(await self.box.row.jobs.find(INDEXING, "bob"))
         while await jobs[INDEXING]("bob"):
             pass

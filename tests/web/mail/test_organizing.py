@@ -16,7 +16,7 @@ from penncloud.services.mail.mailbox import labels, views
 from penncloud.services.mail.mailbox.cells import DELETED, FLAGGED, SEEN
 from penncloud.services.mail.mailbox.labels import LABELS
 from penncloud.services.mail.mailbox.listings import store_listings
-from penncloud.services.mail.mailbox.row import UPKEEP
+from penncloud.services.mail.mailbox.row import MAINTENANCE
 from penncloud.services.mail.settings.mail_settings import read_settings
 from tests.harness.costs import count_reads
 from tests.harness.memory_table import READS
@@ -93,7 +93,7 @@ class LabelTests(OrganizingCase):
     async def test_keywords_of_an_earlier_release_are_found_by_a_list_or_the_upkeep(self):
         await self.add(1, "near")
         await self.add(2, "far", folder="archive")
-        for find in (lambda: self.page("/mail"), lambda: views.keep_up_views(self.box)):
+        for find in (lambda: self.page("/mail"), lambda: views.maintain_views(self.box)):
             await self.box.row.write([LABELS.delete()])
             await find()
             self.assertEqual([each.name for each in await self.box.labels()], ["Far", "Near"])
@@ -134,7 +134,7 @@ class LabelTests(OrganizingCase):
         old = await row.get(index._STATE)
         await row.put(index._STATE, index.Progress(old.created, old.version, old.last_uids))
         self.assertEqual(await self.tags("/mail/inbox"), [])
-        await Conversations(self.box, self.box.row.jobs).keep_up()
+        await Conversations(self.box, self.box.row.jobs).maintain()
         self.assertEqual(await self.tags("/mail/inbox"), ["Taxes"])
         self.assertIn("2 messages, 2 unread", await self.page("/mail/inbox"))
 
@@ -167,7 +167,7 @@ class LabelTests(OrganizingCase):
         await self.add(2, "taxes", DELETED, folder="trash")
 
         async def state():
-            await views.keep_up_views(self.box)
+            await views.maintain_views(self.box)
             [rule] = (await read_settings(self.box)).filters
             return (
                 await self.box.labels(),
@@ -240,7 +240,7 @@ class ViewTests(OrganizingCase):
         await self.add(99)
         await self.complete(action="read", **attribute(page, "data-selection"))
         self.assertEqual(await self.listed("/mail/unread"), [99])
-        await views.keep_up_views(self.box)
+        await views.maintain_views(self.box)
         self.assertFalse(await self.box.row.index.has_any(views._DATES))
 
     async def test_a_longer_view_reads_no_more(self):
@@ -249,7 +249,7 @@ class ViewTests(OrganizingCase):
             await self.fill(first, 60)
             await self.cloud.mail.index(self.box).update()
             await self.cloud.mail.conversations(self.box).page(await self.box.folders(), "inbox")
-            await views.keep_up_views(self.box)
+            await views.maintain_views(self.box)
             reads.clear()
             self.assertEqual((await self.listed("/mail/unread"))[0], 159)
             costs.append(dict(reads))
@@ -259,9 +259,9 @@ class ViewTests(OrganizingCase):
         for name, value in (("_BITS", 3), ("_MASK", 7), ("_SHORT_VIEW", 0)):
             self.patch(views, name, value)
 
-    async def keep_up(self):
+    async def maintain(self):
         await store_listings(self.box)
-        await views.keep_up_views(self.box)
+        await views.maintain_views(self.box)
 
     async def view(self, before=None):
         folders = await self.box.folders()
@@ -271,11 +271,11 @@ class ViewTests(OrganizingCase):
         self.use_small_blocks()
         for number in range(63):
             await self.add(number)
-        await self.keep_up()
+        await self.maintain()
         await self.box.editor.mark("inbox", [20], unread=False)
         cells = []
         self.frontend.table.after(READS, lambda _, read: cells.extend(getattr(read, "cells", ())))
-        for work in (self.keep_up, self.view):
+        for work in (self.maintain, self.view):
             cells.clear()
             await work()
             self.assertEqual(sum(each.col.startswith(b"view/") for each in cells), 1)
@@ -288,7 +288,7 @@ class ViewTests(OrganizingCase):
         for step in range(8):
             await self.box.editor.mark("inbox", chance.sample(range(70), 9), unread=step > 3)
             if step % 2 == 0:
-                await self.keep_up()
+                await self.maintain()
             pages = [await self.view()]
             while pages[-1].older:
                 pages.append(await self.view(pages[-1].older))
@@ -301,7 +301,9 @@ class ViewTests(OrganizingCase):
         self.patch(views, "MAX_DATED_AT_ONCE", 1)
         await self.fill(0, 2)
         await self.view()
-        self.assertLessEqual((await self.cloud.jobs.find(UPKEEP, "bob")).due, self.box.row.now())
+        self.assertLessEqual(
+            (await self.cloud.jobs.find(MAINTENANCE, "bob")).due, self.box.row.now()
+        )
 
 
 class FolderTests(OrganizingCase):

@@ -238,7 +238,7 @@ class Conversations:
         if await self._jobs.find(GROUPING, self._mailbox.name) is None:
             await self._jobs.schedule(GROUPING, self._mailbox.name)
 
-    async def keep_up(self) -> None:
+    async def maintain(self) -> None:
         """Update the index, if the mailbox has one, before its change log expires."""
         if await self.group_more():
             await self._request_job()

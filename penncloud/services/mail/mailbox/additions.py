@@ -206,7 +206,7 @@ class Additions:
         operations += add_to_used(sum(each.summary.size for _, each in new_entries))
         result = await self._row.change([*operations, *waking])
         if waking:
-            with suppress(Unavailable, StorageFailed):  # The upkeep requests it, too.
+            with suppress(Unavailable, StorageFailed):  # Maintenance requests it, too.
                 await self._row.jobs.schedule(LATER, self._row.owner)
         # The labels of filters exist already.
         if given := [flag for _, x in new_entries if not x.is_filtered for flag in x.flags]:

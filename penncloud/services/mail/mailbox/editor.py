@@ -361,7 +361,7 @@ class Editor:
     async def _follow_scheduled(self, *changed_folders: str) -> None:
         """Let a group's members see at once that a scheduled reply is canceled, or waits again."""
         if "scheduled" in map(purpose_of, changed_folders):
-            with suppress(Unavailable, StorageFailed):  # The upkeep requests it, too.
+            with suppress(Unavailable, StorageFailed):  # Maintenance requests it, too.
                 await self._row.jobs.schedule(LATER, self._row.owner)
 
     @retry_on_conflict

@@ -156,7 +156,7 @@ _LISTINGS: Final = INDEX_ROWS.columns(
     "the UIDs, flags and total size of a folder's messages",
 )
 _BOTH: Final = WHOLE_ROW.starting_with("listing")
-# Stored listings by owner, folder and `Folder.created`, with their cells as versions. An upkeep needs each
+# Stored listings by owner, folder and `Folder.created`, with their cells as versions. Maintenance needs each
 # three times, so this saves a sixth of its work on the listings and views of 200,000 messages.
 _decoded: Final[Cache[tuple[str, str, int], Listing]] = Cache("stored_listings", _DECODED_BYTES)
 

@@ -32,7 +32,7 @@ from penncloud.services.mail.mailbox.cells import (
 from penncloud.services.mail.mailbox.folders import Folder, default_folders
 from penncloud.store.table import Conflict, MutationResult, SubOperation, Table
 
-UPKEEP: Final = JobKind(
+MAINTENANCE: Final = JobKind(
     "mail-upkeep",
     "Completes interrupted changes of a mailbox, deletes what has expired, and indexes new mail.",
     is_per_owner=True,
@@ -50,8 +50,8 @@ LATER: Final = JobKind(
     is_per_owner=True,
 )
 MAX_AHEAD_S: Final = 366 * 86_400
-# Each time a folder has got so many messages, `INDEXING` is requested. Fewer wait for `UPKEEP`, because a
-# search reads them in less time than another job takes.
+# Each time a folder has got so many messages, `INDEXING` is requested. Fewer wait for `MAINTENANCE`, because
+# a search reads them in less time than another job takes.
 INDEXED_TOGETHER: Final = 32
 # If a smaller share of a range of UIDs is needed, only their cells are read.
 _SPARSE: Final = 1 / 2
@@ -131,8 +131,8 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
         return await self._row.mutate(operations)
 
     async def change(self: MailboxRow[Edit], operations: Sequence[SubOperation]) -> MutationResult:
-        """Like `write`, but also request the maintenance job `UPKEEP`."""
-        await self.jobs.expect_change(UPKEEP, self.owner)
+        """Like `write`, but also request the job `MAINTENANCE`."""
+        await self.jobs.expect_change(MAINTENANCE, self.owner)
         result = await self.write(operations)
         if any(uid % INDEXED_TOGETHER == 0 for uid in added_uids(operations, result)):
             await self.jobs.report_change(INDEXING, self.owner)

@@ -41,7 +41,7 @@ from penncloud.services.mail.mailbox.keywords import label_keywords
 from penncloud.services.mail.mailbox.labels import MAX_LABELS
 from penncloud.services.mail.mailbox.listings import Listing, read_listings, uids_by_keywords
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox, MailboxMessage, Overview
-from penncloud.services.mail.mailbox.row import UPKEEP
+from penncloud.services.mail.mailbox.row import MAINTENANCE
 from penncloud.services.mail.mailbox.uid_arrays import Uids, difference, uid_array, union
 from penncloud.store.table import StorageFull, SubOperation
 
@@ -234,7 +234,7 @@ async def read_view(
     is_complete = not any(each.missing for each in blocks)
     if not is_complete:
         with suppress(StorageFull):
-            await mailbox.row.jobs.schedule_within(UPKEEP, mailbox.name, 0)
+            await mailbox.row.jobs.schedule_within(MAINTENANCE, mailbox.name, 0)
     found = await mailbox.listed(
         [(x.folder, position_of(x.date_ms, x.uid)) for x in newest[:limit]]
     )
@@ -291,7 +291,7 @@ async def adopt_keywords(mailbox: Mailbox[Edit], overview: Overview) -> Mapping[
     return listings
 
 
-async def keep_up_views(mailbox: Mailbox[Edit]) -> None:
+async def maintain_views(mailbox: Mailbox[Edit]) -> None:
     """Maintain Starred, Unread and label views: add missing labels, and refresh their cached dates.
 
     Dates are stored for long views only, and unused ones are deleted.

@@ -17,11 +17,11 @@ from penncloud.services.mail.later.scheduling import Scheduling
 from penncloud.services.mail.later.snoozing import wake_due
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.marks import TRAINING, TRAINING_JOB
-from penncloud.services.mail.mailbox.row import INDEXING, LATER, UPKEEP, waiting_folders
-from penncloud.services.mail.mailbox.views import keep_up_views
+from penncloud.services.mail.mailbox.row import INDEXING, LATER, MAINTENANCE, waiting_folders
+from penncloud.services.mail.mailbox.views import maintain_views
+from penncloud.services.mail.maintenance.cleanup import clean_up, request_purge
 from penncloud.services.mail.search.attachment_words import AttachmentWords
 from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.upkeep.cleanup import clean_up, request_purge
 from penncloud.services.previews.renderer import Renderer
 
 _DAY_S: Final = 86_400.0
@@ -40,7 +40,7 @@ _LAST_TRY: Final = 2
 class MailboxJobs:
     """Runs a mailbox's background jobs, such as maintenance, search indexing and snoozed or scheduled mail.
 
-    They are `UPKEEP`, `INDEXING`, `GROUPING` and `LATER`. Each returns the time of its next run, if any.
+    They are `MAINTENANCE`, `INDEXING`, `GROUPING` and `LATER`. Each returns the time of its next run, if any.
     """
 
     _common: Common
@@ -53,7 +53,7 @@ class MailboxJobs:
     def _new_renderer(self) -> Renderer:
         return Renderer(self._common.environment.reactor)
 
-    async def keep_up(self, owner: str) -> float | None:
+    async def maintain(self, owner: str) -> float | None:
         mailbox = self._mailbox(owner)
         if not await mailbox.row.is_in_use():
             return None
@@ -66,20 +66,20 @@ class MailboxJobs:
             await self._common.jobs.schedule(LATER, owner)
         await request_purge(self._common, mailbox)
         if self._import_rush.remaining_s():
-            return mailbox.row.now() + UPKEEP.delay_s
+            return mailbox.row.now() + MAINTENANCE.delay_s
         # If one of them fails, the others are still completed.
         has_expiring, has_running_changes, *_ = await gather(
             (
                 clean_up(mailbox),
                 BulkChanges(mailbox).complete_abandoned(),
                 self._keep_index(mailbox),
-                Conversations(mailbox, self._common.jobs).keep_up(),
+                Conversations(mailbox, self._common.jobs).maintain(),
             )
         )
-        await keep_up_views(mailbox)
+        await maintain_views(mailbox)
         now = mailbox.row.now()
         if has_running_changes:
-            return now + UPKEEP.delay_s
+            return now + MAINTENANCE.delay_s
         return now + _DAY_S if has_expiring else None
 
     async def _keep_index(self, mailbox: Mailbox[Edit]) -> None:
