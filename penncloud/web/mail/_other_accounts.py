@@ -7,7 +7,7 @@ from typing import Final
 
 from attrs import asdict
 
-from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.i18n import tr
 from penncloud.services.base.edits import NO_BASE
 from penncloud.services.base.fields import Field
 from penncloud.services.base.throttle import TooManyAttempts
@@ -26,7 +26,7 @@ from penncloud.services.mail.other_accounts.rows import PAGE, AccountServers
 from penncloud.services.mail.other_accounts.servers import BadAccount
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError
+from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.fields import Inputs
 from penncloud.web.core.request import WebRequest
 
@@ -100,7 +100,7 @@ class _Pages:
             else:
                 raise WebError(400, tr("Invalid form data."))
         except _REFUSALS as error:
-            return await self.show(request, message_of(error))
+            return await self.show(request, sentence(error))
         return see_other(request, f"{PAGE}?done={action}")
 
     async def form(self, request: WebRequest) -> bytes:
@@ -114,7 +114,7 @@ class _Pages:
             try:
                 address = str(accounts.checked_address(typed))
             except BadAccount as error:
-                return await self.show(request, message_of(error) if typed else "", typed)
+                return await self.show(request, sentence(error) if typed else "", typed)
             found = await accounts.find_servers(address)
             values = {"address": address, "username": address, **asdict(found)}
             is_oauth = found.needs_oauth
@@ -137,7 +137,7 @@ class _Pages:
             typed = ACCOUNT_FIELDS.create(ACCOUNT_FIELDS.parse(form.fields), login=login)
             await accounts.connect(typed)
         except _REFUSALS as error:
-            return self._form(request, values, message_of(error))
+            return self._form(request, values, sentence(error))
         return see_other(request, f"{PAGE}?done=connect")
 
     def _form(
