@@ -18,6 +18,7 @@ from penncloud.services.mail.mailbox.labels import LABELS
 from penncloud.services.mail.mailbox.listings import store_listings
 from penncloud.services.mail.mailbox.row import MAINTENANCE
 from penncloud.services.mail.settings.mail_settings import read_settings
+from penncloud.services.migrations.mail import MailConverter
 from tests.harness.costs import count_reads
 from tests.harness.memory_table import READS
 from tests.web.mail.mail_case import MailCase
@@ -124,16 +125,17 @@ class LabelTests(OrganizingCase):
         )
         self.assertEqual(await self.tags(), [])
 
-    async def test_the_upkeep_adds_labels_to_conversations_that_0_5_has_indexed(self):
+    async def test_the_conversion_adds_labels_to_conversations_that_0_5_has_indexed(self):
         await self.add(1, "taxes")
         await self.add(2, head="In-Reply-To: <1@x>\r\nSubject: [n2n] Re:")
         await self.page("/mail")
         row = self.box.row.index
         for each in await row.page(index._PARTS, 10):
             await row.put(each.column, {"inbox": replace(each.value["inbox"], labels={})})
-        old = await row.get(index._STATE)
-        await row.put(index._STATE, index.Progress(old.created, old.version, old.last_uids))
+        old = await row.get(index.PROGRESS)
+        await row.put(index.PROGRESS, index.Progress(old.created, old.version, old.last_uids))
         self.assertEqual(await self.tags("/mail/inbox"), [])
+        await MailConverter(self.cloud).convert_old_owner("bob", 12)
         await Conversations(self.box, self.box.row.jobs).maintain()
         self.assertEqual(await self.tags("/mail/inbox"), ["Taxes"])
         self.assertIn("2 messages, 2 unread", await self.page("/mail/inbox"))
