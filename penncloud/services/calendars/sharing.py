@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from datetime import date
 from itertools import filterfalse
 from typing import Final, Literal
 from urllib.parse import quote
@@ -40,6 +41,7 @@ from penncloud.services.identity.accounts import is_valid_name
 from penncloud.services.identity.grants import CannotGrant
 from penncloud.services.identity.groups import find_group, find_owner, group_members
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
+from penncloud.services.identity.links.limits import SAME_LIMITS, Limits
 from penncloud.services.identity.links.link import Linked, LinkState
 from penncloud.services.identity.rows import Group, is_guest
 from penncloud.store.table import SubOperation
@@ -77,6 +79,7 @@ class CalendarLinkInfo(msgspec.Struct, frozen=True):
     path: str
     right: LinkRight
     state: LinkState
+    last_day: date | None = None
 
 
 @frozen
@@ -246,7 +249,9 @@ class CalendarSharing:
         state = await CALENDAR_LINK.state(
             table, await find_owner(table, view.owner), item.link, now
         )
-        return CalendarLinkInfo(CALENDAR_LINK.url_of(item), item.link.right, state)
+        return CalendarLinkInfo(
+            CALENDAR_LINK.url_of(item), item.link.right, state, item.link.last_day
+        )
 
     @retry_on_conflict
     async def set_link(
@@ -255,12 +260,13 @@ class CalendarSharing:
         right: LinkRight | None,
         base: Base = NO_BASE,
         *,
+        limits: Limits = SAME_LIMITS,
         actor: str = "",
     ) -> CalendarLinkInfo | None:
         """Create the public link, or change what it shows. None revokes it; a later link gets a new URL.
 
         An orphaned link becomes the user's. `actor` is the administrator who runs a command.
-        Raises EditConflict.
+        `limits` must set no password. Raises CannotGrant, EditConflict and UpgradePending.
         """
         view = opened.require(Manage)
         common = self._common
@@ -271,13 +277,15 @@ class CalendarSharing:
             if old:
                 await CALENDAR_LINK.revoked(common, actor or view.user, old)
             return None
-        if base.merge({"right": right}, {"right": old and old.link.right})["right"] != right:
-            return await self.link(view)
+        merged = base.merge({"right": right}, {"right": old and old.link.right})["right"]
+        if merged is None:
+            return None
+        link = msgspec.structs.replace(old.link if old else CalendarLink(created=0.0), right=merged)
+        link = await limits.apply(common, view.user, link, CannotGrant)
         if old:
-            link = msgspec.structs.replace(old.link, right=right)
             change = await CALENDAR_LINK.change(common, view.user, old, link, takes_over=True)
         else:
-            item = Linked(view.owner, calendar.id, CalendarLink(right, created=0.0))
+            item = Linked(view.owner, calendar.id, link)
             change = await CALENDAR_LINK.create(common, view.user, item)
         await view.configure(properties=with_link(calendar.properties, change.link))
         await change.record(actor or view.user)

@@ -29,7 +29,6 @@ from penncloud.services.files.service import Files
 from penncloud.services.files.shares.access_list import AccessList, describe_given, read_access_list
 from penncloud.services.files.shares.links import (
     FILE_LINK,
-    PASSWORD_PLACEHOLDER,
     Link,
     NoSuchLink,
     find_link_owner,
@@ -60,7 +59,8 @@ from penncloud.services.identity.audiences import AUDIENCE
 from penncloud.services.identity.grants import NO_TERMS, Terms
 from penncloud.services.identity.groups import find_group, group_members
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
-from penncloud.services.identity.links.link import expiry_for, last_day_of
+from penncloud.services.identity.links.limits import Limits
+from penncloud.services.identity.links.link import last_day_of
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import Conflict, SubOperation
 
@@ -393,7 +393,8 @@ class Sharing:
             if last_day is UNSET:
                 expires = None if terms.has_expired(now) else expires
             elif last_day != last_day_of(expires):
-                expires = await self._end_of(user, last_day, zone, allows_past=allows_past)
+                limits = Limits(last_day=last_day, zone=zone, allows_past=allows_past)
+                expires = await limits.expiry(self._common, user, CannotShare)
             return options.change_terms(msgspec.structs.replace(terms, expires=expires))
 
         before = [old.get(await stored_name(guests, each)) for each in members]
@@ -449,12 +450,14 @@ class Sharing:
         An empty password sets none. For `allows_past`, see `share`.
         """
         origin, stored = await self.origin(user, entry)
+        limits = Limits(last_day=last_day, password=password, zone=zone, allows_past=allows_past)
+        limited = await limits.apply(self._common, user, Link(stored.id, created=0.0), CannotShare)
         if not can_upload:
             await self._files.save_waiting_edits(origin.owner, stored)
         link = await origin.shares.create_link(
             stored,
-            expires=await self._end_of(user, last_day, zone, allows_past=allows_past),
-            password_hash=await self._hash(user, password),
+            expires=limited.expires,
+            password_hash=limited.password_hash,
             can_upload=can_upload,
             creator=user if origin.team else "",
             **options.link_fields(),
@@ -479,15 +482,9 @@ class Sharing:
         An orphaned link becomes this user's. With `expected`, raises Conflict unless that is the stored link.
         """
         given = await self.find_link(user, token)
-        link = given.access
-        old = (expected or link).linked(given.origin.owner)
-        # Clients also send the unchanged day of an expired link.
-        if last_day is not UNSET and last_day != link.last_day:
-            link = msgspec.structs.replace(
-                link, expires=await self._end_of(user, last_day, zone, allows_past=allows_past)
-            )
-        if password is not UNSET:
-            link = msgspec.structs.replace(link, password_hash=await self._hash(user, password))
+        old = (expected or given.access).linked(given.origin.owner)
+        limits = Limits(last_day=last_day, password=password, zone=zone, allows_past=allows_past)
+        link = await limits.apply(self._common, user, old.link, CannotShare)
         if can_upload is not UNSET:
             link = msgspec.structs.replace(link, can_upload=can_upload)
         link = msgspec.structs.replace(link, **options.link_fields()).consistent()
@@ -538,25 +535,6 @@ class Sharing:
         if group is None:
             raise CannotShare(tr("there is no user “{name}”, and no such group", name=name))
         return group.members
-
-    async def _end_of(
-        self, user: str, day: date | None, zone: tzinfo | None, *, allows_past: bool = False
-    ) -> float | None:
-        if day is None:
-            return None
-        zone = zone or (await self._common.people.get(user)).zone
-        end = expiry_for(day, zone)
-        if not allows_past and end <= self._common.environment.now():
-            raise CannotShare(
-                tr("the last day {day} is in the past (in {zone})", day=day_message(day), zone=zone)
-            )
-        return end
-
-    async def _hash(self, user: str, password: str) -> str:
-        if password == PASSWORD_PLACEHOLDER:
-            raise CannotShare(tr("choose another password than “{password}”", password=password))
-        passwords = self._common.accounts.passwords
-        return await passwords.hash(password, client=user) if password else ""
 
     async def _may_send_notice(self, user: str) -> bool:
         """Count a mail that a user causes, or tell the user that the limit is reached."""

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+from datetime import date
 from functools import partial
 from typing import Final, get_args
 
+from attrs import evolve
+from msgspec import UNSET, UnsetType
+
 from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.edits import Base
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.links import LinkRight
+from penncloud.services.calendars.links import LinkRight, link_of
 from penncloud.services.calendars.sharing import CalendarLinkInfo, Share, ShareRight
 from penncloud.services.calendars.view import calendar_path
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.identity.grants import CannotGrant
+from penncloud.services.identity.links.limits import Limits, limits_of
 from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.calendars._typed import read_choice
@@ -22,7 +28,10 @@ from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.links import LIMIT_LABELS, read_limits
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
 
 _DONE: Final = {
     "shared": tr("Calendar shared."),
@@ -37,6 +46,7 @@ _REFUSALS: Final = (
     Refusal(404, "no_such_calendar", NoSuchCollection),
     Refusal(403, "not_allowed", NotAllowed),
 )
+_CANNOT_SHARE: Final = Refusal(409, "cannot_share", CannotGrant)
 _UNKNOWN_RIGHT: Final = tr("Invalid request: unknown permission.")
 _RIGHTS: Final = {
     None: tr("No access"),
@@ -50,7 +60,7 @@ _EFFECTIVE: Final = {
     "read": tr("Sees events through a group."),
     "write": tr("Sees and edits events through a group."),
 }
-_LABELS: Final = {"right": Shown(tr("Access"), lambda right: _RIGHTS[right])}
+_LABELS: Final = {"right": Shown(tr("Access"), lambda right: _RIGHTS[right]), **LIMIT_LABELS}
 
 api = Endpoints("calendars")
 
@@ -60,7 +70,10 @@ class CalendarShareChange(Body, frozen=True):
 
 
 class CalendarLinkChange(Body, frozen=True):
+    """A calendar's public link. It works until the end of `last_day`, which stays if it is omitted."""
+
     right: LinkRight
+    last_day: date | UnsetType | None = UNSET
 
 
 class NoSuchLink(NoSuchCollection):
@@ -75,12 +88,7 @@ async def list_calendar_shares(call: Call, calendar: Name, paging: Paging) -> Pa
     return paging.cut(shares, lambda each: each.name)
 
 
-@api.route(
-    "PUT",
-    "/calendars/{calendar}/shares/{name}",
-    *_REFUSALS,
-    Refusal(409, "cannot_share", CannotGrant),
-)
+@api.route("PUT", "/calendars/{calendar}/shares/{name}", *_REFUSALS, _CANNOT_SHARE)
 async def share_calendar(call: Call, calendar: Name, name: Name, body: CalendarShareChange) -> None:
     """Share a calendar with a user, a group or an outside address, or change their right."""
     view = await call.cloud.calendars.open(call.user, calendar)
@@ -109,13 +117,14 @@ async def get_calendar_link(call: Call, calendar: Name) -> CalendarLinkInfo:
     return link
 
 
-@api.route("PUT", "/calendars/{calendar}/link", *_REFUSALS)
+@api.route("PUT", "/calendars/{calendar}/link", *_REFUSALS, _CANNOT_SHARE)
 async def set_calendar_link(
     call: Call, calendar: Name, body: CalendarLinkChange
 ) -> CalendarLinkInfo:
     """Create the public link of a calendar, or change what it shows."""
     view = await call.cloud.calendars.open(call.user, calendar)
-    link = await call.cloud.feature(CalendarsFeature).sharing.set_link(view, body.right)
+    sharing = call.cloud.feature(CalendarsFeature).sharing
+    link = await sharing.set_link(view, body.right, limits=Limits(last_day=body.last_day))
     assert link is not None
     return link
 
@@ -136,6 +145,7 @@ def mount_sharing(app: Application, context: WebContext) -> None:
     async def show(request: WebRequest, key: str, problem: str = "") -> bytes:
         view = await cloud.calendars.open(request.login.name, key)
         shares = await sharing.shares(view)
+        stored = item.link if (item := link_of(view.collection)) else None
         return context.page(
             request,
             "calendars/sharing.html",
@@ -150,6 +160,9 @@ def mount_sharing(app: Application, context: WebContext) -> None:
             people=await cloud.people.get_many([view.owner, *(each.name for each in shares)]),
             link=await sharing.link(view),
             base_of=lambda given: Base.of({"right": given and given.right}),
+            stored_link=stored,
+            limits_base=Base.of(limits_of(stored)),
+            now=cloud.environment.now(),
             entered=request.form(),
         )
 
@@ -184,8 +197,12 @@ def mount_sharing(app: Application, context: WebContext) -> None:
         right = None
         if "revoke" not in form.fields:
             right = read_choice(form.text("right"), get_args(LinkRight), _UNKNOWN_RIGHT)
-        with ask_on_conflict(_LABELS, form):
-            link = await sharing.set_link(view, right, read_base(form))
+        limits = evolve(read_limits(form, time_zone(request)), password=UNSET)
+        try:
+            with ask_on_conflict(_LABELS, form):
+                link = await sharing.set_link(view, right, read_base(form), limits=limits)
+        except (CannotGrant, UpgradePending) as error:
+            return await show(request, key, sentence(error))
         return see_other(
             request, f"{calendar_path(view)}/sharing?done={'linked' if link else 'revoked'}"
         )

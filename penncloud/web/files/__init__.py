@@ -53,7 +53,6 @@ from penncloud.web.files._office import ViewedContent
 from penncloud.web.files._offline import FileCopies
 from penncloud.web.files._previews import picture_response, viewer_page
 from penncloud.web.files._search import FilePicker, SearchPages, Stars
-from penncloud.web.files._share_edits import parse_day
 from penncloud.web.files._shared_by_me import SharedByMe
 from penncloud.web.files._shared_with_me import SharedWithMe
 from penncloud.web.files._shares import LinkPages, ShareDialog
@@ -74,7 +73,6 @@ __all__ = [
     "icon",
     "mount",
     "name_warning",
-    "parse_day",
     "picture_response",
     "send_content",
     "url_of",

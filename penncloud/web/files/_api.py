@@ -25,9 +25,9 @@ from penncloud.services.files.sharing import ManagedShare, NotYours, id_of_share
 from penncloud.services.files.tree.entries import BadName, Entry, FilesError, NoSuchEntry
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.guests.recipients import stored_name
-from penncloud.services.identity.passwords import MAX_BYTES
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.core.links import LinkLimits, LinkPassword
 
 api = Endpoints("files")
 
@@ -35,8 +35,6 @@ NO_SUCH_FILE: Final = Refusal(404, "no_such_file", (NoSuchEntry, BadName))
 _NO_SUCH_LINK: Final = Refusal(404, "no_such_link", NoSuchLink)
 _CANNOT_SHARE: Final = Refusal(409, "cannot_share", FilesError)
 FilePath = Annotated[str, Meta(min_length=1, max_length=10_000, examples=["/Photos"])]
-# A character has at most four bytes.
-_Password = Annotated[str, Meta(max_length=MAX_BYTES // 4)]
 _Note = Annotated[str, Meta(max_length=MAX_NOTE)]
 _Label = Annotated[str, Meta(max_length=MAX_LABEL)]
 
@@ -70,7 +68,7 @@ class NewLink(Body, frozen=True):
     """
 
     path: FilePath
-    password: _Password = ""
+    password: LinkPassword = ""
     last_day: date | None = None
     upload_only: bool = False
     can_add: bool = False
@@ -82,11 +80,9 @@ class NewLink(Body, frozen=True):
     label: _Label = ""
 
 
-class LinkChange(Body, frozen=True):
+class LinkChange(LinkLimits, frozen=True):
     """Changes to a public link. Omitted fields stay unchanged. An empty password removes the password."""
 
-    password: _Password | UnsetType = UNSET
-    last_day: date | UnsetType | None = UNSET
     upload_only: bool | UnsetType = UNSET
     can_add: bool | UnsetType = UNSET
     can_edit: bool | UnsetType = UNSET

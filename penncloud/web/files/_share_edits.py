@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import unicodedata
-from datetime import date, tzinfo
+from datetime import tzinfo
 from typing import Any, Final
 
 from attrs import frozen
@@ -17,10 +16,10 @@ from penncloud.services.files.shares.share_options import Options
 from penncloud.services.files.shares.shares import NoSuchShare, Share
 from penncloud.services.files.sharing import Sharing
 from penncloud.services.files.tree.entries import EDITS, Entry
-from penncloud.services.formats.times import day_message
+from penncloud.services.identity.links.limits import limits_of
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
-from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
+from penncloud.web.core.links import LIMIT_LABELS, parse_day, read_limits
 
 FOLDER_ACCESS: Final = {
     "view": trc("Visitors can", "view files"),
@@ -34,17 +33,14 @@ EDIT_LABELS: Final = {
     "change": tr("Can change and rename files"),
     "delete": tr("Can delete files"),
 }
-# Stands for a typed password. A stored one is named by its salted hash.
-_NEW_PASSWORD: Final = "new"
 _LABELS: Final[dict[str, str | Shown]] = {
-    "last_day": Shown(tr("Last day"), lambda day: day_message(day) if day else tr("No expiration")),
     "hides_download": tr("Hide downloads"),
     "note": Shown(tr("Note"), is_long=True),
     "label": tr("Label"),
     "access": Shown(tr("Visitors can"), lambda access: FOLDER_ACCESS.get(access, access)),
     "edit_xlsx": tr("Visitors who can edit text files can also edit xlsx files"),
     "edit_docx": tr("Visitors who can edit text files can also edit docx files"),
-    "password": Shown(tr("Password"), lambda x: tr("New password") if x else tr("No password")),
+    **LIMIT_LABELS,
     **EDIT_LABELS,
 }
 
@@ -76,11 +72,10 @@ def _share_values(share: Share) -> dict[str, Any]:
 def _link_values(link: Link, entry: Entry) -> dict[str, Any]:
     values = {
         "access": access_of(link, entry),
-        "last_day": link.last_day,
+        **limits_of(link),
         "hides_download": link.hides_download,
         "note": link.note,
         "label": link.label,
-        "password": link.password_hash,
     }
     if entry.is_folder:
         values["edit_xlsx"] = link.can_edit_xlsx
@@ -174,17 +169,13 @@ class ShareEdit:
 
     def _typed_link(self) -> dict[str, Any]:
         form = self._form
-        typed = self._typed_limits() | {
+        return self._typed_limits() | {
+            **read_limits(form, self._zone).typed,
             "access": form.text("access", "view"),
             "edit_xlsx": bool(form.text("edit_xlsx", "")),
             "edit_docx": bool(form.text("edit_docx", "")),
             "label": form.text("label", ""),
         }
-        if form.text("password", ""):
-            typed["password"] = _NEW_PASSWORD
-        elif form.text("remove_password", ""):
-            typed["password"] = ""
-        return typed
 
     def _typed_limits(self) -> dict[str, Any]:
         return {
@@ -199,11 +190,3 @@ class ShareEdit:
 
     def _next_base(self, typed: dict[str, Any]) -> Base:
         return Base.parse(f"{read_base(self._form)} {Base.of(typed)}")
-
-
-def parse_day(text: str) -> date | None:
-    """Parse a date, or return None for an empty string. Raises WebError."""
-    try:
-        return date.fromisoformat(unicodedata.normalize("NFKC", text).strip()) if text else None
-    except ValueError as error:
-        raise WebError(400, tr("Enter the date as YYYY-MM-DD.")) from error

@@ -15,11 +15,10 @@ from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.rights import Edit, Read
-from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.home.sorting import list_for_visitor
-from penncloud.services.files.link_visits import LinkPasswords, confirm_link
+from penncloud.services.files.link_visits import confirm_link
 from penncloud.services.files.shares.links import (
     NoSuchLink,
     OpenLink,
@@ -39,8 +38,8 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
+from penncloud.web.core.links import PasswordPage, is_unlocked, parse_day
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.security import local_path
 from penncloud.web.core.time_zones import assume_zone_of, time_zone
 from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._downloads import send_file
@@ -53,7 +52,6 @@ from penncloud.web.files._entries import (
     shows_tiles,
     url_of,
 )
-from penncloud.web.files._link_cookies import is_unlocked, set_unlocked
 from penncloud.web.files._previews import requested_preview
 from penncloud.web.files._share_edits import (
     EDIT_LABELS,
@@ -61,7 +59,6 @@ from penncloud.web.files._share_edits import (
     ShareEdit,
     access_of,
     base_of,
-    parse_day,
 )
 from penncloud.web.files._uploads import FormUpload
 from penncloud.web.files._zip import send_zip
@@ -255,7 +252,7 @@ class LinkPages(FilePages):
 
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
-        self._passwords = LinkPasswords(context.cloud)
+        self._password = PasswordPage(context)
 
     async def path(self, request: WebRequest, token: str, path: str = "") -> bytes | None:
         """Show a file or folder behind a public link. With `?download=1` or `?view=1`, send its content."""
@@ -267,7 +264,7 @@ class LinkPages(FilePages):
         if not await is_unlocked(self._cloud, request, opened.link):
             if wants_content:
                 raise WebError(403, tr("Enter the password for the link first."))
-            return await self._password_page(request, opened)
+            return await self._ask_for_password(request, opened)
         request.rights.hold(partial(confirm_link, self._cloud.files, opened.link))
         tree = opened.tree
         names = names_of(path)
@@ -292,16 +289,7 @@ class LinkPages(FilePages):
 
     async def unlock(self, request: WebRequest, token: str) -> bytes:
         """Check the password of a link."""
-        opened = await self._cloud.files.open_link(token)
-        password = request.form().text("password", "")
-        try:
-            is_correct = await self._passwords.verify(opened.link, password, request.client_address)
-        except TooManyAttempts as error:
-            return await self._password_page(request, opened, sentence(error))
-        if not is_correct:
-            return await self._password_page(request, opened, tr("Incorrect password."))
-        await set_unlocked(self._cloud, request, opened.link)
-        return see_other(request, _wanted_url(request, opened))
+        return await self._ask_for_password(request, await self._cloud.files.open_link(token))
 
     async def upload(self, request: WebRequest, token: str) -> bytes:
         """Add the files of a form to the folder of a link that accepts them."""
@@ -318,18 +306,9 @@ class LinkPages(FilePages):
         twins = await find_twins(opened.tree, opened.entry.id, names)
         return await self._page(request, opened, "upload", opened.entry, stored=stored, twins=twins)
 
-    async def _password_page(
-        self, request: WebRequest, opened: OpenLink[Read], problem: str = ""
-    ) -> bytes:
-        return await self._page(
-            request,
-            opened,
-            "password",
-            opened.entry,
-            next=_wanted_url(request, opened),
-            problem=problem,
-            problem_status=200,
-        )
+    async def _ask_for_password(self, request: WebRequest, opened: OpenLink[Read]) -> bytes:
+        root = _url(opened)
+        return await self._password.ask(request, opened.link, root, f"{root}/unlock")
 
     async def _file_page(
         self, request: WebRequest, opened: OpenLink[Read], entry: Entry, names: Sequence[str]
@@ -437,16 +416,6 @@ def _has_office_editor(parts: Parts, entry: Entry) -> bool:
 def _is_text(entry: Entry) -> bool:
     """Return whether a file is text, judging by its name, and small enough for the editor."""
     return category(entry.name, entry.is_folder) == "text" and entry.size <= MAX_NOTE_BYTES
-
-
-def _wanted_url(request: WebRequest, opened: OpenLink[Read]) -> str:
-    """Return the page of a public link at which a visitor was asked for its password."""
-    if request.method == b"POST":
-        url = request.form().text("next", "")
-    else:
-        url = request.uri.decode(errors="replace")
-    root = _url(opened)
-    return url if local_path(url).startswith(root) else root
 
 
 def _url(opened: OpenLink[Read], names: Sequence[str] = ()) -> str:

@@ -17,11 +17,12 @@ from penncloud.services.base.locks import Path
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.latest import with_edits
-from penncloud.services.files.link_visits import LinkPasswords, confirm_link
+from penncloud.services.files.link_visits import confirm_link
 from penncloud.services.files.shares.links import NoSuchLink, OpenLink
 from penncloud.services.files.tree.entries import Denied, Entry, NameTaken, NoSuchEntry, if_exists
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.uploads import Uploads
+from penncloud.services.identity.links.limits import LinkPasswords
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.store.table import PAGE_CELLS
 from penncloud.web.core.application import Application

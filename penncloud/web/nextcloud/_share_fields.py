@@ -10,13 +10,14 @@ import msgspec
 from attrs import define, field
 from msgspec import UNSET, UnsetType
 
-from penncloud.services.files.shares.links import PASSWORD_PLACEHOLDER, Link
+from penncloud.services.files.shares.links import Link
 from penncloud.services.files.shares.share_options import MAX_LABEL, MAX_NOTE, Options
 from penncloud.services.files.shares.shares import Share
 from penncloud.services.files.tree.entries import Entry, Use
+from penncloud.services.identity.links.limits import PASSWORD_PLACEHOLDER
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
-from penncloud.web.files import parse_day
+from penncloud.web.core.links import parse_day
 
 # Bits of `permissions`. The right to share further (16) is never given, and no response has it.
 _READ, _CHANGE, _ADD, _DELETE = 1, 2, 4, 8

@@ -10,13 +10,14 @@ from urllib.parse import quote
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place
 from penncloud.services.files.public_forms import names_in, path_text
-from penncloud.services.files.shares.links import PASSWORD_PLACEHOLDER, Link
+from penncloud.services.files.shares.links import Link
 from penncloud.services.files.shares.shares import CannotShare, Share
 from penncloud.services.files.sharing import ManagedShare, NotYours, id_of_share
 from penncloud.services.files.tree.entries import ROOT, Entry, FilesError, Folder, NoSuchEntry
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.links.limits import PASSWORD_PLACEHOLDER
 from penncloud.services.identity.links.link import last_day_of
 from penncloud.services.identity.profiles import Person, Persons
 from penncloud.web.core.application import Application, ErrorStatuses

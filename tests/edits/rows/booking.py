@@ -1,6 +1,6 @@
 import re
 
-from tests.edits.table import Editable, NoEdit
+from tests.edits.table import Editable, NoEdit, TestedBy
 
 _FORM = "/calendar/booking-page"
 
@@ -15,6 +15,7 @@ async def _settings(browser):
 
 ROWS = [
     Editable("booking_page", _FORM, _settings, ("title", "Tea", "Lunch"), ("location", "Hall")),
-    NoEdit("sets one state", "/calendar/booking /book/<owner>/booking/<secret>"),
+    TestedBy("/calendar/booking", "tests/edits/test_links.py: test_an_old_form_lifts_no_limit"),
+    NoEdit("sets one state", "/book/<owner>/booking/<secret>"),
     NoEdit("creates", "/book/<owner>/<secret>"),
 ]

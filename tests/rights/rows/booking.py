@@ -63,6 +63,8 @@ ROWS = [
     ),
     changes(f"(POST {API}|PUT {API}/$key) {_settings('New')}", MANAGE),
     changes(f"(PUT {API}/$key/link|DELETE {API}/$linked/link|DELETE {API}/$key)", MANAGE),
+    changes("POST /calendar/booking key=$linked&action=save-link&expires=2040-01-01", MANAGE),
+    changes(f'PATCH {API}/$linked/link {{"last_day": "2040-01-01"}}', MANAGE),
 ]
 VISITS = [
     does(f"GET ($public|/book/owner/booking/{_SECRET})", ANYBODY),

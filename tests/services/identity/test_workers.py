@@ -9,8 +9,8 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster
 from penncloud.services.cloud import Cloud
-from penncloud.services.files.link_visits import LinkPasswords
 from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.identity.links.limits import LinkPasswords
 from penncloud.store.table import Unavailable
 from tests.harness.worker_memory import WorkerMemory
 from tests.services.unreliable_table import UnreliableTable

@@ -312,6 +312,36 @@ class OwnerTests(BookingCase):
         await self.cloud.accounts.set_enabled("ada", False)
         self.assertEqual([await self.status(), await self.status(link)], [404, 404])
 
+    async def test_a_password_protects_the_page_and_its_form(self):
+        await self.new_page()
+        link = f"/booking-pages/{self.page['key']}/link"
+        self.assertTrue((await self.api.call("PATCH", link, {"password": "Wind"}))["has_password"])
+        asked = {"start": str(NINE), "name": "Kim", "address": "kim@example.org"}
+        for response in (
+            await self.visitor.get(self.path),
+            await self.visitor.post(self.path, asked),
+            await self.visitor.post(self.path, {"password": "Rain"}),
+        ):
+            self.assertIn("This link is protected.", response.text)
+            self.assertNotIn("Office hours", response.text)
+        self.assertFalse(await OWNER_ROWS.open(self.cloud.table, "ada").has_any(REQUESTS))
+        unlocked = await self.visitor.post(self.path, {"password": "Wind", "next": "//far.example"})
+        self.assertEqual(unlocked.header("location"), self.path)
+        self.assertEqual(await self.slots(), ["09:00", "10:00"])
+        await self.api.call("PATCH", link, {"password": "Snow"})
+        self.assertIn("This link is protected.", (await self.visitor.get(self.path)).text)
+
+    async def test_another_manager_takes_over_the_link_on_the_page(self):
+        await self.cloud.groups.create("lab", members=["ada", "grace"])
+        await self.cloud.groups.update("lab", has_calendar=True, managers=["ada", "grace"])
+        page = await self.feature.pages.create("grace", "lab~default", SETTINGS)
+        self.path = page.path
+        await self.cloud.groups.remove("lab", "grace")
+        self.assertEqual(await self.status(), 404)
+        self.assertIn("Take over", (await self.browser.get("/calendar/booking")).text)
+        await self.browser.post("/calendar/booking", {"key": page.key, "action": "save-link"})
+        self.assertEqual(await self.status(), 200)
+
     async def test_a_revocation_pauses_the_links_that_are_not_kept(self):
         await self.new_page()
         given = self.cloud.given_access

@@ -37,6 +37,7 @@ from penncloud.services.common import Common
 from penncloud.services.identity.accounts import find_account, find_identity, is_valid_name
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.links.kinds import LinkChange
+from penncloud.services.identity.links.limits import Limits
 from penncloud.services.identity.links.link import Linked, LinkState, PublicLink
 from penncloud.store.table import Conflict
 
@@ -57,6 +58,7 @@ class OpenPage:
     page: BookingPage
     view: CalendarView[Manage]
     room: Room | None
+    link: PublicLink
 
 
 @frozen
@@ -156,13 +158,17 @@ class BookingPages:
         return new
 
     @retry_on_conflict
-    async def change_link(self, user: str, key: str) -> BookingPage:
-        """Make a user the host of a page whose link is orphaned. Raises as `start_link`."""
+    async def change_link(self, user: str, key: str, limits: Limits) -> BookingPage:
+        """Change the limits of a link. If it is orphaned, the user becomes its host.
+
+        Raises as `start_link`, and EditConflict and UpgradePending.
+        """
         page = await self.get(user, key)
         if (old := page.linked) is None:
             raise NoSuchBookingPage
         await self._check_host(user, page)
-        change = await BOOKING_LINK.change(self._common, user, old, old.link, takes_over=True)
+        link = await limits.apply(self._common, user, old.link, BadBookingPage)
+        change = await BOOKING_LINK.change(self._common, user, old, link, takes_over=True)
         page = await self.store_link(page, change.link)
         await change.record(user)
         return page
@@ -215,9 +221,9 @@ class BookingPages:
         if view is None:
             return None
         if not page.settings.room:
-            return OpenPage(page, view, None)
+            return OpenPage(page, view, None, link)
         room = await self._find_room(page.settings.room)
-        return OpenPage(page, view, room) if room else None
+        return OpenPage(page, view, room, link) if room else None
 
     async def link_state(self, page: BookingPage) -> LinkState | Literal["off"]:
         if page.linked is None:

@@ -31,10 +31,6 @@ from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.services.word.word_files import is_word_file
 from penncloud.store.table import Table
 
-# Stands for a link's password in Nextcloud's apps. It opens no link, because older releases have stored it
-# as the password when an app sent it back.
-PASSWORD_PLACEHOLDER: Final = "***"
-
 
 class NoSuchLink(FilesError):
     """The link does not exist, has expired, leads to something deleted, or is paused or suspended."""
@@ -117,6 +113,7 @@ FILE_LINK: Final = LinkKind(
     entries=LINK_INDEX.columns("POSITION", MARK, "the owner and the token of a link"),
     new_token=lambda entropy: base64url.encode(entropy(16)),
     is_offered=lambda group: group.has_folder,
+    limits_since=None,
 )
 
 

@@ -5,6 +5,7 @@ A link is stored in the record of its feature, so that one mutation revokes it.
 - `link`: the value, `PublicLink`
 - `kinds`: the rules, for which a feature declares a `LinkKind`
 - `sources`: listing, revoking and pausing, for which a feature implements `PublicLinks`
+- `limits`: the expiry and the password
 - `access_rules`: restores
 
 See docs/developing/public-links.md.

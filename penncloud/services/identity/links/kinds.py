@@ -15,6 +15,8 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.migrations import Migration
 from penncloud.services.base.records import Column, Columns, Identity, RowKind, name_of
 from penncloud.services.base.rights import Right
 from penncloud.services.base.strictness import allows_more
@@ -40,6 +42,8 @@ def is_manager(group: Group, user: str) -> bool:
 class LinkKind:
     """A feature's declaration of its public links. The methods that read the store raise Unavailable.
 
+    `create` and `change` also raise UpgradePending.
+
     url, id, key: the formats of a link's path, of its id for administrators, and of its key in the index.
         They can have the fields `owner`, `item` and `token`.
     index, entries: the row that lists the links of all owners, and its columns `OWNER KEY`. With `is_dated`,
@@ -47,6 +51,8 @@ class LinkKind:
     new_token: makes a token from a source of random bytes.
     may_share: whether a member may make links for a group.
     is_offered: whether a group's links can work at all.
+    limits_since: the migration before which links get no expiry or password, because the previous release
+        would ignore them.
     """
 
     name: KindName
@@ -59,6 +65,7 @@ class LinkKind:
     new_token: Callable[[Callable[[int], bytes]], str] = lambda entropy: entropy(16).hex()
     may_share: Callable[[Group, str], bool] = is_editor
     is_offered: Callable[[Group], bool]
+    limits_since: Migration | None = NEW_FORMATS
 
     def url_of(self, item: Linked[Any]) -> str:
         return _fill(self.url, item)
@@ -100,6 +107,7 @@ class LinkKind:
         self, services: IdentityServices, user: str, item: Linked[AnyLink]
     ) -> LinkChange[AnyLink]:
         """Prepare a user's new link, with the settings of `item.link`. The caller checks the right."""
+        await self._check_limits(services, item.link)
         environment = services.environment
         creator, now = await link_maker(services.table, user, environment.now())
         token = self.new_token(environment.entropy)
@@ -118,6 +126,7 @@ class LinkKind:
         takes_over: bool = False,
     ) -> LinkChange[AnyLink]:
         """Prepare a user's change of a link. With `takes_over`, an orphaned link becomes the user's."""
+        await self._check_limits(services, link)
         table, now = services.table, services.environment.now()
         maker, made_s = await link_maker(table, user, now)
         group = await find_group(table, old.owner)
@@ -147,6 +156,10 @@ class LinkKind:
             await self.unlist(services.table, item)
         if actor:
             await LinkChange(self, services, "revoke link", item).record(actor)
+
+    async def _check_limits(self, services: IdentityServices, link: PublicLink) -> None:
+        if self.limits_since and (link.expires or link.password_hash):
+            await services.migrations.require_finalized(self.limits_since)
 
     def entry_of(self, item: Linked[Any]) -> Column[Any]:
         return self.entries[f"{item.owner} {self.key_of(item)}"]

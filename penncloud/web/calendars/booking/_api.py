@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import date, datetime
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -16,10 +16,12 @@ from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import DAY_S
 from penncloud.services.collections.collections import DEFAULT, NoSuchCollection
 from penncloud.services.formats.times import utc_time
+from penncloud.services.identity.links.limits import limits_of
 from penncloud.services.identity.links.link import LinkState
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.core.fields import with_fields
+from penncloud.web.core.links import LinkLimits
 
 api: Final = Endpoints("calendars")
 
@@ -51,6 +53,8 @@ class BookingPageInfo(msgspec.Struct, frozen=True):
     path: str
     link: LinkState | Literal["off"]
     settings: BookingPageFields
+    has_password: bool
+    last_day: date | None
 
 
 class FreeSlots(msgspec.Struct, frozen=True):
@@ -94,6 +98,13 @@ async def start_booking_link(call: Call, key: Name) -> BookingPageInfo:
     return await _info(call, page, await _calendar_keys(call))
 
 
+@api.route("PATCH", "/booking-pages/{key}/link", _MISSING, _INVALID)
+async def change_booking_link(call: Call, key: Name, body: LinkLimits) -> BookingPageInfo:
+    """Change the password or expiry of a booking page's link, and take it over if its maker has left."""
+    page = await _pages(call).change_link(call.user, key, body.limits)
+    return await _info(call, page, await _calendar_keys(call))
+
+
 @api.route("DELETE", "/booking-pages/{key}/link", _MISSING)
 async def end_booking_link(call: Call, key: Name) -> None:
     """Revoke the link of a booking page."""
@@ -132,5 +143,13 @@ async def _info(
 ) -> BookingPageInfo:
     calendar = calendars.get((page.owner, page.calendar), "")
     fields = BookingPageFields(calendar=calendar, **BOOKING_FIELDS.read(page.settings))
-    link = await _pages(call).link_state(page)
-    return BookingPageInfo(page.key, page.owner, page.path, link, fields)
+    limits = limits_of(page.linked.link if page.linked else None)
+    return BookingPageInfo(
+        key=page.key,
+        owner=page.owner,
+        path=page.path,
+        link=await _pages(call).link_state(page),
+        settings=fields,
+        has_password=bool(limits["password"]),
+        last_day=limits["last_day"],
+    )

@@ -6,6 +6,8 @@ from functools import partial
 from typing import Final
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.edits import Base
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.pages import NoSuchBookingPage
@@ -18,6 +20,7 @@ from penncloud.services.calendars.booking.settings import (
 )
 from penncloud.services.calendars.preferences import preferences_of
 from penncloud.services.collections.collections import DEFAULT, NoSuchCollection
+from penncloud.services.identity.links.limits import limits_of
 from penncloud.services.identity.profiles import city_zones
 from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.core.application import Application, see_other
@@ -26,6 +29,7 @@ from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.forms import Form
+from penncloud.web.core.links import LIMIT_LABELS, read_limits
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 
@@ -33,6 +37,7 @@ _LIST: Final = "/calendar/booking"
 _FORM: Final = "/calendar/booking-page"
 _DONE: Final = {
     "saved": tr("Booking page saved."),
+    "linked": tr("Link saved."),
     "deleted": tr("Booking page deleted. Its bookings stay in the calendar."),
 }
 _LABELS: Final = {**conflict_labels(BOOKING_FIELDS), "calendar": tr("Calendar")}
@@ -56,11 +61,15 @@ class OwnerPages:
         route(_FORM)(self.show_booking_settings)
         route(_FORM, methods=["POST"])(self.save_booking_settings)
 
-    async def list_booking_pages(self, request: WebRequest) -> bytes:
+    async def list_booking_pages(self, request: WebRequest, problem: str = "") -> bytes:
         pages = await self._pages.of(request.login.name)
         return self._context.page(
             request,
             "calendars/booking_list.html",
+            problem,
+            422,
+            now=self._context.environment.now(),
+            base_of=lambda link: Base.of(limits_of(link)),
             sidebar=await read_sidebar(self._context, request),
             done=_DONE.get(request.query.text("done", ""), ""),
             pages=[
@@ -80,7 +89,12 @@ class OwnerPages:
         elif action == "start":
             await self._pages.start_link(user, key)
         elif action == "save-link":
-            await self._pages.change_link(user, key)
+            try:
+                with ask_on_conflict(LIMIT_LABELS, form):
+                    await self._pages.change_link(user, key, read_limits(form, time_zone(request)))
+            except (BadBookingPage, UpgradePending) as error:
+                return await self.list_booking_pages(request, sentence(error))
+            return see_other(request, f"{_LIST}?done=linked")
         return see_other(request, _LIST)
 
     async def show_booking_settings(self, request: WebRequest) -> bytes:

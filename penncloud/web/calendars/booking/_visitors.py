@@ -38,6 +38,7 @@ from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
+from penncloud.web.core.links import PasswordPage
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import browser_zone, time_zone
 
@@ -62,6 +63,7 @@ class VisitorPages:
         self._context = context
         feature = context.cloud.feature(BookingFeature)
         self._pages, self._slots, self._bookings = feature.pages, feature.slots, feature.bookings
+        self._password = PasswordPage(context)
 
     def mount(self, app: Application) -> None:
         route = partial(
@@ -75,6 +77,8 @@ class VisitorPages:
 
     async def show_slots(self, request: WebRequest, owner: str, secret: str) -> bytes:
         opened = await self._pages.open_link(owner, secret)
+        if locked := await self._password.guard(request, opened.link, opened.page.path):
+            return locked
         zone = _zone(request, request.query, opened.page)
         if start_s := _start(request.query):
             return await self._show_contact_form(request, opened, start_s, zone)
@@ -82,6 +86,8 @@ class VisitorPages:
 
     async def request_slot(self, request: WebRequest, owner: str, secret: str) -> bytes:
         opened, form = await self._pages.open_link(owner, secret), request.form()
+        if locked := await self._password.guard(request, opened.link, opened.page.path):
+            return locked
         start_s, zone = _start(form), _zone(request, form, opened.page)
         ask_again = partial(self._show_contact_form, request, opened, start_s, zone)
         try:

@@ -24,10 +24,10 @@ from penncloud.services.sheets.model import Kind
 from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.links import is_unlocked
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import CONTENT_SECURITY_POLICY
 from penncloud.web.files._entries import url_of
-from penncloud.web.files._link_cookies import is_unlocked
 
 # The routes below it have `access="public"`.
 DOCUMENT_URL: Final = "/file/document/<document_id>"
