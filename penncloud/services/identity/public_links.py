@@ -16,15 +16,13 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.secrets import StoredSecret
 from penncloud.services.identity.accounts import NoSuchAccount, find_account
 from penncloud.services.identity.groups import find_owner
-from penncloud.services.identity.links.link import LinkState
 from penncloud.services.identity.logins.credential_issuer import CredentialIssuer
 from penncloud.services.identity.logins.secrets import tell_of_theft
 from penncloud.store.table import Table
 
 _PAGE: Final = 200
 
-__all__ = ["LinkState"]
-
+LinkState = Literal["active", "expired", "paused", "suspended", "deleted"]
 KindName = Literal["file", "calendar", "form", "booking"]
 
 

@@ -8,5 +8,5 @@ A link is stored in the record of its feature, so that one mutation revokes it.
 - `limits`: the expiry and the password
 - `access_rules`: restores
 
-See docs/developing/public-links.md.
+See docs/developing/sharing-and-groups.md.
 """
