@@ -16,6 +16,7 @@ from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.base.migrations import Migration
 from penncloud.services.cloud import DECLARATIONS
+from penncloud.services.identity.links.link import PublicLink
 from tests.compatibility import stored_types
 from tests.compatibility.make_release_data import RELEASES
 from tests.compatibility.stored_types import Comparison, Schema
@@ -32,6 +33,18 @@ HARMLESS: dict[str, str] = {
     "Settings.sign_up: is now required": "every release has written it, even if it is null",
     "Settings.default_quota_bytes: is now required": "likewise",
     "moved-documents: new row": "the previous release ignores it, and it has only ids and owners' names",
+    "link-index * *: removed column": "its key is declared as one string, with the same bytes",
+    **dict.fromkeys(
+        (
+            "PublicLink.created: new required field",
+            *(f"PublicLink.{x}: removed field" for x in ("path", "right", "state")),
+            *(
+                f"PublicLink.{x}: dropped on rewriting"
+                for x in set(PublicLink.__struct_fields__) - {"created"}
+            ),
+        ),
+        "in the previous release, this is the name of a response of the API, which is not stored",
+    ),
 }
 # Fields that only 0.1 and 0.2 have written. They are kept as unknown ones.
 DROPPED = {"BlobRef.sha256", "Body.sha256"}
