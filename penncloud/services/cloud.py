@@ -24,7 +24,8 @@ from penncloud.services.files.feature import FilesFeature
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.identity.feature import IdentityFeature
-from penncloud.services.identity.public_links import LinkAdministration, LinkSource
+from penncloud.services.identity.links.administration import LinkAdministration
+from penncloud.services.identity.links.sources import PublicLinks
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.ldap.feature import LdapFeature
 from penncloud.services.leaving.feature import LeavingFeature
@@ -94,4 +95,6 @@ class Cloud(ShortNames):
         for declaration in FEATURES:
             if all(map(self.has_feature, declaration.needs)):
                 self.features.append(declaration(self))
-        self.link_admin = LinkAdministration(table, self.audit, tuple(self.all_offered(LinkSource)))
+        self.link_admin = LinkAdministration(
+            table, self.audit, tuple(self.all_offered(PublicLinks))
+        )

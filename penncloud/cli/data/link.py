@@ -9,7 +9,7 @@ from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.public_links import LinkInfo
+from penncloud.services.identity.links.sources import LinkInfo
 
 _PAGE_LINKS: Final = 200
 

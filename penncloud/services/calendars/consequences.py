@@ -13,19 +13,19 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
+from penncloud.services.calendars.public_links import CalendarLinks
 from penncloud.services.calendars.scheduling.participants import participants
 from penncloud.services.calendars.view import INVITED, ORGANIZER, SOURCE, Item
 from penncloud.services.common import Common
 from penncloud.services.formats.times import day_message, utc_time
 from penncloud.services.identity.consequences import ShareConsequences, link_consequences
 from penncloud.services.identity.groups import find_group
-from penncloud.services.identity.public_links import LinkSource
 
 _YEAR_S: Final = 366 * 86400
 
 
 async def calendar_consequences(
-    common: Common, calendars: Calendars, links: LinkSource, action: Action
+    common: Common, calendars: Calendars, links: CalendarLinks, action: Action
 ) -> AsyncIterator[Consequence]:
     shares = ShareConsequences(common, FEATURE, partial(_titles, calendars), _including_items)
     transferred = await _transferred_items(common, calendars, action)

@@ -8,13 +8,13 @@ from functools import partial
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.common import Common
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.public_links import FileLinks
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.identity.consequences import ShareConsequences, link_consequences
-from penncloud.services.identity.public_links import LinkSource
 
 
 async def file_consequences(
-    common: Common, trees: Trees, links: LinkSource, action: Action
+    common: Common, trees: Trees, links: FileLinks, action: Action
 ) -> AsyncIterator[Consequence]:
     shares = ShareConsequences(common, "files", partial(_names, trees), partial(_enclosing, trees))
     for found in (

@@ -5,7 +5,8 @@
 - For open connections: `group_changes` tells whom a change of a group affects, and `group_watches` when.
 - Renames: `renaming` performs them, and `renamed_users` translates between usernames and keys.
 - For features: `grants`, `audiences`, `quotas`, `people` with their `profiles`, `presence`, and `meetings`.
-- For administrators: `administration` (the use cases), `invitations`, `public_links`, `cloud_settings`.
+- Public links: `links`.
+- For administrators: `administration` (the use cases), `invitations`, `cloud_settings`.
 - Authentication: `logins` and `oidc`.
 - Helpers: `meeting_address` for the settings, `regions` for profiles, `zxcvbn_internals` for passwords.
 - `feature` declares the feature.

@@ -11,7 +11,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from typing import Final
+from typing import Any
 
 from attrs import frozen
 
@@ -20,13 +20,11 @@ from penncloud.services.base.consequences import Action, Consequence, Effect
 from penncloud.services.base.records import name_of
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.grants import Grant
+from penncloud.services.identity.links.sources import LinkInfo, PublicLinks
 from penncloud.services.identity.logins.api_tokens import ApiTokens
-from penncloud.services.identity.public_links import LinkInfo, LinkSource
 from penncloud.services.identity.rows import Group, find_guest, guest_names
 from penncloud.services.identity.services import IdentityServices
 from penncloud.store.table import Table
-
-_LINKS_AT_ONCE: Final = 200
 
 # Returns the titles of some items of an owner, without the items that no longer exist.
 Titles = Callable[[str, Collection[str]], Awaitable[Mapping[str, str]]]
@@ -212,11 +210,13 @@ class ShareConsequences:
 
 
 async def link_consequences(
-    services: IdentityServices, source: LinkSource, action: Action, *, are_transferred: bool
+    services: IdentityServices, source: PublicLinks[Any], action: Action, *, are_transferred: bool
 ) -> AsyncIterator[Consequence]:
     """Yield what happens to an owner's public links, and to those that leavers made or widened for groups."""
     if action.verb != "remove":
-        async for link in _links_of(source, action.name):
+        async for link in source.every(action.name):
+            if link.state in ("expired", "deleted"):
+                continue
             if action.is_group and link.state != "active":
                 continue  # It does not work now, and is not transferred if its creator has left.
             if action.new_owner and are_transferred:
@@ -232,7 +232,7 @@ async def link_consequences(
     for group in await affected_groups(services, action):
         if not action.deletes(group.name):
             leavers = action.leavers_of(group.name, group.members)
-            async for link in _links_of(source, group.name):
+            async for link in source.every(group.name):
                 if link.state == "active" and set(leavers).intersection(await source.makers(link)):
                     yield _ended_link(link)
 
@@ -242,12 +242,3 @@ def _ended_link(link: LinkInfo) -> Consequence:
         "The public link to “{title}” of {owner} stops working.", title=link.path, owner=link.owner
     )
     return Consequence("loss", "link", link.address, text)
-
-
-async def _links_of(source: LinkSource, owner: str) -> AsyncIterator[LinkInfo]:
-    position = ""
-    while links := await source.following(position, _LINKS_AT_ONCE, owner):
-        for link in links:
-            if link.state in ("active", "paused", "suspended"):
-                yield link
-        position = links[-1].position

@@ -234,7 +234,7 @@ class IdentityServices:
         """
         return next(self.all_offered(protocol))
 
-    def all_offered(self, protocol: Callable[[], _T]) -> Iterator[_T]:
+    def all_offered(self, protocol: Callable[..., _T]) -> Iterator[_T]:
         """Yield the objects with which features implement an interface; there can be any number, or none."""
         offers = (each for feature in self.features for each in feature.offers())
         return (cast("_T", each) for each in offers if protocol in type(each).__mro__)

@@ -8,7 +8,8 @@ from urllib.parse import urlencode
 
 from penncloud.platform.i18n import tr
 from penncloud.services.identity.accounts import NoSuchAccount
-from penncloud.services.identity.public_links import LinkInfo, UnknownLink
+from penncloud.services.identity.links.administration import UnknownLink
+from penncloud.services.identity.links.sources import LinkInfo
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.request import WebRequest

@@ -16,8 +16,9 @@ from penncloud.services.formats.times import utc_time
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.status import NoSuchWarning, Status
 from penncloud.services.identity.accounts import NoSuchAccount
+from penncloud.services.identity.links.administration import UnknownLink
+from penncloud.services.identity.links.sources import LinkInfo
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE
-from penncloud.services.identity.public_links import LinkInfo, UnknownLink
 from penncloud.services.mail.administration import NotQueued, QueueAction
 from penncloud.services.mail.domain_reports.summary import DomainSummary
 from penncloud.services.mail.queue.items import Item, NotChanged, queue_position

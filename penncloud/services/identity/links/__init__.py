@@ -7,6 +7,7 @@ A link is stored in the record of its feature, so that one mutation revokes it.
 - `sources`: listing, revoking and pausing, for which a feature implements `PublicLinks`
 - `limits`: the expiry and the password
 - `access_rules`: restores
+- `administration`: the links of all kinds, for administrators
 
 See docs/developing/sharing-and-groups.md.
 """

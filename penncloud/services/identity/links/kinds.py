@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection
-from typing import Any, Generic
+from typing import Any, Generic, Literal
 
 from attrs import evolve, frozen
 from msgspec.structs import replace
@@ -24,10 +24,11 @@ from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.grants import has_lost_right, link_maker, member_right
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.links.link import AnyLink, Linked, LinkState, PublicLink
-from penncloud.services.identity.public_links import KindName
 from penncloud.services.identity.rows import Group
 from penncloud.services.identity.services import IdentityServices
 from penncloud.store.table import Table
+
+KindName = Literal["file", "calendar", "form", "booking"]
 
 
 def is_editor(group: Group, user: str) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hmac
 from datetime import UTC, date, timedelta, tzinfo
-from typing import Annotated, Final, Generic, Self, TypeVar
+from typing import Annotated, Final, Generic, Literal, Self, TypeVar
 
 from attrs import frozen
 from msgspec.structs import replace
@@ -13,9 +13,8 @@ from penncloud.platform.stored import Stored
 from penncloud.services.base.records import UNKNOWN, Identity, valid_until
 from penncloud.services.base.strictness import EARLIEST, EITHER, Stricter
 from penncloud.services.formats.times import end_of_day
-from penncloud.services.identity.public_links import LinkState
 
-__all__ = ["LinkState"]
+LinkState = Literal["active", "expired", "paused", "suspended", "deleted"]
 
 _DAY_S: Final = 86_400
 _FIRST_DAY: Final = date(1970, 1, 1)

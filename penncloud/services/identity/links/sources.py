@@ -5,10 +5,12 @@ from __future__ import annotations
 import re
 from abc import abstractmethod
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from datetime import date, datetime
 from functools import partial
 from itertools import groupby
 from typing import Any, ClassVar, Final, Generic
 
+import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
@@ -19,10 +21,9 @@ from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import Account, find_account
 from penncloud.services.identity.given_access import Given, GivenSource, given_id
 from penncloud.services.identity.groups import find_group, find_owner
-from penncloud.services.identity.links.kinds import LinkKind
+from penncloud.services.identity.links.kinds import KindName, LinkKind
 from penncloud.services.identity.links.link import AnyLink, Linked, LinkState
 from penncloud.services.identity.logins.secrets import tell_of_theft
-from penncloud.services.identity.public_links import LinkInfo, LinkSource
 from penncloud.services.identity.rows import Group
 from penncloud.services.identity.services import IdentityServices
 
@@ -30,7 +31,44 @@ _PAGE: Final = 200
 _OWNER_AND_TOKEN: Final = r"([a-z0-9._-]{1,64})[/~]([0-9a-f]{32})\b"
 
 
-class PublicLinks(LinkSource, GivenSource, Generic[AnyLink]):
+class LinkInfo(msgspec.Struct, frozen=True):
+    """A public link to a file, calendar or form, as administrators see it.
+
+    Its URL ends with `address`. `path` is that of a file, or else a name.
+    `creator` is the member who made it for a group. A link is suspended while its owner or creator is
+    disabled, its team folder or calendar is switched off, or its creator can no longer share there.
+    It is paused after a new password, a revocation or a transfer, until a user resumes it.
+    """
+
+    id: str
+    kind: KindName
+    address: str
+    owner: str
+    path: str | None
+    state: LinkState
+    created: datetime
+    creator: str | None = None
+    has_password: bool = False
+    last_day: date | None = None
+    upload_only: bool = False
+    can_add: bool = False
+    can_edit: bool = False
+    can_edit_xlsx: bool = False
+    can_edit_docx: bool = False
+
+    @property
+    def position(self) -> str:
+        return f"{self.owner} {self.id}"
+
+    @property
+    def target(self) -> str:
+        """The name of its file, calendar or form, for use within a sentence."""
+        if self.kind != "file":
+            return f"the {self.kind} “{self.path}”"
+        return self.path or "a deleted file or folder"
+
+
+class PublicLinks(GivenSource, Generic[AnyLink]):
     """The base class for the links of a feature, which `offers` an instance. Methods raise Unavailable.
 
     page: where users make new links.
@@ -105,6 +143,14 @@ class PublicLinks(LinkSource, GivenSource, Generic[AnyLink]):
             position = page[-1].key
         return sorted(found, key=lambda each: each.position)
 
+    async def every(self, owner: str = "") -> AsyncIterator[LinkInfo]:
+        """Yield the links of one owner, or of all."""
+        position = ""
+        while links := await self.following(position, _PAGE, owner):
+            for link in links:
+                yield link
+            position = links[-1].position
+
     async def find(self, text: str) -> LinkInfo | None:
         """Return the link with this id or URL."""
         item = await self.locate(text)
@@ -165,11 +211,8 @@ class PublicLinks(LinkSource, GivenSource, Generic[AnyLink]):
         return Secret(f"{self.kind.name}-links", label, self.stolen, self.end_stolen, effect)
 
     async def stolen(self) -> AsyncIterator[StoredSecret]:
-        position = ""
-        while links := await self.following(position, _PAGE, ""):
-            for link in links:
-                yield StoredSecret(link.id, link.owner)
-            position = links[-1].position
+        async for link in self.every():
+            yield StoredSecret(link.id, link.owner)
 
     async def end_stolen(self, held: StoredSecret) -> None:
         if (link := await self.find(held.value)) is None:
