@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-import msgspec
-
+from penncloud.platform.stored import Stored
 from penncloud.services.base.records import json_of
 from penncloud.services.collections.cells import with_data
 from penncloud.services.contacts.books import CONTACT_ROWS
 from penncloud.services.migrations.converter import Converter
 
 
-class _Deleted(msgspec.Struct, frozen=True):
+class _Deleted(Stored, frozen=True):
     book: str
     name: str
     time: float
