@@ -26,7 +26,12 @@ from penncloud.services.previews.office_format_codes import (
 _CONTEXT: Final = javascript.load(javascript.read_program("js/sheets/engine/viewer.js"))
 _add_locale: Final = _CONTEXT.get("addLocale")
 _cell_formatter: Final = _CONTEXT.get("cellFormatter")
-_PLAIN_CODES: Final = ("", "general", "@")
+# Colours, regions, fills and margins do not change the text.
+_PLAIN_CODE: Final = re.compile(
+    r"(\[(black|blue|cyan|green|magenta|red|white|yellow|color ?\d+|\$-(?!f[48]00)[0-9a-f]+)\]|[*_].|\s)*+"
+    r"(general|@)?\s*",
+    re.IGNORECASE,
+)
 # Only an empty section and optional digits are meant to show nothing.
 _MAY_HIDE: Final = re.compile("[;#?]")
 _SPACES: Final = re.compile("  +")
@@ -56,13 +61,18 @@ def format_text(text: str, code: str) -> str:
 
 def _formatted(value: float | str, code: str, region: str, is_from_1904: bool) -> str | None:
     """Return a value in its format, or None if it has none that fits."""
-    if code.strip().lower() in _PLAIN_CODES:
+    if _is_plain(code):
         return None
     try:
         text: str | None = _formatter(code, region, is_from_1904)(value)
     except quickjs.JSException:
         return None
     return text and text.strip()
+
+
+@memoized(1000)
+def _is_plain(code: str) -> bool:
+    return _PLAIN_CODE.fullmatch(code) is not None
 
 
 def _plain(number: float, region: str) -> str:
