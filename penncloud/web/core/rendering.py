@@ -85,7 +85,8 @@ class _Templates(Templates):
         self, source: Any, name: Any = None, filename: Any = None, *args: Any, **kwargs: Any
     ) -> Any:
         tree = optimize(self.parse(source, name, filename))
-        return super().compile(tree.set_environment(self), name, filename, *args, **kwargs)
+        tree.set_environment(self)
+        return super().compile(tree, name, filename, *args, **kwargs)
 
     def make_globals(self, d: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
         # Jinja's ChainMap is slow to copy, which each page, import and include does.
