@@ -60,11 +60,6 @@ class _Kind(LinkKind):
         is_one_gone = any(each is None or each.is_suspended(now) for each in managers)
         return is_one_gone or bool(group.former_managers)
 
-    async def needs_takeover(
-        self, table: Table, group: Group, link: PublicLink, now: float
-    ) -> bool:
-        return not link.creator or await self.is_orphaned(table, group, link, now)
-
     def makers(self, group: Group | None, link: PublicLink) -> Names[str]:
         return group.editing_managers if group and not link.creator else super().makers(group, link)
 
@@ -72,11 +67,10 @@ class _Kind(LinkKind):
 CALENDAR_LINK: Final = _Kind(
     name="calendar",
     url=LINK_PATH + "{owner}/{token}",
-    id="{owner}~{token}",
-    key="{owner}~{token}",
     index=LINK_ROW,
     entries=LINKS,
     is_dated=True,
+    needs_creator=True,
     may_share=is_manager,
     is_offered=lambda group: group.has_calendar,
 )

@@ -13,7 +13,7 @@ Each folder imports only those before it:
 - `word`: Word files, which one person edits at a time
 - `lifecycle`: export, backup, inheritance, deletion, and old data
 
-The modules beside them work on the whole: `sharing` with its `notifications`, `link_visits`,
+The modules beside them work on the whole: `sharing` with its `notifications`,
 `administration` and `public_links`, the searches `finding` and `word_search`, `public_forms` for
 scripts, `watches` for sync clients, and the declaration in `feature`.
 `waiting_edits` saves documents before they are shared, `access_requests` asks for a share,

@@ -6,11 +6,13 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from attrs import frozen
+from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Lock
 from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Manage, Read
+from penncloud.services.base.strictness import allows_more
 from penncloud.services.files.contents.photo_sizes import PhotoSizes, Size, is_photo
 from penncloud.services.files.contents.texts import is_open
 from penncloud.services.files.documents.pasted_pictures import PastedPictures
@@ -25,7 +27,7 @@ from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.traces import remove_traces
 from penncloud.services.files.search.word_index import WordIndex
 from penncloud.services.files.shares.caches import ShareSummaries
-from penncloud.services.files.shares.links import OpenLink, open_link
+from penncloud.services.files.shares.links import Link, NoSuchLink, OpenLink, open_link
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.aside import delete_old_marks
 from penncloud.services.files.tree.entries import Entry, share_of
@@ -56,6 +58,13 @@ class Files:
     @property
     def share_summaries(self) -> ShareSummaries:
         return self.trees.memory.summaries
+
+    async def confirm_link(self, link: Link) -> None:
+        """Raise NoSuchLink if a link has ended, has lost a right or has a new password."""
+        current = (await self.open_link(link.token)).link
+        has_lost_right = allows_more(replace(link, expires=current.expires), current)
+        if has_lost_right or not link.has_same_use(current):
+            raise NoSuchLink
 
     async def open_link(self, token: str) -> OpenLink[Read]:
         """Return the file or folder that a public link leads to. Raises NoSuchLink."""

@@ -18,7 +18,6 @@ from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.home.sorting import list_for_visitor
-from penncloud.services.files.link_visits import confirm_link
 from penncloud.services.files.shares.links import (
     NoSuchLink,
     OpenLink,
@@ -265,7 +264,7 @@ class LinkPages(FilePages):
             if wants_content:
                 raise WebError(403, tr("Enter the password for the link first."))
             return await self._ask_for_password(request, opened)
-        request.rights.hold(partial(confirm_link, self._cloud.files, opened.link))
+        request.rights.hold(partial(self._cloud.files.confirm_link, opened.link))
         tree = opened.tree
         names = names_of(path)
         # Before the path is read, because another error would tell which names exist.
@@ -298,7 +297,7 @@ class LinkPages(FilePages):
             self._cloud, request, opened.link
         ):
             raise WebError(403, tr("You can't upload files here."))
-        request.rights.hold(partial(confirm_link, self._cloud.files, opened.link))
+        request.rights.hold(partial(self._cloud.files.confirm_link, opened.link))
         form = FormUpload(request, Uploads(opened.require(Edit).tree).start, opened.entry.id)
         stored = await form.receive()
         # A link that is only for uploads must not tell the names in its folder.

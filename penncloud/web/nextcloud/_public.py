@@ -17,7 +17,6 @@ from penncloud.services.base.locks import Path
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.latest import with_edits
-from penncloud.services.files.link_visits import confirm_link
 from penncloud.services.files.shares.links import NoSuchLink, OpenLink
 from penncloud.services.files.tree.entries import Denied, Entry, NameTaken, NoSuchEntry, if_exists
 from penncloud.services.files.writing.editing import Editor
@@ -116,7 +115,7 @@ class _LinkFiles(ResourceTree[File]):
                 await upload.write(piece)
             checksum.check()
             await upload.scan()
-            await confirm_link(self.cloud.files, self._link)
+            await self.cloud.files.confirm_link(self._link)
             if not (await self._tree.folder(target.parent_id)).is_within(self._top.id):
                 raise NoSuchEntry("this folder has been moved")
             entry = await upload.finish()
@@ -158,7 +157,7 @@ def mount_public(app: Application, context: WebContext) -> None:
             password and await passwords.verify(opened.link, password, request.client_address)
         ):
             raise WebError(401, "The password of the link is missing or incorrect.", _CHALLENGE)
-        request.rights.hold(partial(confirm_link, cloud.files, opened.link))
+        request.rights.hold(partial(cloud.files.confirm_link, opened.link))
         return opened
 
     async def serve(request: WebRequest, token: str = "", **_: str) -> bytes | None:

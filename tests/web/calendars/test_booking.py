@@ -331,6 +331,15 @@ class OwnerTests(BookingCase):
         await self.api.call("PATCH", link, {"password": "Snow"})
         self.assertIn("This link is protected.", (await self.visitor.get(self.path)).text)
 
+    async def test_a_link_that_replaces_a_paused_one_keeps_its_password(self):
+        await self.new_page()
+        link = f"/booking-pages/{self.page['key']}/link"
+        await self.api.call("PATCH", link, {"password": "Wind"})
+        await self.cloud.given_access.pause("ada", ())
+        renewed = await self.api.call("PUT", link)
+        self.assertNotEqual(renewed["path"], self.path)
+        self.assertEqual((renewed["link"], renewed["has_password"]), ("active", True))
+
     async def test_another_manager_takes_over_the_link_on_the_page(self):
         await self.cloud.groups.create("lab", members=["ada", "grace"])
         await self.cloud.groups.update("lab", has_calendar=True, managers=["ada", "grace"])

@@ -6,7 +6,6 @@ import re
 from penncloud.services.files.documents.access import Guest
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.home.addresses import Address
-from penncloud.services.files.link_visits import confirm_link
 from penncloud.services.files.shares.links import NoSuchLink
 from tests.web.files.case import TermsCase
 from tests.web.team_case import SHARES
@@ -71,10 +70,10 @@ class EditLinkTests(TermsCase):
     async def test_a_visit_ends_when_the_link_stops_allowing_it(self):
         link = await self.create()
         opened = await self.cloud.files.open_link(link["id"])
-        await confirm_link(self.cloud.files, opened.link)
+        await self.cloud.files.confirm_link(opened.link)
         await self.update(link, can_edit=False)
         with self.assertRaises(NoSuchLink):
-            await confirm_link(self.cloud.files, opened.link)
+            await self.cloud.files.confirm_link(opened.link)
 
     async def test_apps_give_it_only_with_the_permissions_to_view_and_change(self):
         for sent, given in ((1, 1), (2, 1), (3, 3), (5, 5), (6, 4), (7, 7), (19, 3)):

@@ -143,7 +143,7 @@ class BookingPages:
 
     @retry_on_conflict
     async def start_link(self, user: str, key: str) -> BookingPage:
-        """Give a page a new link that the user hosts, unless its link works.
+        """Give a page a new link that the user hosts, unless its link works. A password stays.
 
         Raises BadBookingPage and NoSuchBookingPage.
         """
@@ -284,7 +284,8 @@ class BookingPages:
         return new
 
     async def _new_link(self, user: str, page: BookingPage) -> LinkChange[PublicLink]:
-        item = Linked(page.owner, page.id, PublicLink(created=0.0))
+        kept = page.linked.link.password_hash if page.linked else ""
+        item = Linked(page.owner, page.id, PublicLink(created=0.0, password_hash=kept))
         return await BOOKING_LINK.create(self._common, user, item)
 
     async def _revoked(self, user: str, page: BookingPage) -> None:

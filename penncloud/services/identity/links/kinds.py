@@ -52,20 +52,22 @@ class LinkKind:
     new_token: makes a token from a source of random bytes.
     may_share: whether a member may make links for a group.
     is_offered: whether a group's links can work at all.
+    needs_creator: a group's link without a creator is taken over like an orphaned one.
     limits_since: the migration before which links get no expiry or password, because the previous release
         would ignore them.
     """
 
     name: KindName
     url: str
-    id: str
-    key: str
+    id: str = "{owner}~{token}"
+    key: str = "{owner}~{token}"
     index: RowKind
     entries: Columns[str, Any]
     is_dated: bool = False
     new_token: Callable[[Callable[[int], bytes]], str] = lambda entropy: entropy(16).hex()
     may_share: Callable[[Group, str], bool] = is_editor
     is_offered: Callable[[Group], bool]
+    needs_creator: bool = False
     limits_since: Migration | None = NEW_FORMATS
 
     def url_of(self, item: Linked[Any]) -> str:
@@ -137,15 +139,15 @@ class LinkKind:
             if group and maker not in (link.creator, group.identity):
                 opened_by = dict(link.opened_by) | {maker: made_s}
                 link = replace(link, opened_by=tuple(opened_by.items()))
-        if takes_over and group and await self.needs_takeover(table, group, old.link, now):
+        is_unclaimed = self.needs_creator and not old.link.creator
+        if (
+            takes_over
+            and group
+            and (is_unclaimed or await self.is_orphaned(table, group, old.link, now))
+        ):
             link = replace(link, creator=maker, created=made_s, opened_by=())
             action = "take over link"
         return LinkChange(self, services, action, evolve(old, link=link))
-
-    async def needs_takeover(
-        self, table: Table, group: Group, link: PublicLink, now: float
-    ) -> bool:
-        return await self.is_orphaned(table, group, link, now)
 
     async def revoked(self, services: IdentityServices, actor: str, item: Linked[Any]) -> None:
         """Complete the revocation of a link that has been removed from its record.

@@ -127,15 +127,17 @@ class PublicLinks(GivenSource, Generic[AnyLink]):
 
     async def following(self, position: str, limit: int, owner: str) -> list[LinkInfo]:
         """Return a page of links after the cursor `position`, of one owner or, for "", of all."""
+
+        async def listed(name: str, keys: Collection[str]) -> list[LinkInfo]:
+            return await self._describe(name, await self.load(name, keys))
+
         entries = self.kind.entries
         span = entries.starting_with(f"{owner} ") if owner else entries
         found: list[LinkInfo] = []
         while missing := limit - len(found):
             page = await self._index.take(span.after(position), missing)
             owners = groupby((x.key.split(" ", 1) for x in page), key=lambda each: each[0])
-            lists = await gather(
-                [self._listed(name, {x[1] for x in keys}) for name, keys in owners]
-            )
+            lists = await gather([listed(name, {x[1] for x in keys}) for name, keys in owners])
             # An interrupted change can leave an entry without a link.
             found += [link for links in lists for link in links]
             if len(page) < missing:
@@ -171,9 +173,6 @@ class PublicLinks(GivenSource, Generic[AnyLink]):
         item, group = await self.locate(link.id), await find_group(self._table, link.owner)
         return self.kind.makers(group, item.link) if item else ()
 
-    async def _listed(self, owner: str, keys: Collection[str]) -> list[LinkInfo]:
-        return await self._describe(owner, await self.load(owner, keys))
-
     async def _describe(self, owner: str, items: Sequence[Linked[AnyLink]]) -> list[LinkInfo]:
         holder = await find_owner(self._table, owner)
         states = await gather(self.state(holder, each) for each in items)
@@ -200,9 +199,7 @@ class PublicLinks(GivenSource, Generic[AnyLink]):
         return list(map(describe, items, states, times))
 
     async def _created(self, item: Linked[AnyLink]) -> float:
-        if item.link.created or not self.kind.is_dated:
-            return item.link.created
-        return float(await self._index.get(self.kind.entry_of(item), 0))
+        return item.link.created or float(await self._index.get(self.kind.entry_of(item), 0))
 
     # -- after a stolen disk ---------------------------------------------------------------------------
 
