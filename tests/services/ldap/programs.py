@@ -243,7 +243,7 @@ def survive_a_fault(directory, cloud):
     directory.hide_members(False)
     cloud.penncloud("ldap", "sync")
     check.assertEqual(staff(), before)
-    cloud.penncloud("ldap", "set", "--group-", "(cn=inner)", expect=1)
+    cloud.penncloud("ldap", "set", "--group-filter", "(cn=inner)", expect=1)
     check.assertEqual(staff(), before)
     cloud.penncloud("ldap", "sync", "--accept-losses")
     check.assertEqual(staff(), ([], []))
