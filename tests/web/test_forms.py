@@ -235,7 +235,7 @@ class FormsTests(ApiCase):
             description="In May\nor June", places="0", last_day="2030-01-01", shows_results="on"
         )
         before = await self.ada.call("GET", self.path)
-        editor = await OpenForm.load(self.owner, f"{self.path}/edit", "revision")
+        editor = await OpenForm.load(self.owner, f"{self.path}/edit", "base")
         self.assertEqual(DESIGN_FIELDS.keys() - editor.fields.keys(), {"closes_s"})
         self.assertEqual((await editor.submit()).status, 303)
         self.assertEqual(await self.ada.call("GET", self.path), before)
@@ -267,12 +267,19 @@ class FormsTests(ApiCase):
             body = {"design": {"title": "Fair", **design}}
             self.assertEqual(await self.ada.refusal("POST", "/forms", body), (409, "bad_form"))
 
-    async def test_an_outdated_editor_is_warned_and_keeps_its_texts(self):
+    async def test_an_outdated_editor_is_asked_and_keeps_its_texts(self):
         await self.make()
-        page = await self.owner.post(
-            f"{self.path}/edit", DESIGN | {"revision": "1", "title-n": "Remark"}
-        )
-        self.assertRegex(page.text, '(?s)name="revision" value="2".*Remark.*Save again')
+        editor = await OpenForm.load(self.owner, f"{self.path}/edit", "base")
+        await self.owner.post(f"{self.path}/edit", DESIGN | {"title-n": "Comment"})
+        page = await editor.fill("title-n", "Remark").submit()
+        self.assertEqual(page.status, 409)
+        self.assertIn("Remark", page.text)
+        self.assertIn("Comment", page.text)
+
+    async def test_the_api_refuses_a_design_for_an_outdated_revision(self):
+        await self.make()
+        body = {"design": {"title": "Fete"}, "revision": 1}
+        self.assertEqual(await self.ada.refusal("PATCH", self.path, body), (409, "form_changed"))
 
     async def test_times_are_offered_in_the_zone_of_the_visitor(self):
         question = Question("times", "When?", (Option(id="a", start_s=0, end_s=3600),), "t")

@@ -18,7 +18,7 @@ from penncloud.services.base.fields import Fields
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.base.trash import KEPT_DAYS
 from penncloud.services.formats.times import day_ending_at, end_of_day
-from penncloud.services.forms.forms import Access, FormChanged, Forms
+from penncloud.services.forms.forms import Access, Forms
 from penncloud.services.forms.merging import design_base
 from penncloud.services.forms.questions import (
     DESIGN_FIELDS,
@@ -36,7 +36,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.fields import Inputs
-from penncloud.web.core.forms import Form, parse_number, uid_of
+from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.core.undo_deletion import with_undo
@@ -89,41 +89,25 @@ class EditorPages:
 
     async def show(self, request: WebRequest, address: str) -> bytes:
         access = await self._open_design(request, address)
-        form = access.form
-        return self._page(request, access, form.design, form.revision, design_base(form.design))
+        return self._page(request, access, access.form.design, design_base(access.form.design))
 
     async def save(self, request: WebRequest, address: str) -> bytes:
         access, fields = await self._open_design(request, address), request.form()
         design = _read_design(fields, access.form.design, time_zone(request))
-        revision = parse_number(fields.text("revision", ""))
+        labels = design_labels(design, access.form.design, time_zone(request))
         base = read_base(fields)
         try:
-            with ask_on_conflict(
-                design_labels(design, access.form.design, time_zone(request)), fields
-            ):
-                saved = await self._forms.revise(access, design, revision, base)
-        except FormChanged:
-            problem: str = tr(
-                "Somebody has changed this form in the meantime. Save again to replace their "
-                "changes, or reload to see them."
-            )
-            status, revision = 409, access.form.revision
+            with ask_on_conflict(labels, fields):
+                saved = (await self._forms.revise(access, design, base=base)).design
         except (BadForm, QuotaExceeded) as error:
-            problem, status = sentence(error), 422
-        else:
-            if request.wants_page:
-                return see_other(request, f"{path_of(access)}/edit?saved=1")
-            return self._page(
-                request,
-                await self._open(request, address),
-                saved.design,
-                saved.revision,
-                design_base(saved.design),
-                sent_base=design_base(self._forms.checked(design)),
-            )
-        if not request.wants_page:
-            raise WebError(status, problem)
-        return self._page(request, access, design, revision, base, problem=problem, status=status)
+            if not request.wants_page:
+                raise WebError(422, sentence(error)) from error
+            return self._page(request, access, design, base, problem=sentence(error))
+        if request.wants_page:
+            return see_other(request, f"{path_of(access)}/edit?saved=1")
+        access = await self._open(request, address)
+        sent_base = design_base(self._forms.checked(design))
+        return self._page(request, access, saved, design_base(saved), sent_base=sent_base)
 
     async def set_closed(self, request: WebRequest, address: str) -> bytes:
         access = await self._open(request, address)
@@ -165,11 +149,9 @@ class EditorPages:
         request: WebRequest,
         access: Access[Edit],
         draft: Design,
-        revision: int | None,
         base: Base,
         *,
         problem: str = "",
-        status: int = 422,
         sent_base: Base = NO_BASE,
     ) -> bytes:
         """Render the form editor.
@@ -182,14 +164,12 @@ class EditorPages:
             "edit.html",
             access,
             problem,
-            status=status,
             draft=draft,
             inputs=Inputs.of(DESIGN_FIELDS, draft),
             question_fields=QUESTION_FIELDS,
             option_fields=OPTION_FIELDS,
             base=base,
             sent_base=sent_base,
-            revision=revision or "",
             last_day=_last_day(draft, time_zone(request)),
             kinds=KINDS,
             blank=Question("text", ""),
@@ -205,7 +185,8 @@ def _read_design(sent: Form, old: Design, zone: tzinfo) -> Design:
     """Return a design with the questions and settings that the editor has sent. Raises BadForm."""
     values = DESIGN_FIELDS.parse(sent.fields)
     # An editor in another zone does not move the end by saving.
-    values["closes_s"], day = old.closes_s, sent.text("last_day", "")
+    values["closes_s"] = old.closes_s
+    day = sent.text("last_day", "")
     if day != _last_day(old, zone):
         try:
             values["closes_s"] = end_of_day(date.fromisoformat(day), zone) if day else None

@@ -12,11 +12,10 @@ import { entriesOf, fieldsIn, fill, find } from "./entries.js";
 
 const form = /** @type {HTMLFormElement} */ (document.getElementById("form-editor"));
 const questions = find("#questions");
-const revision = find("[name='revision']", form);
 const base = find("[name='base']", form);
 const problem = find("#problem");
-/** @type {Drafts<{revision: string, base?: string, entries: Entries}>} */
-const drafts = new Drafts(`form-design:${form.getAttribute("action")}`, { isPerTab: true });
+/** @type {Drafts<{base: string, entries: Entries}>} */
+const drafts = new Drafts(`form-editor:${form.getAttribute("action")}`, { isPerTab: true });
 const shortId = () => newId().slice(0, 8);
 const state = () => JSON.stringify(entriesOf(form));
 let savedState = "";
@@ -80,7 +79,7 @@ function noteChange() {
   find("#save-state").textContent = isChanged ? tr("Not saved yet") : "";
   find("[data-action='discard']").hidden = !isChanged;
   if (isChanged) {
-    drafts.save("", { revision: revision.value, base: base.value, entries: entriesOf(form) });
+    drafts.save("", { base: base.value, entries: entriesOf(form) });
   } else {
     drafts.remove();
   }
@@ -155,17 +154,13 @@ function adoptSaved(page, sent) {
   }
 }
 
-/**
- * Save the form and update the page header. The server checks `revision` only if `base` is empty.
- * @param {Entries} entries @param {boolean} replacesOthers
- */
-async function save(entries, replacesOthers) {
+/** Save the form and update the page header. @param {Entries} entries */
+async function save(entries) {
   // A switch that is off has no entry, and a missing setting would keep its value.
   const blanks = fieldsIn(form).filter(({ type }) => type === "checkbox").map(({ name }) => [name, ""]);
-  const body = new URLSearchParams([["revision", replacesOthers ? "" : revision.value], ["base", base.value], ...blanks, ...entries]);
+  const body = new URLSearchParams([["base", base.value], ...blanks, ...entries]);
   const response = await request(form.action, { method: "POST", isRepeatable: true, body });
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  revision.value = find("[name='revision']", page).value;
   document.title = page.title;
   find("#form-head").replaceWith(find("#form-head", page));
   activateCopyButtons(find("#form-head"));
@@ -177,14 +172,11 @@ async function save(entries, replacesOthers) {
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
   const entries = entriesOf(form);
-  const replacesOthers = !problem.hidden && problem.dataset.status === "409";
   problem.hidden = true;
   try {
-    await afterActions(() => save(entries, replacesOthers));
+    await afterActions(() => save(entries));
   } catch (error) {
-    const { message, status } = /** @type {Error & {status?: number}} */ (error);
-    problem.textContent = message;
-    problem.dataset.status = String(status);
+    problem.textContent = /** @type {Error} */ (error).message;
     problem.hidden = false;
   }
 });
@@ -238,8 +230,7 @@ if (!questions.children.length) {
 }
 savedState = state();
 const draft = drafts.read();
-if (draft && (draft.base || draft.revision === revision.value)) {
-  revision.value = draft.revision;
-  show(draft.entries, draft.base ?? base.value);
+if (draft) {
+  show(draft.entries, draft.base);
 }
 form.dataset.ready = "";
