@@ -328,5 +328,37 @@ class FormsTests(ApiCase):
         await self.cloud.groups.remove("lab", "ada")
         self.assertEqual((await visitor.get(link)).status, 404)
         self.assertIn("Take over", (await member.get(link)).text)
-        await member.post(f"{link}/take-over", {})
+        await member.post(f"{link}/link", {})
         self.assertEqual((await visitor.get(link)).status, 200)
+
+    async def test_only_a_visitor_with_the_password_answers_and_sees_the_results(self):
+        await self.make(shows_results="on")
+        own = (await self.send()).header("location")
+        await self.ada.call("PATCH", f"{self.path}/link", {"password": "open sesame"})
+        for path in (self.link, own):
+            page = await self.visitor.get(path)
+            self.assertIn("Enter the password", page.text)
+            self.assertNotIn("Fair", page.text)
+        results = await self.visitor.get(f"{self.link}/results")
+        withdrawal = await self.visitor.post(f"{self.link}/withdraw", {})
+        self.assertEqual(
+            [x.status for x in (results, withdrawal, await self.send("Fay"))], [403] * 3
+        )
+        form = await OpenForm.load(self.visitor, own, "password")
+        self.assertIn("Incorrect password", (await form.fill("password", "no").submit()).text)
+        self.assertEqual(
+            (await form.fill("password", "open sesame").submit()).header("location"), own
+        )
+        await self.send("Fay", nonce="2", other="1")
+        self.assertEqual(await self.names(), ["Eve", "Fay"])
+        await self.ada.call("PATCH", f"{self.path}/link", {"password": "another one"})
+        self.assertEqual((await self.send("Gil", nonce="3", other="1")).status, 403)
+
+    async def test_an_old_page_lifts_no_limit_of_the_link(self):
+        await self.make()
+        page = await OpenForm.load(self.owner, f"{self.path}/link", "expires")
+        await self.ada.call("PATCH", f"{self.path}/link", {"last_day": "2023-11-14"})
+        self.assertEqual((await page.submit()).status, 303)
+        self.now = 1_700_006_400.0
+        self.assertEqual((await self.visitor.get(self.link)).status, 404)
+        self.assertEqual((await self.ada.call("GET", self.path))["link_state"], "expired")

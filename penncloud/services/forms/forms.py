@@ -64,7 +64,8 @@ from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.group_changes import AccessStamp, read_group_state
 from penncloud.services.identity.groups import find_group, find_owner
 from penncloud.services.identity.links.kinds import LinkChange
-from penncloud.services.identity.links.link import Linked, PublicLink
+from penncloud.services.identity.links.limits import Limits
+from penncloud.services.identity.links.link import Linked, LinkState, PublicLink
 from penncloud.store.table import Conflict, SubOperation, Unavailable
 
 _T = TypeVar("_T")
@@ -78,6 +79,7 @@ _OPENED_AT_ONCE: Final = 16
 # The time in which a new poll has to be posted.
 _POSTING_S: Final = 3600.0
 
+NO_LINK: Final = tr("This form has no public link.")
 SEALED: Final = tr("The responses to an anonymous form are shown after it has closed.")
 
 
@@ -101,7 +103,7 @@ class Access(Generic[Checked]):
 
     is_insider: the owner, or any member of the owning group.
     is_sealed: only the number of the answers may be shown, see the function of this name.
-    can_take_over: the public link is suspended until this user, or another editor, takes it over.
+    link_state: that of the public link. It is None without one, and for users who cannot edit.
     """
 
     form: Form
@@ -110,7 +112,7 @@ class Access(Generic[Checked]):
     right: Right
     is_insider: bool = False
     is_sealed: bool = False
-    can_take_over: bool = False
+    link_state: LinkState | None = None
 
     @property
     def can_edit(self) -> bool:
@@ -241,8 +243,13 @@ class Forms:
             form_id = digest_of(form_id)
         return form_id
 
-    async def find(self, user: str | None, address: str) -> Access[Read] | None:
-        """Return a form if the user may answer it. Members need only its id; others, its secret link."""
+    async def find(
+        self, user: str | None, address: str, *, is_unlocked: bool = False
+    ) -> Access[Read] | None:
+        """Return a form if the user may answer it. Members need only its id; others, its secret link.
+
+        A link with a password works only with `is_unlocked`. Then the caller has to check the password.
+        """
         match = ADDRESS.fullmatch(address)
         if match is None:
             return None
@@ -259,7 +266,6 @@ class Forms:
         if owner is None:
             return None
         item, now = form.linked, self._common.environment.now()
-        can_take_over = False
         if isinstance(owner, Account):
             if owner.is_suspended(now) and not form.audience:
                 return None
@@ -268,13 +274,15 @@ class Forms:
             return None
         else:
             right = member_right(owner, user) if user else Right.NONE
-            if item and right >= Right.EDIT:
-                can_take_over = await FORM_LINK.is_orphaned(self._table, owner, item.link, now)
+        if item and right >= Right.EDIT:
+            state = await FORM_LINK.state(self._table, owner, item.link, now)
+            found = evolve(found, link_state=state)
         if right:
-            return evolve(found, form=form, user=user, right=right, can_take_over=can_take_over)
+            return evolve(found, form=form, user=user, right=right)
         has_link = (
             item
             and item.link.has_token(secret or "")
+            and (is_unlocked or not item.link.password_hash)
             and await FORM_LINK.state(self._table, owner, item.link, now) == "active"
         )
         if form.audience or has_link or (user and await find_account(self._table, user)):
@@ -394,18 +402,20 @@ class Forms:
         link = PublicLink(created=0.0, is_paused=form.is_paused)
         return await FORM_LINK.create(self._common, user, Linked(form.owner, form.id, link))
 
-    async def take_over_link(self, access: Access[Edit]) -> None:
-        """Make the user the creator of a group's link, if one of its makers has left."""
+    async def change_link(self, access: Access[Edit], limits: Limits) -> None:
+        """Change the password or expiry of the public link, and take it over if one of its makers has left.
+
+        Raises BadForm, EditConflict, UpgradePending.
+        """
         common, user = self._common, access.user or access.form.owner
 
         async def apply(change: Change) -> None:
-            if old := change.form.linked:
-                change.form = change.form.opened(user, common.environment.now())
-                taken = await FORM_LINK.change(common, user, old, old.link, takes_over=True)
-                change.set_link(taken, user)
+            if (old := change.form.linked) is None:
+                raise BadForm(NO_LINK)
+            link = await limits.apply(common, user, old.link, BadForm)
+            change.set_link(await FORM_LINK.change(common, user, old, link, takes_over=True), user)
 
-        if access.can_take_over:
-            await self.change(access.form.id, apply)
+        await self.change(access.form.id, apply)
 
     async def set_closed(self, access: Access[Edit], *, is_closed: bool, outcome: str = "") -> Form:
         """Close or reopen a form. The first `outcome` stays until it is reopened.

@@ -72,12 +72,18 @@ class FormLinks(PublicLinks[PublicLink]):
         return [self._given(each) for each in forms if each.is_shared]
 
     def _given(self, form: Form) -> Given:
-        results = tr("Results of the form “{title}”", title=form.design.title)
+        label: str = tr("Results of the form “{title}”", title=form.design.title)
+        makers = {name_of(form.creator), *form.opened_by}
+        opened_s = max(form.created_s, form.opened_s)
+        if item := form.linked:
+            label = self.label(item)
+            makers.update(FORM_LINK.makers(None, item.link))
+            opened_s = max(opened_s, item.link.created, item.link.widened)
         return Given(
             id=given_id(form.owner, form.id),
-            label=self.label(form.linked) if form.linked else results,
-            makers={name_of(form.creator), *form.opened_by},
-            opened_s=max(form.created_s, form.opened_s),
+            label=label,
+            makers=makers,
+            opened_s=opened_s,
             is_paused=form.is_paused,
             pause=partial(self._pause_form, form.id),
             resume=partial(self._resume_form, form.id),

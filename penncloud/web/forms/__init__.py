@@ -15,6 +15,7 @@ from penncloud.services.forms.questions import BadAnswer, BadForm
 from penncloud.services.forms.totals import NoPlace
 from penncloud.web.core.application import Application, ErrorStatuses
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.links import PasswordPage
 from penncloud.web.forms._answering import MAX_BODY_BYTES, AnswerPages
 from penncloud.web.forms._api import api, calendar_api
 from penncloud.web.forms._dates import DatePages
@@ -37,7 +38,9 @@ _ERRORS: Final[ErrorStatuses] = {
 def mount(app: Application, context: WebContext) -> None:
     feature = context.cloud.feature(FormsFeature)
     editor = EditorPages(context, feature.forms, feature.trash())
-    answering = AnswerPages(context, feature.forms, feature.answers, feature.dates)
+    answering = AnswerPages(
+        context, feature.forms, feature.answers, feature.dates, PasswordPage(context)
+    )
     results = ResultPages(context, feature)
     context.navigation.add(tr("Forms"), "/forms", icon="form")
     context.events.add("form", FormTopic(feature.forms), guests=True)
@@ -53,7 +56,8 @@ def mount(app: Application, context: WebContext) -> None:
     get("/forms/<address>/edit")(editor.show)
     post("/forms/<address>/edit")(editor.save)
     post("/forms/<address>/closed")(editor.set_closed)
-    post("/forms/<address>/take-over")(editor.take_over_link)
+    get("/forms/<address>/link")(editor.show_link)
+    post("/forms/<address>/link")(editor.save_link)
     post("/forms/<address>/delete")(editor.delete)
     get("/forms/<address>", access="public")(answering.show)
     submit = post(
@@ -64,6 +68,7 @@ def mount(app: Application, context: WebContext) -> None:
         max_body_bytes=MAX_BODY_BYTES,
     )
     submit(answering.submit)
+    post("/forms/<address>/password", access="public")(answering.ask_password)
     post("/forms/<address>/withdraw", access="public")(answering.withdraw)
     get("/forms/<address>/results", access="public")(results.show_summary)
     get("/forms/<address>/answers")(results.show_table)

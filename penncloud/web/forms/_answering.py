@@ -27,7 +27,7 @@ from penncloud.services.forms.answers import (
     needs_receipt,
 )
 from penncloud.services.forms.dates import DatePolls
-from penncloud.services.forms.forms import Access, FormChanged, Forms
+from penncloud.services.forms.forms import Access, FormChanged, Forms, NoSuchForm
 from penncloud.services.forms.merging import answer_base
 from penncloud.services.forms.questions import MAX_FILE_QUESTIONS, BadAnswer
 from penncloud.services.forms.totals import NoPlace
@@ -44,9 +44,10 @@ from penncloud.web.core.forms import (
     uid_of,
 )
 from penncloud.web.core.forms import Form as Fields
+from penncloud.web.core.links import PasswordPage
 from penncloud.web.core.request import WebRequest
 from penncloud.web.forms._labels import answer_labels
-from penncloud.web.forms._pages import form_page, open_form, path_of, zone_for
+from penncloud.web.forms._pages import NeedsPassword, form_page, open_form, path_of, zone_for
 
 MAX_BODY_BYTES: Final = (MAX_FILE_QUESTIONS + 1) * MAX_FILE_BYTES
 # The receipt of the first answer that a browser without a login has given to one form.
@@ -66,6 +67,7 @@ class AnswerPages:
     _forms: Forms
     _answers: Answers
     _dates: DatePolls
+    _password: PasswordPage
 
     async def describe(self, request: WebRequest, url: SplitResult) -> LinkPreview:
         form = (await self._forms.open(request.login.name, url.path.split("/")[2])).form
@@ -73,7 +75,10 @@ class AnswerPages:
         return LinkPreview("form", form.design.title, "" if is_open else tr("Closed"))
 
     async def show(self, request: WebRequest, address: str) -> bytes:
-        access = await open_form(self._forms, request, address)
+        try:
+            access = await open_form(self._context, request, address)
+        except NeedsPassword:
+            return await self.ask_password(request, address)
         receipt = request.query.text("receipt", "")
         if not (receipt or request.query.text("other", "")):
             receipt, _ = await self._earlier(request, access)
@@ -93,6 +98,14 @@ class AnswerPages:
             )
         return form_page(self._context, request, "answered.html", access, own=own, receipt=receipt)
 
+    async def ask_password(self, request: WebRequest, address: str) -> bytes:
+        access = await self._forms.find(None, address, is_unlocked=True)
+        item = access.form.linked if access else None
+        if item is None or not item.link.password_hash:
+            raise NoSuchForm
+        path = f"/forms/{address}"
+        return await self._password.ask(request, item.link, path, f"{path}/password")
+
     async def _earlier(self, request: WebRequest, access: Access[Read]) -> tuple[str, str]:
         """Return the receipt and respondent name of this browser's earlier response to a form, if any.
 
@@ -106,21 +119,21 @@ class AnswerPages:
         return "", ""
 
     async def submit(self, request: WebRequest, address: str) -> bytes:
-        reader = _Reader(request, self._answers, await open_form(self._forms, request, address))
+        reader = _Reader(request, self._answers, await open_form(self._context, request, address))
         try:
             fields = await reader.read()
             await reader.scan()
             # The body can take long, and a login or a link can end meanwhile.
             if request.session and not await self._context.cloud.sessions.exists(request.session):
                 raise WebError(401, tr("Please log in."))
-            access = await open_form(self._forms, request, address)
+            access = await open_form(self._context, request, address)
             return await self._store(request, access, fields, reader)
         finally:
             for upload in reader.uploads.values():
                 await upload.close()
 
     async def withdraw(self, request: WebRequest, address: str) -> bytes:
-        access = await open_form(self._forms, request, address)
+        access = await open_form(self._context, request, address)
         fields = request.form()
         await self._answers.withdraw(access, fields.text("receipt", ""))
         return see_other(request, f"{path_of(access)}?withdrawn=1")

@@ -20,10 +20,12 @@ from penncloud.services.forms.forms import Access, FormChanged, NoSuchForm
 from penncloud.services.forms.questions import DESIGN_FIELDS, BadAnswer, BadForm, Design, Question
 from penncloud.services.forms.rows import Answer, FormKind
 from penncloud.services.forms.totals import NoPlace
+from penncloud.services.identity.links.link import LinkState
 from penncloud.services.identity.profiles import find_zone
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, FileResponse, IdempotencyKey, Page, Paging, Refusal
 from penncloud.web.core.fields import with_fields
+from penncloud.web.core.links import LinkLimits
 from penncloud.web.forms._results import ResultPages, open_answers
 
 api: Final = Endpoints("forms")
@@ -56,13 +58,11 @@ class FormChange(Body, frozen=True):
     """Changes to a form.
 
     `design` replaces the whole design; with `revision`, only if the form is still at that revision.
-    `take_over` makes a group's public link work again after one of its makers has left.
     """
 
     design: FormDesign | None = None
     revision: int | None = None
     is_closed: bool | None = None
-    take_over: bool = False
 
 
 class FormResults(msgspec.Struct, frozen=True):
@@ -125,6 +125,7 @@ class PublicForm(msgspec.Struct, frozen=True):
     """A form or poll. People answer it at `path`. `results` is null unless you may see them.
 
     Nobody sees those of an anonymous form before it has closed, and then it cannot be reopened.
+    Only its editors see the `link_state` of its public link.
     """
 
     id: str
@@ -134,7 +135,7 @@ class PublicForm(msgspec.Struct, frozen=True):
     revision: int
     is_closed: bool
     is_paused: bool
-    can_take_over: bool
+    link_state: LinkState | None
     design: FormDesign
     results: FormResults | None
     chosen_option: str | None
@@ -240,8 +241,13 @@ async def change_form(call: Call, form: str, body: FormChange) -> PublicForm:
         await forms.revise(access, _design(body.design), body.revision)
     if body.is_closed is not None:
         await forms.set_closed(access, is_closed=body.is_closed)
-    if body.take_over:
-        await forms.take_over_link(access)
+    return _public(await _open(call, form))
+
+
+@api.route("PATCH", "/forms/{form}/link", _MISSING, _NOT_ALLOWED, _BAD_FORM)
+async def change_form_link(call: Call, form: str, body: LinkLimits) -> PublicForm:
+    """Change the password or expiry of a form's public link, and take it over if its maker has left."""
+    await _feature(call).forms.change_link((await _open(call, form)).require(Edit), body.limits)
     return _public(await _open(call, form))
 
 
@@ -344,7 +350,7 @@ def _public(access: Access[Read]) -> PublicForm:
         revision=form.revision,
         is_closed=form.is_closed,
         is_paused=form.is_paused and form.is_shared,
-        can_take_over=access.can_take_over,
+        link_state=access.link_state,
         design=FormDesign(**fields, closes=None if closes_s is None else utc_time(closes_s)),
         results=FormResults(totals.count(), len(totals.waiting), counts)
         if access.sees_totals and not access.is_sealed

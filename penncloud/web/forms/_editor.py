@@ -15,10 +15,11 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import tr
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.fields import Fields
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.base.trash import KEPT_DAYS
 from penncloud.services.formats.times import day_ending_at, end_of_day
-from penncloud.services.forms.forms import Access, Forms
+from penncloud.services.forms.forms import NO_LINK, Access, Forms
 from penncloud.services.forms.merging import design_base
 from penncloud.services.forms.questions import (
     DESIGN_FIELDS,
@@ -30,6 +31,7 @@ from penncloud.services.forms.questions import (
     Question,
 )
 from penncloud.services.forms.trash import FormTrash
+from penncloud.services.identity.links.limits import limits_of
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
@@ -37,6 +39,7 @@ from penncloud.web.core.edits import ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.fields import Inputs
 from penncloud.web.core.forms import Form, uid_of
+from penncloud.web.core.links import LIMIT_LABELS, read_limits
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.core.undo_deletion import with_undo
@@ -119,10 +122,29 @@ class EditorPages:
         await self._forms.set_closed(access, is_closed=is_closed)
         return see_other(request, f"{path_of(access)}/results")
 
-    async def take_over_link(self, request: WebRequest, address: str) -> bytes:
+    async def show_link(self, request: WebRequest, address: str, problem: str = "") -> bytes:
         access = await self._open(request, address)
-        await self._forms.take_over_link(access)
-        return see_other(request, f"{path_of(access)}/results")
+        if access.form.linked is None:
+            raise WebError(404, NO_LINK)
+        return form_page(
+            self._context,
+            request,
+            "link.html",
+            access,
+            problem,
+            base=Base.of(limits_of(access.form.linked.link)),
+            now=self._context.environment.now(),
+            is_saved=bool(request.query.text("saved", "")),
+        )
+
+    async def save_link(self, request: WebRequest, address: str) -> bytes:
+        access, fields = await self._open(request, address), request.form()
+        try:
+            with ask_on_conflict(LIMIT_LABELS, fields, secrets={"password": tr("Password")}):
+                await self._forms.change_link(access, read_limits(fields, time_zone(request)))
+        except (BadForm, UpgradePending) as error:
+            return await self.show_link(request, address, sentence(error))
+        return see_other(request, f"{path_of(access)}/link?saved=1")
 
     async def delete(self, request: WebRequest, address: str) -> bytes:
         access = await self._open(request, address)

@@ -10,12 +10,14 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.i18n.formats import decimal_mark
 from penncloud.services.base.records import name_of
 from penncloud.services.base.rights import Read
-from penncloud.services.forms.forms import Access, Forms, NoSuchForm
+from penncloud.services.forms.feature import FormsFeature
+from penncloud.services.forms.forms import Access, NoSuchForm
 from penncloud.services.forms.questions import AVAILABILITIES, SCALE
 from penncloud.services.forms.rows import ID_CHARS, Form
 from penncloud.services.identity.profiles import city_zones, find_zone
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.links import is_unlocked
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import assume_zone_of, browser_zone, reader_zone, time_zone
 
@@ -23,12 +25,24 @@ _ZONE_COOKIE: Final = "penncloud_poll_zone"
 _ZONE_KEPT_S: Final = 86_400
 
 
-async def open_form(forms: Forms, request: WebRequest, address: str) -> Access[Read]:
-    """Open the form that a public route names. Raises NoSuchForm.
+class NeedsPassword(WebError):
+    def __init__(self) -> None:
+        super().__init__(403, tr("This link is protected."))
+
+
+async def open_form(context: WebContext, request: WebRequest, address: str) -> Access[Read]:
+    """Open the form that a public route names. Raises NeedsPassword, NoSuchForm.
 
     A members-only URL redirects anonymous visitors to the login page.
     """
-    if access := await forms.find(request.session.name if request.session else None, address):
+    forms = context.cloud.feature(FormsFeature).forms
+    user = request.session.name if request.session else None
+    access = await forms.find(user, address)
+    if access is None and (access := await forms.find(user, address, is_unlocked=True)):
+        item = access.form.linked
+        if not (item and await is_unlocked(context.cloud, request, item.link)):
+            raise NeedsPassword
+    if access:
         await assume_zone_of(forms.people, request, access.form.owner, name_of(access.form.creator))
         return access
     if request.session is None and request.method == b"GET" and len(address) == ID_CHARS:

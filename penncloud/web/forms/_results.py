@@ -41,7 +41,7 @@ class ResultPages:
     _feature: FormsFeature
 
     async def show_summary(self, request: WebRequest, address: str) -> bytes:
-        access = await open_form(self._feature.forms, request, address)
+        access = await open_form(self._context, request, address)
         if not access.sees_totals:
             raise NotAllowed(tr("Only the owner can see the responses."))
         if access.is_sealed:

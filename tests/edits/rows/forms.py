@@ -25,12 +25,16 @@ ROWS = [
     Editable("question", _EDITOR, _editor, ("title-a", "Meal", "Dish"), ("help-a", "Only one")),
     Editable("answer", _ANSWER, _answer, ("q-a", "Cake", "Tea"), ("q-b", "Late")),
     Editable("first_answer", _ANSWER, _first_answer, ("q-b", "Early", "Late"), ("q-a", "Tea")),
+    TestedBy(
+        "/forms/<address>/link",
+        "tests/web/test_forms.py: test_an_old_page_lifts_no_limit_of_the_link",
+    ),
     NoEdit("creates", "/forms /forms/date"),
     NoEdit(
         "deletes",
         "/forms/<address>/delete /forms/<address>/withdraw /forms/<address>/answers/<answer_id>/delete",
     ),
-    NoEdit("sets one state", "/forms/<address>/closed /forms/<address>/take-over"),
+    NoEdit("sets one state", "/forms/<address>/closed /forms/<address>/password"),
     TestedBy(
         "/polls/<poll_id>", "tests/web/test_polls.py: test_ticks_from_two_devices_are_combined"
     ),

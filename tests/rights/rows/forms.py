@@ -8,6 +8,7 @@ from tests.rights.table import (
     HOLD,
     MANAGER,
     MEMBERS,
+    NOBODY,
     OWNER,
     READ,
     USERS,
@@ -41,6 +42,9 @@ def build(world):
         old = f'{{"owner": "{owner}", "design": {{"title": "$secret"}}}}'
         world.define(thing, trashed=world.make(thing, f"POST /api/v1/forms {old}").json["id"])
         world.make(thing, "DELETE /api/v1/forms/$trashed")
+    protected = '{"design": {"title": "Protected", "is_public": true}}'
+    world.define(OWN, protected=world.make(OWN, f"POST /api/v1/forms {protected}").json["path"])
+    world.make(OWN, 'PATCH /api/v1$protected/link {"password": "$password"}')
     design = '{"design": {"title": "Seminar", "has_waiting_list": true, "places": %d}}'
     seminar = "/api/v1" + world.make(OWN, f"POST /api/v1/forms {design % 0}").json["path"]
     world.make(OWN, f'PUT {seminar}/answer {{"values": {{}}}}')
@@ -58,7 +62,9 @@ ROWS = [
     changes("POST /trash?part=forms id=forms:$trashed&action=delete", HOLD),
     does(f"GET {PAGE}/edit", EDIT),
     changes(f"POST {PAGE}/(edit title=New|closed closed=1)", EDIT),
-    does(f"POST {PAGE}/take-over", EDIT),
+    does(f"GET {PAGE}/link", EDIT),
+    changes(f"POST {PAGE}/link expires=2040-01-01", EDIT),
+    changes(f'PATCH {API}/link {{"last_day": "2040-01-01"}}', EDIT),
     changes(f"POST {PAGE}(|/answers/$answer)/delete confirmed=1", EDIT),
     changes(f'PATCH {API} {{"is_closed": true}}', EDIT),
     changes(f"DELETE {API}(|/answers/$answer)", EDIT),
@@ -78,6 +84,8 @@ ANSWERING = [
     changes(f'PUT {API}/answer {{"values": {{"a": ["new"]}}}}', USERS),
     does("GET $public", ANYBODY),
     changes("POST $public q-a=new&name=Eve&nonce=1", VISITORS),
+    does("POST $protected/password password=$password", VISITORS, status=303),
+    does("POST $protected/password password=wrong", NOBODY, status=303),
 ]
 
 SECTIONS = [

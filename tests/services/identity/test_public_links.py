@@ -5,11 +5,15 @@ from datetime import UTC, datetime, timedelta
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion, UpgradePending
+from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.pages import NoSuchBookingPage
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.files.shares.links import NoSuchLink
+from penncloud.services.forms.feature import FormsFeature
+from penncloud.services.forms.forms import NoSuchForm
+from penncloud.services.forms.questions import Design
 from penncloud.services.identity.links.limits import Limits
 from tests.rights.world import PASSWORD
 from tests.services.backups.rule_case import RuleCase
@@ -268,3 +272,31 @@ class BookingTests(Scenarios, PasswordScenarios, UpgradeScenarios, RuleCase):
 
     def revoke(self, user):
         return self.pages.end_link(user, self.key)
+
+
+class FormTests(Scenarios, PasswordScenarios, UpgradeScenarios, RuleCase):
+    kind, missing = "form", NoSuchForm
+
+    async def create(self, user):
+        self.forms = self.cloud.feature(FormsFeature).forms
+        access = await self.forms.create(user, Design("Fair", is_public=True), owner="lab")
+        self.form_id = access.form.id
+
+    def open(self):
+        return self.forms.find(None, self.token, is_unlocked=True)
+
+    async def editing(self, user):
+        return (await self.forms.open(user, self.form_id)).require(Edit)
+
+    async def save(self, user, **limits):
+        await self.forms.change_link(await self.editing(user), Limits(**limits))
+
+    async def revoke(self, user):
+        await self.forms.revise(await self.editing(user), Design("Fair"))
+
+    def test_a_revocation_pauses_it_if_the_user_has_extended_the_deadline(self):
+        for user, closes_s in (("bob", 2e9), ("cy", 3e9)):
+            design = Design("Fair", is_public=True, closes_s=closes_s)
+            self.wait(self.forms.revise(self.wait(self.editing(user)), design))
+        paused = [self.wait(self.cloud.given_access.pause(x, ())) for x in ("bob", "cy")]
+        self.assertEqual(paused, [0, 1])
