@@ -148,7 +148,8 @@ class Splitter:
                 return
             assert self._call is not None
             reserved = await self._call(ReserveTablets(2), Reserved, CALL_TIMEOUT_S)
-            if self._is_too_large(driver) and driver.tablet.begin_split(at, reserved.first):
+            # A copy can have begun meanwhile, or have been between two of its rounds.
+            if self._is_due(driver) and driver.tablet.begin_split(at, reserved.first):
                 self.log.info(
                     "splitting tablet {tablet} ({size} bytes) into {left} and {right}",
                     tablet=driver.id,
