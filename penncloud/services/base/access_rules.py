@@ -160,8 +160,3 @@ def replaced_key(rows: RowKind, pattern: str, label: str) -> AccessRule:
 def earlier(first: float | None, second: float | None) -> float | None:
     """Return the earlier of two expiry times. None means never."""
     return min((each for each in (first, second) if each is not None), default=None)
-
-
-def intersection(saved: Collection[_V], present: Collection[_V]) -> tuple[_V, ...]:
-    """Return the saved items that are still present, in their order."""
-    return tuple(each for each in saved if each in present)
