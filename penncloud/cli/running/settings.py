@@ -27,8 +27,8 @@ def add_to(commands: Any) -> None:
         _run,
         details="--sign-up and --default-quota take effect immediately, and override the configuration"
         ' key until you set them to "default". A quota is a number of GB, a size such as "500 MB", or "none".'
-        " When you change other keys, the servers that use them"
-        " restart, one machine at a time. A value that keeps a server from starting is rolled back.",
+        " When you change other keys, the servers that use them restart, one machine at a time. A value that"
+        " keeps a server from starting is rolled back.",
         example="penncloud settings --sign-up invitation --set smtp.smart_host=mail.example.net:587",
     )
     add_field_options(parser, CLOUD_FIELDS, {"default_quota_bytes": "--default-quota"})
@@ -52,11 +52,7 @@ def _run(arguments: argparse.Namespace) -> int:
             size = size_text(quota) if quota else "none"
             print(f"sign-up: {settings.sign_up or 'as sign_up in [http]'}")
             print(f"default quota: {'as quota_gb in [cluster]' if quota is None else size}")
-            shown = [
-                x
-                for x in CLOUD_FIELDS
-                if x in changes or getattr(settings, x) != getattr(DEFAULT_SETTINGS, x)
-            ]
+            shown = [*changes, *settings.differences_from(DEFAULT_SETTINGS)]
             for line in (*optional_lines(settings, shown), *_configuration.lines(report)):
                 print(line)
         return FAILED if keys.values and report is not None and report.errors else DONE

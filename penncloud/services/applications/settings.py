@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Annotated, Any, ClassVar, Final
 
-from attrs import field, frozen
-
 from penncloud.platform.addresses import is_loopback, url_host
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.http.public_address import PublicAddress
@@ -39,14 +37,11 @@ def _require_https(uris: tuple[str, ...]) -> tuple[str, ...]:
     return uris
 
 
-@frozen
 class _Url(Field):
     """An optional URL of a website."""
 
     kind: ClassVar[str] = "url"
     direction: ClassVar[str] = "ltr"
-
-    metavar: str = field(default="URL", kw_only=True)
 
     def _normalize(self, value: str) -> str:
         return value.strip() and _check_uri(value.strip(), can_be_private=False)
@@ -81,6 +76,7 @@ class ClientSettings(Stored, frozen=True):
         _Uris(
             tr("Redirect URIs"),
             help="where browsers return after a login; may be repeated",
+            metavar="URL",
             hint=tr("One per line. The application may call it the callback URL."),
             is_required=True,
             clean=_require_https,
@@ -92,6 +88,7 @@ class ClientSettings(Stored, frozen=True):
         _Url(
             tr("Link on the home page"),
             help="the link on the home page (default: the site of the first redirect URI)",
+            metavar="URL",
             hint=tr("Optional. By default, it is the site of the first redirect URI."),
         ),
     ] = ""
@@ -100,6 +97,7 @@ class ClientSettings(Stored, frozen=True):
         _Url(
             tr("Back-channel logout URI"),
             help="where the cloud sends back-channel logout requests",
+            metavar="URL",
             hint=tr("Optional. The cloud notifies this URI when a user logs out or loses access."),
         ),
     ] = ""
@@ -108,6 +106,7 @@ class ClientSettings(Stored, frozen=True):
         _Uris(
             tr("Post-logout redirect URIs"),
             help="where browsers may return after a logout; may be repeated",
+            metavar="URL",
             hint=tr("Optional. One per line."),
         ),
         INTERSECTION,

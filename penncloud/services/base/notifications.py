@@ -28,9 +28,7 @@ from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.records import COUNTER, INTEGER, Codec, Row, RowCache, RowKind, json_of
 from penncloud.services.formats.times import period_message
-from penncloud.store.table import (
-    Table,
-)
+from penncloud.store.table import Table
 
 NOTIFICATIONS: Final = RowKind("notifications/{owner}", "What is new for a user.")
 PUSH_RUNS: Final = 32

@@ -27,15 +27,20 @@ class BadAppearance(PennCloudError):
     """A name, colour or logo cannot be used."""
 
 
+def parse_colour(typed: str) -> str:
+    """Return a colour as `#rrggbb`. An empty string means the default. Raises BadAppearance."""
+    digits = (typed.strip() or STANDARD.colour).removeprefix("#").lower()
+    if not re.fullmatch("([0-9a-f]{3}){1,2}", digits):
+        raise BadAppearance(tr("enter the color in the format {example}", example="#990000"))
+    return "#" + (digits if len(digits) == 6 else "".join(2 * each for each in digits))
+
+
 def _or_standard(name: str) -> str:
     return name or STANDARD.name
 
 
 class _Colour(Field):
     kind: ClassVar[str] = "color"
-
-    def check(self, value: str) -> str:
-        return parse_colour(value)
 
 
 class Appearance(Stored, frozen=True, omit_defaults=True):
@@ -48,7 +53,9 @@ class Appearance(Stored, frozen=True, omit_defaults=True):
     colour: Annotated[
         str,
         _Colour(
-            tr("Color"), hint=tr("It is made lighter or darker where text would be hard to read.")
+            tr("Color"),
+            hint=tr("It is made lighter or darker where text would be hard to read."),
+            clean=parse_colour,
         ),
     ] = "#1d4ed8"  # `--accent-fill` of css/penncloud.css
     logo_id: str = ""
@@ -65,14 +72,6 @@ class Appearance(Stored, frozen=True, omit_defaults=True):
 
 STANDARD: Final = Appearance()
 APPEARANCE_FIELDS: Final = Fields(Appearance, BadAppearance)
-
-
-def parse_colour(typed: str) -> str:
-    """Return a colour as `#rrggbb`. An empty string means the default. Raises BadAppearance."""
-    digits = (typed.strip() or STANDARD.colour).removeprefix("#").lower()
-    if not re.fullmatch("([0-9a-f]{3}){1,2}", digits):
-        raise BadAppearance(tr("enter the color in the format {example}", example="#990000"))
-    return "#" + (digits if len(digits) == 6 else "".join(2 * each for each in digits))
 
 
 def shades_of(colour: str) -> dict[str, tuple[str, str]]:

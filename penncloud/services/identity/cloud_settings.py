@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Annotated, Any, ClassVar, Final, Literal, get_args
 
 from msgspec.structs import replace
@@ -19,21 +19,9 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.fields import BadField, Choice, Field, Fields
 from penncloud.services.base.follower import Follower
-from penncloud.services.base.records import (
-    TEXT,
-    Column,
-    RowKind,
-    current_reading,
-    json_of,
-    valid_until,
-)
+from penncloud.services.base.records import TEXT, RowKind, current_reading, json_of, valid_until
 from penncloud.services.base.strictness import ranked
-from penncloud.services.identity.appearance import (
-    APPEARANCE_FIELDS,
-    STANDARD,
-    Appearance,
-    Logo,
-)
+from penncloud.services.identity.appearance import APPEARANCE_FIELDS, STANDARD, Appearance, Logo
 from penncloud.services.identity.meeting_address import parse_meeting_service
 from penncloud.services.identity.profiles import LocaleTag, check_language
 from penncloud.services.identity.renamed_users import AccountNames, RenamedUsers
@@ -51,7 +39,6 @@ _FIRST_DEADLINE_S: Final = 4.0
 
 
 SignUp = Literal["open", "invitation", "closed"]
-SIGN_UP_MODES: Final[tuple[SignUp, ...]] = get_args(SignUp)
 GuestMode = Literal["off", "administrators", "users"]
 GUEST_MODES: Final[tuple[GuestMode, ...]] = get_args(GuestMode)
 
@@ -152,6 +139,9 @@ class Settings(Stored, frozen=True, omit_defaults=True):
         ),
         ranked("users", "administrators", "off"),
     ] = "off"
+
+    def differences_from(self, other: Settings) -> list[str]:
+        return [name for name in CLOUD_FIELDS if getattr(self, name) != getattr(other, name)]
 
 
 CLOUD_FIELDS: Final = Fields(Settings, BadField)
@@ -383,7 +373,7 @@ class CloudSettings:
         """
         old, operations = await self._read()
         new = CLOUD_FIELDS.merge(changes, old, base)
-        if changed := [name for name in CLOUD_FIELDS if getattr(new, name) != getattr(old, name)]:
+        if changed := new.differences_from(old):
             for name in changed:
                 if column := _OWN_COLUMNS.get(name):
                     operations.append(column.put(getattr(new, name)))
@@ -431,7 +421,7 @@ class CloudSettings:
 
     async def _read(self, deadline_s: float | None = None) -> tuple[Settings, list[SubOperation]]:
         """Read the cloud's settings, with the store conditions that they are unchanged."""
-        columns: tuple[Column[Any], ...] = (_SETTINGS, *_OWN_COLUMNS.values())
+        columns: tuple[Any, ...] = (_SETTINGS, *_OWN_COLUMNS.values())
         found = await self._row.with_deadline(deadline_s).load(
             (*columns, _APPEARANCE, _OLD_SERVER, _PARTS, HAS_APPLICATIONS, RENAMED_USERS)
         )
@@ -447,11 +437,11 @@ class CloudSettings:
         return self._kept, [found[each].if_unchanged() for each in columns]
 
 
-def optional_lines(settings: Settings, names: Iterable[str]) -> list[str]:
+def optional_lines(settings: Settings, names: Sequence[str]) -> list[str]:
     """Describe some settings in English. The sign-up and the quota, which are always shown, are left out."""
     lines = []
-    for name, value in values_of(settings, names).items():
-        if name not in ("sign_up", "default_quota_bytes"):
+    for name, value in CLOUD_FIELDS.read(settings).items():
+        if name in names and name not in ("sign_up", "default_quota_bytes"):
             empty = "default" if name == "language" else "none"
             lines.append(f"{name.replace('_', ' ')}: {empty if value == '' else value}")
     return lines

@@ -14,12 +14,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.fields import Fields
-from penncloud.services.base.notifications import (
-    FOLLOW_UP,
-    NOTIFICATIONS,
-    SETTINGS,
-    Settings,
-)
+from penncloud.services.base.notifications import FOLLOW_UP, NOTIFICATIONS, SETTINGS, Settings
 from penncloud.services.common import Common
 from penncloud.services.identity.profiles import find_zone
 

@@ -5,12 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.platform.i18n import tr
-from penncloud.services.identity.appearance import (
-    APPEARANCE_FIELDS,
-    STANDARD,
-    BadAppearance,
-    Logo,
-)
+from penncloud.services.identity.appearance import APPEARANCE_FIELDS, STANDARD, BadAppearance, Logo
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.previews.portraits import make_logo
 from penncloud.web.admin._layout import AdminPages

@@ -28,7 +28,6 @@ _DONE: Final = {
     "removed": tr("Application removed."),
     "released": tr("Username released."),
 }
-_LABELS: Final = conflict_labels(CLIENT_FIELDS)
 # The form warns of the choices that would admit more people than they say.
 _FOR_EVERYBODY: Final = Client("", "", ClientSettings(allows_all_users=True, allows_guests=True))
 
@@ -80,7 +79,7 @@ class ApplicationPages(AdminPages):
         form, client = request.form(), await self._clients.get(client_id)
         settings, groups = _read(form, client.settings)
         try:
-            with ask_on_conflict(_LABELS, form):
+            with ask_on_conflict(conflict_labels(CLIENT_FIELDS), form):
                 await self._clients.change(
                     request.login.name, client.id, settings, groups, read_base(form)
                 )

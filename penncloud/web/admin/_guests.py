@@ -50,7 +50,6 @@ class GuestAdminPages(AdminPages):
             name_message=name_message,
             search=search,
             address=address,
-            mode=settings.guests,
             inputs=Inputs.of(CLOUD_FIELDS, settings),
         )
 

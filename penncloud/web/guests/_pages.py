@@ -169,9 +169,8 @@ class GuestPages(Pages):
         texts = PROFILE_FIELDS.parse(form.fields)
         try:
             texts["full_name"] = _own_name(form.text("full_name"))
-            change = ProfileChange(**texts)
             with ask_on_conflict(_LABELS, form):
-                await self._cloud.people.change(guest.name, change, base)
+                await self._cloud.people.change(guest.name, ProfileChange(**texts), base)
         except BadProfile as error:
             return await self.account(request, sentence(error))
         wants_mail = bool(form.text("mail", ""))

@@ -2,6 +2,7 @@
 
 import itertools
 import re
+from typing import get_args
 
 from msgspec.structs import replace
 
@@ -9,7 +10,7 @@ from penncloud.services.applications.admission import admission_of, read_setting
 from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.applications.rows import CLIENTS, PROVIDER_ROW
 from penncloud.services.applications.settings import BadApplication
-from penncloud.services.identity.cloud_settings import GUEST_MODES, SIGN_UP_MODES
+from penncloud.services.identity.cloud_settings import GUEST_MODES, SignUp
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.services.ldap.server import DirectoryCase
 from tests.tiers import second_tier
@@ -83,7 +84,7 @@ class StrangerTests(Trials, OidcCase):
         await self.cloud.groups.update("lab", managers=["ada"], is_list=True)
         await self.add_applications()
         provider = self.cloud.feature(ApplicationsFeature)
-        for sign_up, guests in itertools.product(SIGN_UP_MODES, GUEST_MODES):
+        for sign_up, guests in itertools.product(get_args(SignUp), GUEST_MODES):
             self.now += 3600  # Sign-ups are throttled.
             await self.cloud.settings.change("admin", sign_up=sign_up, guests=guests)
             link, person = await self.cloud.invitations.create("admin"), f"{sign_up}-{guests}"
