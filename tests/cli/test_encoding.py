@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.moving.plans.systems import BadMove
+from penncloud.services.moving.plans.systems import BadMigration
 from tests.cli.command_case import CommandCase
 from tests.services.calendars.case import component, ics
 
@@ -73,7 +73,7 @@ class EncodingTests(CommandCase):
             people = self.file(f"account,login,password\nbob,{login},{password}", "cp1252")
             return self.run_command("move", "create", people, "--imap", "old.test", *options)
 
-        self.assertRaises(BadMove, create, "bob", "pässword")
+        self.assertRaises(BadMigration, create, "bob", "pässword")
         create("bob", "pässword", "--encoding=windows-1252")
         self.assertEqual(sys.stderr.getvalue(), "")
 

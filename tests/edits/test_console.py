@@ -5,8 +5,8 @@ from penncloud.services.base.edits import Base
 from penncloud.services.calendars.view import CalendarView
 from penncloud.services.cluster import agent_calls
 from penncloud.services.identity.profiles import Photo, ProfileChange
-from penncloud.services.moving.plans.moves import Moves
 from penncloud.services.moving.plans.rows import CREDENTIALS_ROW, PASSWORDS
+from penncloud.services.moving.plans.service import MigrationService
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.edits.open_form import OpenForm
 from tests.edits.races import before_next_call
@@ -132,7 +132,7 @@ class StaleFormTests(FrontendCase):
         for step, field in (("correct", "place"), ("_correction", "login")):
             form, other = [await self.open(f"{url}/change", field) for _ in range(2)]
             other.fill(field, "b.test").fill("old_password", "second")
-            before_next_call(self, Moves, step, other.submit)
+            before_next_call(self, MigrationService, step, other.submit)
             await self.question(form.fill(field, "c.test").fill("old_password", SECRET))
             self.assertIn("b.test", (await self.open(form.action, field)).value(field))
 

@@ -12,9 +12,9 @@ from penncloud.services.mail.imports.logins import MicrosoftUser, PendingConsent
 from penncloud.services.moving import imap_origin
 from penncloud.services.moving.feature import MovingFeature
 from penncloud.services.moving.origin import Amount
-from penncloud.services.moving.plans.lanes import COPY
-from penncloud.services.moving.plans.moves import ATTEMPTS
 from penncloud.services.moving.plans.rows import ACCESS, CREDENTIALS_ROW
+from penncloud.services.moving.plans.service import ATTEMPTS
+from penncloud.services.moving.plans.workers import COPY
 from penncloud.web.moving import _progress
 from penncloud.web.moving._fields import CHOICES
 from tests.web.core.case import FrontendCase
@@ -53,8 +53,8 @@ class _MoveCase(FrontendCase):
         await self.browser.log_in(self.user)
         self.logins = {}
 
-    async def _origin(self, move, system, mover, password):
-        self.system, self.logins[mover.name] = system, (mover.login, password)
+    async def _origin(self, migration, system, person, password):
+        self.system, self.logins[person.name] = system, (person.login, password)
         if password == "wrong":
             raise SourceError("the login is refused")
         if self.refusal:
@@ -77,8 +77,8 @@ class _MoveCase(FrontendCase):
         """Run the job, and return the words of the move's page."""
         self.assertEqual(answer.status, 303, self.problems(answer))
         self.url = answer.header("location")
-        self.move_id = self.url.rpartition("/")[2]
-        await MovingFeature(self.cloud, self._origin).jobs()[COPY](f"{self.move_id}/0")
+        self.migration_id = self.url.rpartition("/")[2]
+        await MovingFeature(self.cloud, self._origin).jobs()[COPY](f"{self.migration_id}/0")
         return await self.words()
 
     async def words(self, suffix=""):
@@ -113,7 +113,7 @@ class ConsoleTests(_MoveCase):
 
     async def test_each_system_has_only_its_fields(self):
         fields = ["key", "client_id tenant secret", "place master secret", *["place"] * 3]
-        self.assertEqual(await self.fields(), [f"{each} people file" for each in fields])
+        self.assertEqual(await self.fields(), [f"{each} people file encoding" for each in fields])
 
     async def test_from_the_survey_to_the_deleted_report(self):
         text = await self.create("imap", place="old.test", people=PEOPLE)
@@ -191,7 +191,7 @@ class ConsoleTests(_MoveCase):
         application = {"tenant": "club", "client_id": "7", "secret": SECRET}
         await self.create("microsoft", people="ada", **application)
         self.assertIn('value="club"', await self.get("/change"))
-        await CREDENTIALS_ROW.open(self.cloud.table).delete(ACCESS[self.move_id])
+        await CREDENTIALS_ROW.open(self.cloud.table).delete(ACCESS[self.migration_id])
         self.assertIn('name="tenant"', await self.get("/change"))
         self.assertIn("Ready to start", await self.change(**application))
 
@@ -270,7 +270,7 @@ class CheckTests(_MoveCase):
         self.refusal = "check the port"
         await self.act("check")
         await (ada := self.frontend.browser()).log_in("ada")
-        text = (await ada.get(f"/account/moves/{self.move_id}/result")).text
+        text = (await ada.get(f"/account/moves/{self.migration_id}/result")).text
         self.assertEqual(("the port" in text, "Your administrator" in text), (False, True))
 
     async def test_a_long_result_has_pages(self):
@@ -285,7 +285,7 @@ class CheckTests(_MoveCase):
     async def test_users_are_notified_of_the_last_check_and_see_only_their_own_result(self):
         await self.cloud.accounts.create("eve", "correct horse")
         await self.act("finish")
-        url = f"/account/moves/{self.move_id}/result"
+        url = f"/account/moves/{self.migration_id}/result"
         ada, eve = self.frontend.browser(), self.frontend.browser()
         await ada.log_in("ada")
         await eve.log_in("eve")

@@ -36,17 +36,17 @@ from penncloud.platform.text.sizes import size_text
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.csv_tables import decode_table
 from penncloud.services.mail.imports.logins import TokenFile
-from penncloud.services.moving.plans.moves import DEFAULT_AT_ONCE, Moves
 from penncloud.services.moving.plans.people_lists import (
     MAX_LIST_BYTES,
-    MovePerson,
+    PersonEntry,
     people_readings,
     read_people,
     too_many_people,
     unused_columns,
 )
-from penncloud.services.moving.plans.reports import AbsentItem, MoveProgress, MoveStatus
-from penncloud.services.moving.plans.rows import MoveTally
+from penncloud.services.moving.plans.reports import AbsentItem, MigrationStatus, PersonProgress
+from penncloud.services.moving.plans.rows import ItemCounts
+from penncloud.services.moving.plans.service import DEFAULT_AT_ONCE, MigrationService
 from penncloud.services.moving.plans.systems import (
     DavServer,
     ImapServer,
@@ -189,7 +189,7 @@ def _system(arguments: argparse.Namespace) -> OldSystem | None:
     return ImapServer(host, port, login, not arguments.no_tls, arguments.labels)
 
 
-def _people(arguments: argparse.Namespace) -> tuple[list[MovePerson], list[str]]:
+def _people(arguments: argparse.Namespace) -> tuple[list[PersonEntry], list[str]]:
     """Read the list of users to migrate. Return them, and the headings of the unused columns."""
     data = read_input(arguments.people, MAX_LIST_BYTES) if arguments.people else b""
     if len(data) > MAX_LIST_BYTES:
@@ -214,23 +214,23 @@ def _create(arguments: argparse.Namespace) -> int:
     holder = get_user_name(arguments, arguments.files_of) if arguments.files_of else ""
 
     async def run(cloud: Cloud) -> int:
-        move_id = await _moves(cloud).create(
+        migration_id = await _service(cloud).create(
             system,
             people,
             at_once=arguments.at_once,
             holder=cloud.renamed.key(holder),
             unused_columns=unused,
         )
-        return await _report(arguments, cloud, move_id)
+        return await _report(arguments, cloud, migration_id)
 
     return with_cloud(arguments, run)
 
 
 def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
-        moves = await _moves(cloud).all()
-        rows = [(x.id, x.kind, x.place, x.stage, x.maker, format_time(x.ends)) for x in moves]
-        print_list(arguments, ("ID", "KIND", "FROM", "STAGE", "BY", "ENDS"), rows, moves=moves)
+        found = await _service(cloud).all()
+        rows = [(x.id, x.kind, x.place, x.stage, x.maker, format_time(x.ends)) for x in found]
+        print_list(arguments, ("ID", "KIND", "FROM", "STAGE", "BY", "ENDS"), rows, moves=found)
 
     return with_cloud(arguments, run)
 
@@ -247,22 +247,23 @@ def _set(arguments: argparse.Namespace) -> int:
     people, unused = _people(arguments)
     system = _system(arguments)
 
-    async def change(moves: Moves) -> None:
+    async def change(service: MigrationService) -> None:
         if arguments.remove:
-            await moves.remove_people(arguments.id, arguments.remove)
+            await service.remove_people(arguments.id, arguments.remove)
         if people or system or not arguments.remove:
-            await moves.correct(arguments.id, system, people, unused)
+            await service.correct(arguments.id, system, people, unused)
 
     return _change(arguments, change)
 
 
 def _switch(arguments: argparse.Namespace) -> int:
-    return with_cloud(arguments, lambda x: _moves(x).switch(arguments.id, arguments.users or None))
+    users = arguments.users or None
+    return with_cloud(arguments, lambda cloud: _service(cloud).switch(arguments.id, users))
 
 
 def _left_out(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
-        async for piece in _moves(cloud).left_out_csv(arguments.id):
+        async for piece in _service(cloud).left_out_csv(arguments.id):
             sys.stdout.write(piece.decode().replace("\r\n", "\n"))
 
     return with_cloud(arguments, run)
@@ -270,17 +271,19 @@ def _left_out(arguments: argparse.Namespace) -> int:
 
 def _check(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> int:
-        moves = _moves(cloud)
-        if not (await moves.status(arguments.id)).has_ended:
-            await moves.check(arguments.id)
+        service = _service(cloud)
+        if not (await service.status(arguments.id)).has_ended:
+            await service.check(arguments.id)
         with Progress() as progress:
-            status = await moves.status(arguments.id)
+            status = await service.status(arguments.id)
             while waiting := sum(each.awaits_check for each in status.people):
                 progress.show(f"Checking. People left: {waiting}", 1 - waiting / len(status.people))
                 await deferLater(cloud.environment.reactor, _CHECK_POLL_S)
-                status = await moves.status(arguments.id)
+                status = await service.status(arguments.id)
         items: list[AbsentItem] = []
-        while more := await moves.absent(status.id, items[-1].id if items else "", _ITEMS_PER_READ):
+        while more := await service.absent(
+            status.id, items[-1].id if items else "", _ITEMS_PER_READ
+        ):
             items += more
         if arguments.json:
             print(format_json(move=status, absent=items))
@@ -291,7 +294,7 @@ def _check(arguments: argparse.Namespace) -> int:
     return with_cloud(arguments, run)
 
 
-def _has_arrived(status: MoveStatus) -> bool:
+def _has_arrived(status: MigrationStatus) -> bool:
     """Return whether the checks after a migration found every user's data in this cloud.
 
     Some users may have no data, but checks that find nothing at all prove nothing, so they give False.
@@ -302,7 +305,7 @@ def _has_arrived(status: MoveStatus) -> bool:
     return all(each.has_arrived for each in results)
 
 
-def _check_lines(status: MoveStatus, items: Sequence[AbsentItem]) -> Iterator[str]:
+def _check_lines(status: MigrationStatus, items: Sequence[AbsentItem]) -> Iterator[str]:
     if status.has_ended:
         yield "This move has ended, so these are its last results. `penncloud import` has `--check`."
     if not status.people:
@@ -314,7 +317,7 @@ def _check_lines(status: MoveStatus, items: Sequence[AbsentItem]) -> Iterator[st
             yield printable(f"  {item.position}: {item.cause}")
 
 
-def _verdict(person: MoveProgress) -> str:
+def _verdict(person: PersonProgress) -> str:
     if (check := person.check) is None:
         return f"{person.user}: not checked"
     details = [as_sentence(check.problem)] if check.problem else check.details
@@ -323,31 +326,33 @@ def _verdict(person: MoveProgress) -> str:
 
 
 def _finish(arguments: argparse.Namespace) -> int:
-    return _change(arguments, lambda moves: moves.finish(arguments.id))
+    return _change(arguments, lambda service: service.finish(arguments.id))
 
 
 def _cancel(arguments: argparse.Namespace) -> int:
-    end = Moves.delete if arguments.delete else Moves.cancel
-    return with_cloud(arguments, lambda cloud: end(_moves(cloud), arguments.id))
+    end = MigrationService.delete if arguments.delete else MigrationService.cancel
+    return with_cloud(arguments, lambda cloud: end(_service(cloud), arguments.id))
 
 
-def _moves(cloud: Cloud) -> Moves:
+def _service(cloud: Cloud) -> MigrationService:
     return cloud.moving.administered(actor())
 
 
-def _change(arguments: argparse.Namespace, change: Callable[[Moves], Awaitable[None]]) -> int:
+def _change(
+    arguments: argparse.Namespace, change: Callable[[MigrationService], Awaitable[None]]
+) -> int:
     async def run(cloud: Cloud) -> int:
-        await change(_moves(cloud))
+        await change(_service(cloud))
         return await _report(arguments, cloud, arguments.id)
 
     return with_cloud(arguments, run)
 
 
-async def _report(arguments: argparse.Namespace, cloud: Cloud, move_id: str) -> int:
+async def _report(arguments: argparse.Namespace, cloud: Cloud, migration_id: str) -> int:
     with Progress() as progress:
-        while (status := await _moves(cloud).status(move_id)).is_busy and arguments.wait:
+        while (status := await _service(cloud).status(migration_id)).is_busy and arguments.wait:
             done = sum(each.state in ("surveyed", "copied") for each in status.people)
-            text = f"{move_id}: {done} of {len(status.people)} people{_remaining(status)}"
+            text = f"{migration_id}: {done} of {len(status.people)} people{_remaining(status)}"
             progress.show(
                 text, done / len(status.people) if status.stage == "survey" else status.part
             )
@@ -360,18 +365,18 @@ async def _report(arguments: argparse.Namespace, cloud: Cloud, move_id: str) -> 
     return FAILED if arguments.wait and _has_failed(status) else DONE
 
 
-def _has_failed(status: MoveStatus) -> bool:
+def _has_failed(status: MigrationStatus) -> bool:
     return status.stage == "cancelled" or any(map(_has_failed_for, status.people))
 
 
-def _has_failed_for(person: MoveProgress) -> bool:
+def _has_failed_for(person: PersonProgress) -> bool:
     if person.problem or any(each.failed for each in person.counts.values()):
         return True
     check = person.check
     return check is not None and not check.is_outdated and not check.counts.has_arrived
 
 
-def _text(status: MoveStatus) -> str:
+def _text(status: MigrationStatus) -> str:
     lines = [f"Move {status.id} from {status.place}: {status.stage}{_remaining(status)}"]
     rows = [row for each in status.people for row in _rows(each)]
     lines.append(format_table(("USER", "STATE", "KIND", "FOUND", "SIZE", "HERE", "FAILED"), rows))
@@ -390,7 +395,7 @@ def _text(status: MoveStatus) -> str:
     return "\n".join([*lines, *status.advice])
 
 
-def _rows(person: MoveProgress) -> list[tuple[object, ...]]:
+def _rows(person: PersonProgress) -> list[tuple[object, ...]]:
     state = f"copying {person.part:.0%}" if person.state == "copying" else person.state
     state += _remaining(person) + (", not switched" if person.gets_mail_at_old_server else "")
     return [
@@ -403,11 +408,11 @@ def _rows(person: MoveProgress) -> list[tuple[object, ...]]:
             x.here,
             x.failed,
         )
-        for kind, x in person.counts.items() or [("", MoveTally())]
+        for kind, x in person.counts.items() or [("", ItemCounts())]
     ]
 
 
-def _remaining(of: MoveStatus | MoveProgress) -> str:
+def _remaining(of: MigrationStatus | PersonProgress) -> str:
     if of.remaining_s is None:
         return ""
     hours, minutes = divmod(math.ceil(of.remaining_s / 60), 60)

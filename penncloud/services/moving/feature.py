@@ -15,29 +15,29 @@ from penncloud.services.base.revocable import PENDING_WORK_KEY, Revocable, pendi
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.common import Common
 from penncloud.services.identity.logins.requesters import Requester
-from penncloud.services.moving.consequences import move_consequences
+from penncloud.services.moving.consequences import migration_consequences
 from penncloud.services.moving.marks import MOVED_ROWS
-from penncloud.services.moving.plans import reports
-from penncloud.services.moving.plans.lanes import (
+from penncloud.services.moving.plans import advice, reports
+from penncloud.services.moving.plans.lifetimes import EXPIRY, Lifetimes
+from penncloud.services.moving.plans.origins import make_origin
+from penncloud.services.moving.plans.results import ResultNotifications
+from penncloud.services.moving.plans.rows import (
+    ACCESS,
+    CREDENTIALS_ROW,
+    LIST_ROW,
+    MIGRATIONS,
+    PEOPLE,
+    PROGRESS_ROWS,
+)
+from penncloud.services.moving.plans.service import MigrationService
+from penncloud.services.moving.plans.systems import Export
+from penncloud.services.moving.plans.workers import (
     COPY,
     COPY_OWN,
     FETCH,
     MigrationWorkers,
     OriginMaker,
 )
-from penncloud.services.moving.plans.lifetimes import EXPIRY, Lifetimes
-from penncloud.services.moving.plans.moves import Moves
-from penncloud.services.moving.plans.origins import make_origin
-from penncloud.services.moving.plans.results import ResultNotifications
-from penncloud.services.moving.plans.rows import (
-    ACCESS,
-    CREDENTIALS_ROW,
-    MOVE_ROWS,
-    MOVERS,
-    MOVES,
-    MOVES_ROW,
-)
-from penncloud.services.moving.plans.systems import Export
 
 
 class MovingFeature(Feature):
@@ -46,27 +46,27 @@ class MovingFeature(Feature):
     name = "moving"
     needs = ("files", "mail", "calendars", "contacts", "cluster")
     left_in_backup = (("", "the record of what imports have copied"),)
-    rows = (MOVED_ROWS, MOVES_ROW, MOVE_ROWS)
+    rows = (MOVED_ROWS, LIST_ROW, PROGRESS_ROWS)
 
     def __init__(self, common: Common, origins: OriginMaker | None = None) -> None:
         super().__init__(common.table)
         self._common = common
-        self._moves = MOVES_ROW.open(common.table)
+        self._list = LIST_ROW.open(common.table)
         self._lifetimes = Lifetimes(common)
-        self._lanes = MigrationWorkers(
+        self._workers = MigrationWorkers(
             common, self._lifetimes, origins or partial(make_origin, common)
         )
 
-    def administered(self, actor: str) -> Moves:
+    def administered(self, actor: str) -> MigrationService:
         """Return the organisation's migrations, for an administrator or the actor of a command."""
-        return Moves(self._common, self._lifetimes, actor, None)
+        return MigrationService(self._common, self._lifetimes, actor, None)
 
-    def own(self, user: str, requester: Requester) -> Moves:
+    def own(self, user: str, requester: Requester) -> MigrationService:
         """Return the migrations of a user's own data."""
-        return Moves(self._common, self._lifetimes, user, requester)
+        return MigrationService(self._common, self._lifetimes, user, requester)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        run = self._lanes.run
+        run = self._workers.run
         return {COPY: run, COPY_OWN: run, FETCH: run, EXPIRY: self._lifetimes.expire}
 
     def notification_source(self) -> ResultNotifications:
@@ -74,10 +74,10 @@ class MovingFeature(Feature):
 
     async def findings(self) -> list[Finding]:
         found: list[Finding] = []
-        for move in await self._moves.values(MOVES):
-            if not (move.is_own or move.has_ended or move.stage == "survey"):
-                movers = await MOVE_ROWS.open(self._table, move.id).values(MOVERS)
-                found += reports.findings(move, movers, self._common.environment.now())
+        for migration in await self._list.values(MIGRATIONS):
+            if not (migration.is_own or migration.has_ended or migration.stage == "survey"):
+                people = await PROGRESS_ROWS.open(self._table, migration.id).values(PEOPLE)
+                found += advice.findings(migration, people, self._common.environment.now())
         return found
 
     def secrets(self) -> Sequence[Secret]:
@@ -88,16 +88,16 @@ class MovingFeature(Feature):
 
     async def _credentials(self) -> AsyncIterator[StoredSecret]:
         async for each in CREDENTIALS_ROW.open(self._table).scan(ACCESS):
-            move = await self._moves.get(MOVES[each.key])
-            if move is not None and not isinstance(each.value.system, Export):
-                yield StoredSecret(f"{move.id} {each.value.entered}", name_of(move.maker))
+            migration = await self._list.get(MIGRATIONS[each.key])
+            if migration is not None and not isinstance(each.value.system, Export):
+                yield StoredSecret(f"{migration.id} {each.value.entered}", name_of(migration.maker))
 
     async def account_disabled(self, user: str) -> None:
         await self._lifetimes.end_those_of(user, is_own=True)
-        await self._lanes.delete_passwords(user)
+        await self._workers.delete_passwords(user)
 
     async def revocable(self, user: str) -> Sequence[Revocable]:
-        running = [each for each in await self._moves.values(MOVES) if not each.has_ended]
+        running = [each for each in await self._list.values(MIGRATIONS) if not each.has_ended]
         has_own = any(each.is_own and name_of(each.maker) == user for each in running)
         return [pending_work(tr("Running migrations"))] if has_own else []
 
@@ -112,12 +112,14 @@ class MovingFeature(Feature):
         return {"moves": ended} if ended else {}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
-        moves = await self._moves.values(MOVES)
-        if own := [reports.summary(x) for x in moves if x.is_own and name_of(x.maker) == owner]:
+        migrations = await self._list.values(MIGRATIONS)
+        if own := [
+            reports.summary(x) for x in migrations if x.is_own and name_of(x.maker) == owner
+        ]:
             yield json_file("moves.json", own)
 
     async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = move_consequences(self._table, action)
+        found = migration_consequences(self._table, action)
         return [each async for each in found]
 
     def inheritance(self) -> Inheritance:

@@ -32,6 +32,14 @@ _VARIABLE: Final = {"pattern": r"^[^/\x00]+$"}
 # Generated clients name their classes after the schemas, so a schema keeps its name when its type is renamed.
 _PUBLISHED_NAMES: Final = {
     "GuestItem": "Reached",
+    "ItemCounts": "MoveTally",
+    "MigrationChange": "MoveChange",
+    "MigrationCheck": "MoveCheck",
+    "MigrationStatus": "MoveStatus",
+    "MigrationSummary": "MoveSummary",
+    "NewMigration": "NewMove",
+    "PersonEntry": "MovePerson",
+    "PersonProgress": "MoveProgress",
     "penncloud.web.notifications.SettingsChange": "penncloud.services.notifications.choices.SettingsChange",
 }
 
@@ -54,7 +62,7 @@ def describe(endpoints: Sequence[Endpoint], password_scopes: Sequence[str]) -> d
     return {
         "openapi": "3.1.0",
         "info": {"title": "PennCloud", "version": version(), "description": _INTRODUCTION},
-        "paths": _with_portable_patterns(paths),
+        "paths": _with_portable_patterns(_with_published_names(paths)),
         "components": {
             "schemas": _with_portable_patterns(_with_published_names(components)),
             "securitySchemes": {
@@ -65,8 +73,8 @@ def describe(endpoints: Sequence[Endpoint], password_scopes: Sequence[str]) -> d
     }
 
 
-def _with_published_names(components: dict[str, Any]) -> Any:
-    encoded = msgspec.json.encode(components).decode()
+def _with_published_names(part: dict[str, Any]) -> Any:
+    encoded = msgspec.json.encode(part).decode()
     for name, published in _PUBLISHED_NAMES.items():
         encoded = re.sub(rf'(?<=["/]){name}(?=")', published, encoded)
     return msgspec.json.decode(encoded)

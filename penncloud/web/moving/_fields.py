@@ -20,10 +20,10 @@ from penncloud.services.mail.imports.logins import (
     MicrosoftUser,
     read_google_key,
 )
-from penncloud.services.moving.plans.people_lists import MovePerson
-from penncloud.services.moving.plans.reports import MoveSummary
+from penncloud.services.moving.plans.people_lists import PersonEntry
+from penncloud.services.moving.plans.reports import MigrationSummary
 from penncloud.services.moving.plans.systems import (
-    BadMove,
+    BadMigration,
     DavServer,
     ImapServer,
     OldSystem,
@@ -56,7 +56,7 @@ class BadField(PennCloudError):
 def refusals_at(name: str) -> Iterator[None]:
     try:
         yield
-    except (BadMove, SourceError, NotATable) as error:
+    except (BadMigration, SourceError, NotATable) as error:
         raise BadField(name, message_of(error)) from error
 
 
@@ -105,7 +105,7 @@ def read_system(choice: str, form: Form, login: Login | None, old: OldSystem | N
 
 
 def fields_of(
-    move: MoveSummary, old: OldSystem | None, *, is_own: bool
+    migration: MigrationSummary, old: OldSystem | None, *, is_own: bool
 ) -> tuple[str, dict[str, str]]:
     """Return the selected kind of source system and the field values, to prefill a migration's edit form."""
     login = old.login if isinstance(old, ImapServer) else None
@@ -115,9 +115,9 @@ def fields_of(
         return "google", {}
     master = login.name if isinstance(login, MasterUser) else ""
     # A provider can also have been entered as a server with passwords.
-    provider = _PROVIDERS.get(move.place, move.kind)
-    choice = provider if old is None or (is_own and provider == "google") else move.kind
-    return choice, {"place": move.place, "master": master, "labels": "on"}
+    provider = _PROVIDERS.get(migration.place, migration.kind)
+    choice = provider if old is None or (is_own and provider == "google") else migration.kind
+    return choice, {"place": migration.place, "master": master, "labels": "on"}
 
 
 def connection_text(system: OldSystem | None, person_login: str) -> str:
@@ -131,7 +131,7 @@ def connection_text(system: OldSystem | None, person_login: str) -> str:
     return ", ".join(filter(None, [*parts, person_login]))
 
 
-def list_without_passwords(people: Sequence[MovePerson]) -> str:
+def list_without_passwords(people: Sequence[PersonEntry]) -> str:
     if not any(each.login or each.password for each in people):
         return "\n".join(each.user for each in people)
     rows = [("account", "login", "password"), *((x.user, x.login, "") for x in people)]

@@ -1,4 +1,4 @@
-"""The forms that plan a migration (a "move") and edit an existing one."""
+"""The forms that plan a migration and edit an existing one."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from penncloud.services.formats.readings import CODECS, Reading, readings_of
 from penncloud.services.formats.sources import SourceError, TryLater
 from penncloud.services.mail.imports.logins import Login, PendingConsent
 from penncloud.services.moving.plans.people_lists import (
-    MovePerson,
+    PersonEntry,
     people_readings,
     read_people,
     unused_columns,
 )
 from penncloud.services.moving.plans.systems import (
-    BadMove,
+    BadMigration,
     BadPeople,
     BadPlace,
     OldSystem,
@@ -36,7 +36,7 @@ from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.moving import _fields
 from penncloud.web.moving._fields import BadField, refusals_at, required
-from penncloud.web.moving._frame import MovePages
+from penncloud.web.moving._frame import MigrationPages
 
 _ENCODINGS: Final = [Reading(each, "") for each in CODECS]
 
@@ -50,7 +50,7 @@ class _Shown:
 
     choice: str
     values: dict[str, str] = field(factory=dict)
-    move_id: str = ""
+    migration_id: str = ""
     old: OldSystem | None = None
     has_system: bool = True
     has_list: bool = False
@@ -63,13 +63,13 @@ class _Shown:
         return _fields.connection_text(system if self.has_system else None, login)
 
 
-class FormPages(MovePages):
-    async def show(self, request: WebRequest, move_id: str = "") -> bytes:
-        return self._form(request, await self._shown(request, move_id))
+class FormPages(MigrationPages):
+    async def show(self, request: WebRequest, migration_id: str = "") -> bytes:
+        return self._form(request, await self._shown(request, migration_id))
 
-    async def submit(self, request: WebRequest, move_id: str = "") -> bytes:
+    async def submit(self, request: WebRequest, migration_id: str = "") -> bytes:
         form, file = request.form_with_file("file")
-        moves, shown = self._moves(request), await self._shown(request, move_id)
+        service, shown = self._service(request), await self._shown(request, migration_id)
         shown.values = {name: form.text(name, "") for name in _fields.PUBLIC_FIELDS}
         shown.base = read_base(form)
         try:
@@ -81,17 +81,21 @@ class FormPages(MovePages):
                 if isinstance(login, PendingConsent):
                     shown.consent = login
                     if form.text("code", "") == login.user_code:
-                        raise BadMove(tr("Microsoft does not have your consent yet."))
+                        raise BadMigration(tr("Microsoft does not have your consent yet."))
                     return self._form(request, shown)
                 system = _fields.read_system(shown.choice, form, login, shown.old)
-            if move_id or system is None:
+            if migration_id or system is None:
                 decide = None if shown.has_list else _decision(shown, form, system, people)
-                await moves.correct(move_id, system, people, shown.unused_columns, decide=decide)
+                await service.correct(
+                    migration_id, system, people, shown.unused_columns, decide=decide
+                )
             else:
-                move_id = await moves.create(system, people, unused_columns=shown.unused_columns)
-        except (BadField, BadMove, SourceError, TryLater, TooManyAttempts) as error:
+                migration_id = await service.create(
+                    system, people, unused_columns=shown.unused_columns
+                )
+        except (BadField, BadMigration, SourceError, TryLater, TooManyAttempts) as error:
             return self._form(request, shown, error)
-        return see_other(request, f"{self.root}/{move_id}")
+        return see_other(request, f"{self.root}/{migration_id}")
 
     def _form(
         self, request: WebRequest, shown: _Shown, error: PennCloudError | None = None
@@ -103,29 +107,32 @@ class FormPages(MovePages):
             name = "people"
         return self._page(request, "form", error, shown=shown, refused=name, encodings=_ENCODINGS)
 
-    async def _shown(self, request: WebRequest, move_id: str) -> _Shown:
+    async def _shown(self, request: WebRequest, migration_id: str) -> _Shown:
         user = request.login.name if self._is_own else ""
-        if not move_id:
+        if not migration_id:
             if (choice := request.query.text("from", "imap")) not in _fields.CHOICES:
                 raise WebError(400, tr("Invalid form data."))
             return _Shown(choice, {"labels": "on"}, has_list=not user, user=user)
-        moves = self._moves(request)
-        move, old = await moves.status(move_id), await moves.system(move_id)
-        shown = _Shown(*_fields.fields_of(move, old, is_own=self._is_own), move_id, old)
+        service = self._service(request)
+        migration = await service.status(migration_id)
+        old = await service.system(migration_id)
+        shown = _Shown(*_fields.fields_of(migration, old, is_own=self._is_own), migration_id, old)
         shown.user = user or request.query.text("user", "")
         shown.has_list = not shown.user and request.query.text("part", "") == "people"
         shown.has_system = self._is_own or not (shown.user or shown.has_list)
         if shown.user:
-            logins = {each.user: each.login for each in move.people}
+            logins = {each.user: each.login for each in migration.people}
             if shown.user not in logins:
-                raise BadMove(tr("this migration does not include {names}", names=shown.user[:100]))
+                raise BadMigration(
+                    tr("this migration does not include {names}", names=shown.user[:100])
+                )
             shown.values["login"] = logins[shown.user]
         if not shown.has_list:
             connection = shown.connection(old, shown.values.get("login", ""))
             shown.base = Base.of({"connection": connection})
         return shown
 
-    async def _read_people(self, shown: _Shown, form: Form, file: bytes) -> list[MovePerson]:
+    async def _read_people(self, shown: _Shown, form: Form, file: bytes) -> list[PersonEntry]:
         if shown.has_list:
             return await self._read_list(shown, form, file)
         if not shown.user:
@@ -133,17 +140,17 @@ class FormPages(MovePages):
         if self._is_own and shown.choice in ("takeout", "pst"):
             if shown.choice == "pst" and not is_outlook_file(required(form, "place")):
                 raise BadField("place", tr("Choose a file that ends in .pst or .ost."))
-            return [MovePerson(shown.user)]
+            return [PersonEntry(shown.user)]
         login, password = required(form, "login"), form.text("old_password", "")
         if self._is_own and shown.choice != "microsoft":
             password = required(form, "old_password")
-        return [MovePerson(shown.user, login, password)]
+        return [PersonEntry(shown.user, login, password)]
 
-    async def _read_list(self, shown: _Shown, form: Form, file: bytes) -> list[MovePerson]:
+    async def _read_list(self, shown: _Shown, form: Form, file: bytes) -> list[PersonEntry]:
         pasted = form.text("people", "")
         in_thread = self._context.environment.run_in_thread
         with refusals_at("people"):
-            people: list[MovePerson] = await in_thread(read_people, pasted)
+            people: list[PersonEntry] = await in_thread(read_people, pasted)
             shown.unused_columns = await in_thread(unused_columns, pasted)
         if file:
             with refusals_at("file"):
@@ -166,15 +173,15 @@ class FormPages(MovePages):
         if choice != "microsoft":
             return None
         application = required(form, "tenant"), required(form, "client_id")
-        return await self._moves(request).consent(*application, form.text("code", ""))
+        return await self._service(request).consent(*application, form.text("code", ""))
 
 
 def _decision(
-    shown: _Shown, form: Form, system: OldSystem | None, people: list[MovePerson]
+    shown: _Shown, form: Form, system: OldSystem | None, people: list[PersonEntry]
 ) -> Callable[[OldSystem | None, str], bool]:
     """Return a callback that decides whether the old server's edited settings replace the stored ones.
 
-    It is the `decide` argument of `Moves.correct`.
+    It is the `decide` argument of `MigrationService.correct`.
 
     Its fields are merged as one value, because a password belongs to one server.
     """
@@ -191,14 +198,14 @@ def _decision(
 
 
 def _decode_list(file: bytes, codec: str) -> str:
-    """Return the text of a file of people. Raises BadMove, NotATable.
+    """Return the text of a file of people. Raises BadMigration, NotATable.
 
     The form itself has the choice of the encoding, because another page would have to repeat its secrets.
     """
     if codec in CODECS and readings_of(file):
         return decode_table(file, codec)
     if readings := people_readings(file):
-        raise BadMove(
+        raise BadMigration(
             tr(
                 "the file is not in Unicode; choose its encoding. {charset} gives “{words}”",
                 charset=readings[0].charset,

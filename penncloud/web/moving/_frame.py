@@ -6,19 +6,19 @@ from typing import Any
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.throttle import TooManyAttempts
-from penncloud.services.moving.plans.moves import Moves
+from penncloud.services.moving.plans.service import MigrationService
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import sentence, wait_text
 from penncloud.web.core.request import WebRequest
 
 
-class MovePages(Pages):
+class MigrationPages(Pages):
     def __init__(self, context: WebContext, *, is_own: bool) -> None:
         super().__init__(context)
         self._is_own = is_own
         self.root = "/account/moves" if is_own else "/admin/moves"
 
-    def _moves(self, request: WebRequest) -> Moves:
+    def _service(self, request: WebRequest) -> MigrationService:
         moving, login = self._cloud.moving, request.login
         return moving.own(login.name, login) if self._is_own else moving.administered(login.name)
 

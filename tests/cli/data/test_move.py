@@ -13,9 +13,9 @@ from penncloud.services.formats.ledger import Tally
 from penncloud.services.formats.sources import Skipped, SourceError
 from penncloud.services.mail.imports.logins import MasterUser
 from penncloud.services.moving.feature import MovingFeature
-from penncloud.services.moving.plans.lanes import COPY
 from penncloud.services.moving.plans.rows import ACCESS, CREDENTIALS_ROW
-from penncloud.services.moving.plans.systems import BadMove, ImapServer
+from penncloud.services.moving.plans.systems import BadMigration, ImapServer
+from penncloud.services.moving.plans.workers import COPY
 from tests.cli.command_case import CommandCase
 from tests.harness.memory_connector import MemoryConnector
 
@@ -25,42 +25,48 @@ class MoveCommandTests(CommandCase):
         super().setUp()
         self.people = self.mktemp()
         Path(self.people).write_text("account;password\r\nbob;pässword\r\n", "utf-16")
-        self.move_id = self.move("create", self.people, "--imap", "old.test")["id"]
+        self.migration_id = self.move("create", self.people, "--imap", "old.test")["id"]
 
     def move(self, *words):
         return json.loads(self.run_command("move", *words, "--json"))["move"]
 
     def test_steps(self):
         self.assertIn("old.test:993", self.run_command("move", "list"))
-        self.assertRegex(self.run_command("move", "show", self.move_id), r"bob +waiting")
-        self.assertRaises(BadMove, self.move, "start", self.move_id, "--gradually")
-        self.assertEqual(self.move("start", self.move_id)["stage"], "copying")
-        self.run_command("move", "switch", self.move_id, "bob")
-        self.assertEqual(self.move("finish", self.move_id)["stage"], "finishing")
-        self.assertIn("item,cause", self.run_command("move", "left-out", self.move_id))
-        self.run_command("move", "cancel", self.move_id)
+        self.assertEqual(
+            [x["id"] for x in json.loads(self.run_command("move", "list", "--json"))["moves"]],
+            [self.migration_id],
+        )
+        self.assertRegex(self.run_command("move", "show", self.migration_id), r"bob +waiting")
+        self.assertRaises(BadMigration, self.move, "start", self.migration_id, "--gradually")
+        self.assertEqual(self.move("start", self.migration_id)["stage"], "copying")
+        self.run_command("move", "switch", self.migration_id, "bob")
+        self.assertEqual(self.move("finish", self.migration_id)["stage"], "finishing")
+        self.assertIn("item,cause", self.run_command("move", "left-out", self.migration_id))
+        self.run_command("move", "cancel", self.migration_id)
         self.patch(sys, "stdout", io.StringIO())
-        self.assertEqual(self.connector.call("move", "show", self.move_id, "--wait"), 1)
-        self.run_command("move", "cancel", self.move_id, "--delete")
-        self.assertNotIn(self.move_id, self.run_command("move", "list"))
+        self.assertEqual(self.connector.call("move", "show", self.migration_id, "--wait"), 1)
+        self.run_command("move", "cancel", self.migration_id, "--delete")
+        self.assertNotIn(self.migration_id, self.run_command("move", "list"))
 
     def test_unused_columns_are_named(self):
         Path(self.people).write_text("Email,Mailbox,Empty,Password\nbob,robert,,secret\n")
-        output = self.run_command("move", "set", self.move_id, "--people", self.people)
+        output = self.run_command("move", "set", self.migration_id, "--people", self.people)
         self.assertIn("are not used: Mailbox.", output)
 
     def test_a_move_that_has_ended_without_a_check_proves_nothing(self):
-        self.run_command("move", "cancel", self.move_id)
+        self.run_command("move", "cancel", self.migration_id)
         self.patch(sys, "stdout", output := io.StringIO())
-        self.assertEqual(self.connector.call("move", "check", self.move_id), 1)
+        self.assertEqual(self.connector.call("move", "check", self.migration_id), 1)
         self.assertIn("bob: not checked", output.getvalue())
 
     def test_corrections(self):
-        self.assertEqual(self.move("set", self.move_id, "--remove", "bob")["people"], [])
-        self.assertEqual(len(self.move("set", self.move_id, "--people", self.people)["people"]), 1)
+        self.assertEqual(self.move("set", self.migration_id, "--remove", "bob")["people"], [])
+        self.assertEqual(
+            len(self.move("set", self.migration_id, "--people", self.people)["people"]), 1
+        )
         self.patch(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"secret\n")))
-        self.move("set", self.move_id, "--imap", "new.test:143", "--master-user", "boss")
-        read = CREDENTIALS_ROW.open(self.connector.table).get(ACCESS[self.move_id])
+        self.move("set", self.migration_id, "--imap", "new.test:143", "--master-user", "boss")
+        read = CREDENTIALS_ROW.open(self.connector.table).get(ACCESS[self.migration_id])
         stored = self.successResultOf(Deferred.fromCoroutine(read)).system
         self.assertEqual(stored, ImapServer("new.test", 143, MasterUser("boss", "secret")))
 
@@ -81,11 +87,11 @@ class CheckCommandTests(CommandCase):
         people = Path(self.mktemp())
         people.write_text("account,password\nbob,secret\n")
         created = self.run_command("move", "create", str(people), "--imap", "old.test", "--json")
-        self.move_id = json.loads(created)["move"]["id"]
+        self.migration_id = json.loads(created)["move"]["id"]
         self.run_job()
         self.connector = MemoryConnector(self.world.cloud, finish=self.finish_with_job)
 
-    async def open(self, move, system, mover, password):
+    async def open(self, move, system, person, password):
         if self.refusal:
             raise SourceError(self.refusal)
         return self
@@ -101,7 +107,7 @@ class CheckCommandTests(CommandCase):
 
     def run_job(self):
         job = MovingFeature(self.world.cloud, self.open).jobs()[COPY]
-        self.successResultOf(job(f"{self.move_id}/0"))
+        self.successResultOf(job(f"{self.migration_id}/0"))
 
     def finish_with_job(self, coroutine):
         command = Deferred.fromCoroutine(coroutine)
@@ -113,7 +119,7 @@ class CheckCommandTests(CommandCase):
 
     def check(self, *options):
         with contextlib.redirect_stdout(io.StringIO()) as output:
-            code = self.connector.call("move", "check", self.move_id, *options)
+            code = self.connector.call("move", "check", self.migration_id, *options)
         return code, output.getvalue()
 
     def test_it_succeeds_if_everything_is_here(self):
@@ -126,7 +132,7 @@ class CheckCommandTests(CommandCase):
         self.check()
         self.connector = MemoryConnector(self.world.cloud)
         self.patch(sys, "stdout", io.StringIO())
-        self.assertEqual(self.connector.call("move", "show", self.move_id, "--wait"), 1)
+        self.assertEqual(self.connector.call("move", "show", self.migration_id, "--wait"), 1)
 
     def test_it_succeeds_if_something_was_only_deleted_here(self):
         self.absent = [Skipped("a", "gone", verdict=each) for each in ("deleted", "expiring")]

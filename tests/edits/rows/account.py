@@ -37,7 +37,7 @@ ROWS = [
     ),
     NoEdit(
         "starts an action, or sets one named state",
-        "/account/checklists/hide /account/moves/<move_id> /account/paused /account/push/test "
+        "/account/checklists/hide /account/moves/<migration_id> /account/paused /account/push/test "
         "/notifications/read",
     ),
     NoEdit(

@@ -79,7 +79,7 @@ ROWS = [
     TestedBy("/admin/addresses/<kind>", f"{_TESTS}: test_removed_target_of_an_alias_stays_removed"),
     TestedBy("/admin/dns/<action>", f"{_TESTS}: test_addresses_of_a_machine"),
     TestedBy(
-        "/admin/moves/<move_id>/change /account/moves/<move_id>/change",
+        "/admin/moves/<migration_id>/change /account/moves/<migration_id>/change",
         f"{_TESTS}: test_password_for_an_old_server_goes_to_no_other",
     ),
     NoEdit(
@@ -95,7 +95,7 @@ ROWS = [
     NoEdit(
         "starts an action, or sets one named state",
         "/admin/backups/<action> /admin/deletions/<name>/<action> /admin/jobs/retry "
-        "/admin/mail-queue/<action> /admin/moves/<move_id> /admin/servers/<node_id>/<action> "
+        "/admin/mail-queue/<action> /admin/moves/<migration_id> /admin/servers/<node_id>/<action> "
         "/admin/renames/<name> /admin/upgrade/finalize /admin/warnings/<action>",
     ),
 ]

@@ -19,7 +19,7 @@ from penncloud.services.mail.imports.logins import read_google_key
 from penncloud.services.moving.dav import multistatus, nextcloud_shares
 from penncloud.services.moving.outlook import child, items
 from penncloud.services.moving.plans.people_lists import read_people
-from penncloud.services.moving.plans.systems import BadMove
+from penncloud.services.moving.plans.systems import BadMigration
 from penncloud.services.moving.takeout import calendars_and_cards
 from penncloud.services.moving.takeout.index import Index
 from penncloud.services.moving.takeout.tasks import task_batches
@@ -95,7 +95,7 @@ def _member(given):
 
 def move_plan(given):
     LIMIT.leave_reactor()
-    with suppress(NotATable, BadMove):
+    with suppress(NotATable, BadMigration):
         assert all(each.user.encode() for each in read_people(decode_table(given)))
 
 

@@ -9,7 +9,7 @@ from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.notifications import Notification
 from penncloud.services.formats import base64url
 from penncloud.services.formats.check_results import CheckResult
-from penncloud.services.moving.plans.results import announce, find_mover
+from penncloud.services.moving.plans.results import announce, find_person
 from tests.rights.rows.dav import patch
 from tests.rights.table import (
     ADMINS,
@@ -76,8 +76,8 @@ def _announce_a_check(world):
     move_id = world.make(ACCOUNT, _MOVE["given"]).find(_MOVE["take"])
     world.make(ACCOUNT, f"POST /account/moves/{move_id} action=cancel")
     cloud, wait = world.servers.cloud, world.servers.wait
-    move, mover = wait(find_mover(cloud, move_id, OWNER))
-    wait(announce(cloud, move, mover, CheckResult()))
+    migration, person = wait(find_person(cloud, move_id, OWNER))
+    wait(announce(cloud, migration, person, CheckResult()))
 
 
 def _first_id(form):

@@ -22,7 +22,7 @@ from penncloud.services.moving.outlook.items import CATEGORIES
 from penncloud.services.moving.outlook.origin import OutlookOrigin
 from penncloud.services.moving.outlook.process import Process
 from penncloud.services.moving.outlook.wire import Answer, Converted, Failed, GetItem
-from penncloud.services.moving.plans.people_lists import MovePerson
+from penncloud.services.moving.plans.people_lists import PersonEntry
 from penncloud.services.moving.plans.systems import OutlookFiles
 from tests.harness.jobs import run_due_jobs
 from tests.harness.memory_connector import MemoryConnector
@@ -144,7 +144,7 @@ class ImportTests(TakeoutCase):
 
         self.do(self.destination().add_file(["old", "bob.pst"], len(data), None, read))
         moves = self.cloud.moving.administered("root (command line)")
-        id_ = self.do(moves.create(OutlookFiles("/old"), [MovePerson("bob")], holder="ada"))
+        id_ = self.do(moves.create(OutlookFiles("/old"), [PersonEntry("bob")], holder="ada"))
         self.do(moves.start(id_))
         self.do(run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment))
         status = self.do(moves.status(id_))

@@ -1,4 +1,4 @@
-"""Migrations (*moves*): jobs that import many people from one old system, or a user's own data.
+"""Migrations: jobs that import many people from one old system, or a user's own data.
 
-`moves` has the use cases, and `lanes` the jobs that copy. docs/decisions/moving.md gives the reasons.
+`service` has the use cases, and `workers` the jobs that copy. docs/decisions/moving.md gives the reasons.
 """

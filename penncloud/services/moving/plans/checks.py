@@ -22,7 +22,7 @@ _ORDER: Final = ("hidden", "missing", "refused", "expiring", "deleted", "note")
 class _Pass(Ledger):
     """Collects the results of verifying or repairing an import, apart from the import's own counts.
 
-    It only increases the run's `reports`, because a lane gives up a run that reports nothing.
+    It only increases the run's `reports`, because a worker gives up a run that reports nothing.
     """
 
     def __init__(self, run: StoredLedger) -> None:
@@ -55,7 +55,7 @@ async def check(common: Common, origin: Origin, run: StoredLedger, *, repairs: b
 
     A repair is followed by a second check.
     """
-    owner = run.mover.name
+    owner = run.person.name
     found = _Pass(run)
     missing: MissingMail = {}
     await origin.copy_to(Check(common, owner, found, missing))

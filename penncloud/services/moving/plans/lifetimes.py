@@ -25,15 +25,15 @@ from penncloud.services.moving.plans.rows import (
     ACCESS,
     CONSENTS,
     CREDENTIALS_ROW,
-    MOVE_ROWS,
-    MOVERS,
-    MOVES,
-    MOVES_ROW,
+    LIST_ROW,
+    MIGRATIONS,
     OMISSIONS,
     PASSWORDS,
+    PEOPLE,
+    PROGRESS_ROWS,
     Consent,
-    Move,
     Stage,
+    StoredMigration,
 )
 
 LIFETIME_S: Final = 90 * 86400.0
@@ -58,7 +58,7 @@ class Lifetimes:
 
     def __init__(self, common: Common) -> None:
         self._common = common
-        self._moves = MOVES_ROW.open(common.table)
+        self._list = LIST_ROW.open(common.table)
         self._credentials = CREDENTIALS_ROW.open(common.table)
         self._old_system = common.feature(MailFeature).old_system
 
@@ -77,95 +77,96 @@ class Lifetimes:
         is_leaving = isinstance(owner, Account) and owner.is_leaving
         return owner is not None and owner.identity == identity and not is_leaving
 
-    async def running(self, move_id: str) -> Move | None:
+    async def running(self, migration_id: str) -> StoredMigration | None:
         """Return a migration if it may continue. Cancel it if it has expired or its creator lost access."""
-        move = await self._moves.get(MOVES[move_id])
-        if move is None or move.has_ended:
+        migration = await self._list.get(MIGRATIONS[migration_id])
+        if migration is None or migration.has_ended:
             return None
-        authority = await self.authority(name_of(move.maker), is_own=move.is_own)
+        authority = await self.authority(name_of(migration.maker), is_own=migration.is_own)
         timeline = await self._common.jobs.retention.timeline()
-        # A move that seems to begin in the future goes on, because this clock may be behind.
-        is_in_time = timeline.age_s(move.ends - LIFETIME_S) < LIFETIME_S
-        if authority == move.authority and is_in_time:
-            return move
-        await self.end(move, "cancelled", CLOUD)
+        # A migration that seems to begin in the future goes on, because this clock may be behind.
+        is_in_time = timeline.age_s(migration.ends - LIFETIME_S) < LIFETIME_S
+        if authority == migration.authority and is_in_time:
+            return migration
+        await self.end(migration, "cancelled", CLOUD)
         return None
 
-    async def end(self, move: Move, stage: Stage, actor: str) -> None:
-        ended = replace(move, stage=stage, ends=self._common.environment.now())
-        await self._common.jobs.expect_change(EXPIRY, move.id)
-        stored = await self._moves.update(
-            MOVES[move.id],
+    async def end(self, migration: StoredMigration, stage: Stage, actor: str) -> None:
+        ended = replace(migration, stage=stage, ends=self._common.environment.now())
+        await self._common.jobs.expect_change(EXPIRY, migration.id)
+        stored = await self._list.update(
+            MIGRATIONS[migration.id],
             lambda old: (
                 replace(old, stage=stage, ends=ended.ends) if old and not old.has_ended else old
             ),
         )
-        await self.release(move.id)
+        await self.release(migration.id)
         if stored is not None and stored.ends == ended.ends:
-            await self.record(actor, f"end move ({stored.stage})", move)
+            await self.record(actor, f"end move ({stored.stage})", migration)
 
-    async def record(self, actor: str, action: str, move: Move, detail: str = "") -> None:
+    async def record(
+        self, actor: str, action: str, migration: StoredMigration, detail: str = ""
+    ) -> None:
         """Write an audit log entry, without revealing to administrators where users keep their own data."""
-        place = "own data" if move.is_own else move.place
-        target = f"{move.id} ({move.kind}, {place}) {detail}"
+        place = "own data" if migration.is_own else migration.place
+        target = f"{migration.id} ({migration.kind}, {place}) {detail}"
         await self._common.audit.record(actor, action, target.rstrip())
 
-    async def release(self, move_id: str) -> None:
+    async def release(self, migration_id: str) -> None:
         """Delete an ended migration's credentials, and stop routing its users' mail to the old server.
 
         Nothing fetches their mail from there any more.
         """
-        await self._credentials.delete(ACCESS[move_id])
-        await self._credentials.delete_all(PASSWORDS.under(move_id))
-        move = await self._moves.get(MOVES[move_id])
-        if move is not None and move.is_gradual:
-            await self.switch_all(move)
+        await self._credentials.delete(ACCESS[migration_id])
+        await self._credentials.delete_all(PASSWORDS.under(migration_id))
+        migration = await self._list.get(MIGRATIONS[migration_id])
+        if migration is not None and migration.is_gradual:
+            await self.switch_all(migration)
 
-    async def switch_all(self, move: Move) -> None:
-        names = await MOVE_ROWS.open(self._common.table, move.id).keys(MOVERS)
+    async def switch_all(self, migration: StoredMigration) -> None:
+        names = await PROGRESS_ROWS.open(self._common.table, migration.id).keys(PEOPLE)
         for name in sorted(set(await self._old_system.marked()).intersection(names)):
             await self._old_system.unmark(name)
-        await self._moves.update(MOVES[move.id], lambda x: x and replace(x, is_gradual=False))
+        await self._list.update(
+            MIGRATIONS[migration.id], lambda x: x and replace(x, is_gradual=False)
+        )
 
-    async def delete(self, move_id: str) -> None:
+    async def delete(self, migration_id: str) -> None:
         """Delete a migration that has ended."""
-        await self.release(move_id)
-        await MOVE_ROWS.open(self._common.table, move_id).delete_all()
-        await self._moves.delete(MOVES[move_id])
+        await self.release(migration_id)
+        await PROGRESS_ROWS.open(self._common.table, migration_id).delete_all()
+        await self._list.delete(MIGRATIONS[migration_id])
 
-    async def remove_person(self, move: Move, name: str) -> None:
-        row = MOVE_ROWS.open(self._common.table, move.id)
-        if await row.get(MOVERS[name]) is not None:
-            if len(await row.take(MOVERS, 2)) > 1:
-                await self._moves.update(
-                    MOVES[move.id], lambda old: old and replace(old, was_for_several=True)
+    async def remove_person(self, migration: StoredMigration, name: str) -> None:
+        row = PROGRESS_ROWS.open(self._common.table, migration.id)
+        if await row.get(PEOPLE[name]) is not None:
+            if len(await row.take(PEOPLE, 2)) > 1:
+                await self._list.update(
+                    MIGRATIONS[migration.id], lambda old: old and replace(old, was_for_several=True)
                 )
-            await self._credentials.delete(PASSWORDS[move.id, name])
-            if move.is_gradual:
+            await self._credentials.delete(PASSWORDS[migration.id, name])
+            if migration.is_gradual:
                 await self._old_system.unmark(name)
-            await row.delete(MOVERS[name])
+            await row.delete(PEOPLE[name])
         await row.delete_all(OMISSIONS.under(name))
         await row.delete_all(ABSENCES.under(name))
 
     async def end_those_of(self, maker: str, *, is_own: bool) -> int:
         """Cancel the migrations that a user has created, and return their number."""
-        made = [
-            move
-            for move in await self._moves.values(MOVES)
-            if name_of(move.maker) == maker and move.is_own == is_own and not move.has_ended
-        ]
-        for move in made:
-            await self.end(move, "cancelled", CLOUD)
+        running = [each for each in await self._list.values(MIGRATIONS) if not each.has_ended]
+        made = [each for each in running if name_of(each.maker) == maker and each.is_own == is_own]
+        for migration in made:
+            await self.end(migration, "cancelled", CLOUD)
         return len(made)
 
     async def delete_owner(self, owner: str) -> None:
         await self._credentials.delete(CONSENTS[owner])
-        for move in await self._moves.values(MOVES):
-            if not move.is_own:
-                await self.running(move.id)
-                await self.remove_person(move, owner)
-            elif name_of(move.maker) == owner:
-                await self.delete(move.id)
+        for migration in await self._list.values(MIGRATIONS):
+            if not migration.is_own:
+                await self.running(migration.id)
+                await self.remove_person(migration, owner)
+            elif name_of(migration.maker) == owner:
+                await self.delete(migration.id)
 
     async def keep_consent(self, user: str, pending: PendingConsent) -> None:
         """Store a pending OAuth consent request, and schedule its deletion in case it is never used."""
@@ -178,7 +179,7 @@ class Lifetimes:
         """Expire a migration or a consent request, and return the time of the next run (the `EXPIRY` job)."""
         if key.startswith(_CONSENT_KEY):
             return await self._expire_consent(key.removeprefix(_CONSENT_KEY))
-        return await self._expire_move(key)
+        return await self._expire_migration(key)
 
     @retry_on_conflict
     async def _expire_consent(self, user: str) -> float | None:
@@ -190,14 +191,14 @@ class Lifetimes:
             await self._credentials.mutate(stored.replace(None))
         return None
 
-    async def _expire_move(self, move_id: str) -> float | None:
+    async def _expire_migration(self, migration_id: str) -> float | None:
         now = self._common.environment.now()
-        if move := await self.running(move_id):
+        if migration := await self.running(migration_id):
             timeline = await self._common.jobs.retention.timeline()
-            return min(timeline.end(move.ends - LIFETIME_S, LIFETIME_S), now + _CHECK_S)
-        move = await self._moves.get(MOVES[move_id])
-        if move is not None and is_pending(move.ends + REPORT_KEPT_S, now, REPORT_KEPT_S):
-            await self.release(move_id)
-            return move.ends + REPORT_KEPT_S
-        await self.delete(move_id)
+            return min(timeline.end(migration.ends - LIFETIME_S, LIFETIME_S), now + _CHECK_S)
+        migration = await self._list.get(MIGRATIONS[migration_id])
+        if migration is not None and is_pending(migration.ends + REPORT_KEPT_S, now, REPORT_KEPT_S):
+            await self.release(migration_id)
+            return migration.ends + REPORT_KEPT_S
+        await self.delete(migration_id)
         return None

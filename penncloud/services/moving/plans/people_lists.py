@@ -15,7 +15,7 @@ import msgspec
 from penncloud.platform.i18n import tr
 from penncloud.services.formats.csv_tables import Row, decode_table, read_rows
 from penncloud.services.formats.readings import Reading, readings_of
-from penncloud.services.moving.plans.systems import BadMove
+from penncloud.services.moving.plans.systems import BadMigration
 
 MAX_PEOPLE: Final = 2000
 MAX_LIST_BYTES: Final = 1_000_000
@@ -48,7 +48,7 @@ _OLD_OR_NEW: Final = re.compile(
 _ADDRESS: Final = re.compile(r"[^@]+@[\w.-]+\.\w+[>']?\s*")
 
 
-class MovePerson(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PersonEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A person to migrate. `user` names a local account or group, and is the default for the old `login`."""
 
     user: str
@@ -56,11 +56,11 @@ class MovePerson(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     password: str = ""
 
     def __repr__(self) -> str:
-        return f"MovePerson({self.user!r}, ...)"
+        return f"PersonEntry({self.user!r}, ...)"
 
 
-def read_people(text: str) -> list[MovePerson]:
-    """Parse the people from a table with headings, or else from a single column. Raises BadMove.
+def read_people(text: str) -> list[PersonEntry]:
+    """Parse the people from a table with headings, or else from a single column. Raises BadMigration.
 
     `HeadedTable` would tidy the cells, but a password has to stay exactly as it is.
     """
@@ -71,7 +71,7 @@ def read_people(text: str) -> list[MovePerson]:
 
 
 def people_readings(data: bytes) -> list[Reading]:
-    """Return the readings of a file of people, without its passwords. Raises BadMove, NotATable.
+    """Return the readings of a file of people, without its passwords. Raises BadMigration, NotATable.
 
     It is [] if the encoding does not matter. That of a password is never guessed.
     """
@@ -80,7 +80,7 @@ def people_readings(data: bytes) -> list[Reading]:
     text = decode_table(data, "latin-1")  # It keeps the bytes.
     people = read_people(text)
     if not all(each.password.isascii() for each in people):
-        raise BadMove(tr("a password is not in Unicode; choose the encoding of the file"))
+        raise BadMigration(tr("a password is not in Unicode; choose the encoding of the file"))
     words = [*unused_columns(text), *(f"{each.user} {each.login}" for each in people)]
     return readings_of(" ".join(words).encode("latin-1"), readings[0].codec)
 
@@ -98,8 +98,8 @@ def unused_columns(text: str) -> list[str]:
     ]
 
 
-def too_many_people() -> BadMove:
-    return BadMove(
+def too_many_people() -> BadMigration:
+    return BadMigration(
         tr("a migration can include up to {limit} people; create several", limit=MAX_PEOPLE)
     )
 
@@ -133,7 +133,7 @@ def _used_columns(header: Row) -> tuple[int | None, int | None, int | None]:
     return account, login_column, _column(header, passwords)
 
 
-def _below(header: Row, rows: Sequence[Row]) -> list[MovePerson]:
+def _below(header: Row, rows: Sequence[Row]) -> list[PersonEntry]:
     columns = _used_columns(header)
     # A login under an unknown heading would be ignored, and another person's mailbox might be copied.
     is_handmade = columns[0] == _column(header, (*_OWN_ACCOUNT, "login"))
@@ -146,7 +146,7 @@ def _below(header: Row, rows: Sequence[Row]) -> list[MovePerson]:
             and heading.strip()
             and index not in columns
         ):
-            raise BadMove(
+            raise BadMigration(
                 tr(
                     "the heading of column {number} is unknown; use “account,login,password”",
                     number=index + 1,
@@ -155,7 +155,7 @@ def _below(header: Row, rows: Sequence[Row]) -> list[MovePerson]:
     people = []
     for row in rows:
         if len(row.cells) > len(header.cells):
-            raise BadMove(
+            raise BadMigration(
                 tr(
                     "line {line} has more cells than headings; put quotes around a cell with “{separator}”",
                     line=row.line,
@@ -166,12 +166,12 @@ def _below(header: Row, rows: Sequence[Row]) -> list[MovePerson]:
             continue
         user, login, password = (_cell(header, row, each) for each in columns)
         if not user.strip():
-            raise BadMove(tr("line {line} names no account", line=row.line))
+            raise BadMigration(tr("line {line} names no account", line=row.line))
         if "\n" in user + login + password:
-            raise BadMove(tr("line {line} has a quote that is not closed", line=row.line))
+            raise BadMigration(tr("line {line} has a quote that is not closed", line=row.line))
         # Google's list of users has stars instead of passwords.
         people.append(
-            MovePerson(user.strip(), login.strip(), "" if password == "****" else password)
+            PersonEntry(user.strip(), login.strip(), "" if password == "****" else password)
         )
     return people
 
@@ -183,16 +183,16 @@ def _cell(header: Row, row: Row, index: int | None) -> str:
     return row.cells[index].strip() if is_padded else row.cells[index]
 
 
-def _without_headings(row: Row, *, is_alone: bool) -> list[MovePerson]:
-    """Return the people in one row of a list without headings. Raises BadMove.
+def _without_headings(row: Row, *, is_alone: bool) -> list[PersonEntry]:
+    """Return the people in one row of a list without headings. Raises BadMigration.
 
     A second cell could be a login, a password or another person, so only a line of addresses may have one.
     """
     cells = [each.strip() for each in row.cells if each.strip()]
     is_one = len(cells) == 1 and (cells[0].endswith(">") or not re.search(r"[\s:,;]", cells[0]))
     if is_one or (is_alone and all(map(_ADDRESS.fullmatch, cells))):
-        return [MovePerson(each) for each in cells]
-    raise BadMove(
+        return [PersonEntry(each) for each in cells]
+    raise BadMigration(
         tr(
             "line {line} is not clear; write one account in each line, or begin the list with the"
             " headings “account,login,password”",

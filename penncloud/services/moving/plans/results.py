@@ -22,13 +22,13 @@ from penncloud.services.identity.accounts import find_identity
 from penncloud.services.moving.plans.reports import AbsentItem, LeftOutItem
 from penncloud.services.moving.plans.rows import (
     ABSENCES,
-    MOVE_ROWS,
-    MOVERS,
-    MOVES,
-    MOVES_ROW,
+    LIST_ROW,
+    MIGRATIONS,
     OMISSIONS,
-    Move,
-    Mover,
+    PEOPLE,
+    PROGRESS_ROWS,
+    PersonState,
+    StoredMigration,
     shown_text,
     storable,
 )
@@ -38,35 +38,43 @@ RESULT: Final = Kind("move_result", tr("Migration result"))
 _V = TypeVar("_V")
 
 
-async def announce(common: Common, move: Move, mover: Mover, result: CheckResult) -> None:
+async def announce(
+    common: Common, migration: StoredMigration, person: PersonState, result: CheckResult
+) -> None:
     """Notify a user of their check result. Repeating this has no effect unless the verdict changes."""
-    if mover.is_group:
+    if person.is_group:
         return
     verdict = "open" if result.needs_attempt else "done"
-    key = f"moving/{move.id}/{verdict}"
-    await common.notifications.clear(mover.name, f"moving/{move.id}/", lambda each: each != key)
-    title = tr("Your migration from {place} has been verified", place=shown_place(move))
-    url = f"/account/moves/{move.id}/result"
+    prefix = f"moving/{migration.id}/"
+    key = prefix + verdict
+    await common.notifications.clear(person.name, prefix, lambda each: each != key)
+    title = tr("Your migration from {place} has been verified", place=shown_place(migration))
+    url = f"/account/moves/{migration.id}/result"
     await common.notifications.add(
-        mover.name, Notification(key, RESULT.name, title, result.headline(), url)
+        person.name, Notification(key, RESULT.name, title, result.headline(), url)
     )
 
 
-def shown_place(move: Move) -> str:
+def shown_place(migration: StoredMigration) -> str:
     """Return the name of a migration's source for display: the old server, or the type of the export.
 
     An export's path is not shown, because it is in another user's files.
     """
     exports = {"takeout": "Google Takeout", "pst": "Outlook"}
-    return exports.get(move.kind) or move.place.removesuffix(":993").removeprefix("https://")
+    server = migration.place.removesuffix(":993").removeprefix("https://")
+    return exports.get(migration.kind, server)
 
 
-async def find_mover(common: Common, move_id: str, user: str) -> tuple[Move, Mover] | None:
+async def find_person(
+    common: Common, migration_id: str, user: str
+) -> tuple[StoredMigration, PersonState] | None:
     """Return a migration and this user's record in it, ignoring an earlier user with the same name."""
-    move = await MOVES_ROW.open(common.table).get(MOVES[storable(move_id)[:50]])
-    mover = await MOVE_ROWS.open(common.table, move.id).get(MOVERS[user]) if move else None
-    if move and mover and mover.identity == await find_identity(common.table, user):
-        return move, mover
+    migration = await LIST_ROW.open(common.table).get(MIGRATIONS[storable(migration_id)[:50]])
+    if migration is None:
+        return None
+    person = await PROGRESS_ROWS.open(common.table, migration.id).get(PEOPLE[user])
+    if person and person.identity == await find_identity(common.table, user):
+        return migration, person
     return None
 
 
@@ -109,5 +117,5 @@ class ResultNotifications(Source):
         self, user: str, stored: Sequence[Notification], settings: Settings
     ) -> SourceNotifications:
         """Return the stored notifications whose migration reports still exist."""
-        current = [x for x in stored if await find_mover(self._common, x.key.split("/")[1], user)]
+        current = [x for x in stored if await find_person(self._common, x.key.split("/")[1], user)]
         return SourceNotifications(current, len(current))

@@ -1,4 +1,4 @@
-"""The stored state of migrations (*moves*). Times are Unix seconds, and sizes are bytes."""
+"""The stored state of migrations (`move` in stored names). Times are Unix seconds, and sizes are bytes."""
 
 from __future__ import annotations
 
@@ -41,13 +41,13 @@ def shown_text(text: StoredText) -> str:
     return text if isinstance(text, str) else text.message()
 
 
-class Move(Stored, frozen=True, omit_defaults=True):
+class StoredMigration(Stored, frozen=True, omit_defaults=True):
     id: str
     kind: str
     place: str
     maker: Identity
     authority: str  # see `Lifetimes.authority`
-    is_own: bool  # A user moves their own data.
+    is_own: bool  # A user migrates their own data.
     holder: Identity  # whose files have the export
     at_once: int
     created: float
@@ -64,14 +64,14 @@ class Move(Stored, frozen=True, omit_defaults=True):
     def has_ended(self) -> bool:
         return self.stage in ("finished", "cancelled")
 
-    def with_place(self, place: str) -> Move:
+    def with_place(self, place: str) -> StoredMigration:
         former = [each for each in (self.place, *self.former_places) if each != place]
         return msgspec.structs.replace(
             self, place=place, former_places=tuple(former[:_KEPT_PLACES])
         )
 
 
-class MoveTally(Stored, frozen=True):
+class ItemCounts(Stored, frozen=True):
     """A migration's item counts for one kind. `found` is null if the old system has not been counted."""
 
     found: int | None = None
@@ -93,7 +93,7 @@ class LastCheck(Stored, frozen=True):
     is_outdated: bool = False
 
 
-class Mover(Stored, frozen=True, omit_defaults=True):
+class PersonState(Stored, frozen=True, omit_defaults=True):
     """The stored progress of one user or group in a migration."""
 
     identity: Identity
@@ -102,8 +102,8 @@ class Mover(Stored, frozen=True, omit_defaults=True):
     is_group: bool = False
     round: int = 0  # the migration's `round` when the last run began
     again: float | None = None  # the next run within that round
-    lane: int | None = None  # the one that is running it
-    tallies: dict[Kind, MoveTally] = {}
+    worker: int | None = msgspec.field(default=None, name="lane")  # the one that is running it
+    tallies: dict[Kind, ItemCounts] = {}
     left_out: int = 0  # the items in the list
     surveyed: float | None = None
     copied: float | None = None  # the end of the last complete run
@@ -118,18 +118,18 @@ class Mover(Stored, frozen=True, omit_defaults=True):
     def name(self) -> str:
         return name_of(self.identity)
 
-    def due(self, move: Move) -> float | None:
-        return 0.0 if self.awaits_check(move) else self.run_due(move)
+    def due(self, migration: StoredMigration) -> float | None:
+        return 0.0 if self.awaits_check(migration) else self.run_due(migration)
 
-    def run_due(self, move: Move) -> float | None:
+    def run_due(self, migration: StoredMigration) -> float | None:
         """Return when this person's data is next due to be measured or copied, or None if it is not."""
-        return 0.0 if self.round < move.round else self.again
+        return 0.0 if self.round < migration.round else self.again
 
-    def awaits_check(self, move: Move) -> bool:
-        return self.checks < move.checks and not move.has_ended
+    def awaits_check(self, migration: StoredMigration) -> bool:
+        return self.checks < migration.checks and not migration.has_ended
 
-    def is_done(self, move: Move) -> bool:
-        return self.round >= move.round and not self.problem
+    def is_done(self, migration: StoredMigration) -> bool:
+        return self.round >= migration.round and not self.problem
 
 
 class Omission(Stored, frozen=True):
@@ -156,15 +156,17 @@ class OldPassword(Stored, frozen=True):
     password: str
 
 
-MOVES_ROW: Final = RowKind("moves", "The moves from old systems.")
-MOVES: Final = MOVES_ROW.columns("move/ID", json_of(Move), "a move")
+LIST_ROW: Final = RowKind("moves", "The migrations from old systems.")
+MIGRATIONS: Final = LIST_ROW.columns("move/ID", json_of(StoredMigration), "a migration")
 
-MOVE_ROWS: Final = RowKind("move/{id}", "The progress of a move.")
-MOVERS: Final = MOVE_ROWS.columns("person/NAME", json_of(Mover), "a user or group, with counts")
-OMISSIONS: Final = MOVE_ROWS.columns(
+PROGRESS_ROWS: Final = RowKind("move/{id}", "The progress of a migration.")
+PEOPLE: Final = PROGRESS_ROWS.columns(
+    "person/NAME", json_of(PersonState), "a user or group, with counts"
+)
+OMISSIONS: Final = PROGRESS_ROWS.columns(
     "left/NAME/ITEM", json_of(Omission), "an item that was left out", key=(TEXT, TEXT)
 )
-ABSENCES: Final = MOVE_ROWS.columns(
+ABSENCES: Final = PROGRESS_ROWS.columns(
     "absent/NAME/NUMBER",
     json_of(Absence),
     "an item that the last check has named",
@@ -186,7 +188,7 @@ class Consent(Stored, frozen=True):
 CREDENTIALS_ROW: Final = BACKUPS_ROW
 _HIDDEN: Final = MOVE_CREDENTIALS.decode()
 ACCESS: Final = CREDENTIALS_ROW.columns(
-    f"{_HIDDEN}system/ID", json_of(Access), "the old system of a move, with its credentials"
+    f"{_HIDDEN}system/ID", json_of(Access), "the old system of a migration, with its credentials"
 )
 CONSENTS: Final = CREDENTIALS_ROW.columns(
     f"{_HIDDEN}consent/NAME",

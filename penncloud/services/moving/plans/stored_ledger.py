@@ -19,14 +19,14 @@ from penncloud.services.formats.sources import Skipped
 from penncloud.services.moving.origin import Amount
 from penncloud.services.moving.plans.rows import (
     ABSENCES,
-    MOVERS,
     OMISSIONS,
+    PEOPLE,
     Absence,
+    ItemCounts,
     LastCheck,
-    Mover,
-    MoveTally,
     Omission,
     Outcome,
+    PersonState,
     storable,
     stored_text,
 )
@@ -46,12 +46,12 @@ class Superseded(Exception):
 class StoredLedger(Ledger):
     """Collects and stores the counts, skipped items and check result of one person's migration run.
 
-    `mover` is the state that `save` stores. `listed` has the keys of the stored omissions.
+    `person` is the state that `save` stores. `listed` has the keys of the stored omissions.
     """
 
-    def __init__(self, row: Row, mover: Mover, listed: Sequence[str]) -> None:
+    def __init__(self, row: Row, person: PersonState, listed: Sequence[str]) -> None:
         super().__init__()
-        self.mover = mover
+        self.person = person
         self.reports = 0
         self.is_final = False  # The run has made the check with which the migration can end.
         self._row = row
@@ -65,9 +65,9 @@ class StoredLedger(Ledger):
     def count(self, kind: Kind, step: Tally) -> None:
         super().count(kind, step)
         self.reports += 1
-        check = self.mover.check
+        check = self.person.check
         if (step.added or step.updated) and check and check.result.missing:
-            self.mover = replace(self.mover, check=replace(check, is_outdated=True))
+            self.person = replace(self.person, check=replace(check, is_outdated=True))
 
     def leave_out(self, kind: Kind, skipped: Skipped) -> None:
         super().leave_out(kind, skipped)
@@ -86,18 +86,18 @@ class StoredLedger(Ledger):
 
     def note_survey(self, found: Mapping[Kind, Amount], now: float) -> None:
         self.reports += 1
-        tallies = {k: replace(x, found=None, found_bytes=0) for k, x in self.mover.tallies.items()}
+        tallies = {k: replace(x, found=None, found_bytes=0) for k, x in self.person.tallies.items()}
         for kind, amount in found.items():
-            old = tallies.get(kind, MoveTally())
+            old = tallies.get(kind, ItemCounts())
             tallies[kind] = replace(old, found=amount.items, found_bytes=amount.size)
-        self.mover = replace(self.mover, tallies=tallies, surveyed=now)
+        self.person = replace(self.person, tallies=tallies, surveyed=now)
 
     def note_complete(self, now: float) -> None:
         """Record a complete run, which replaces the counts and failures of earlier runs."""
         tallies = {
-            k: replace(x, here=0, here_bytes=0, failed=0) for k, x in self.mover.tallies.items()
+            k: replace(x, here=0, here_bytes=0, failed=0) for k, x in self.person.tallies.items()
         }
-        self.mover = replace(self.mover, tallies=tallies, copied=now)
+        self.person = replace(self.person, tallies=tallies, copied=now)
         self._listed -= self._unconfirmed
         self._unsaved |= dict.fromkeys(self._unconfirmed)
 
@@ -110,15 +110,15 @@ class StoredLedger(Ledger):
             return
         self.tallies[kind].failed = 0
         tally = replace(self._tally(kind), failed=0)
-        self.mover = replace(self.mover, tallies=self.mover.tallies | {kind: tally})
+        self.person = replace(self.person, tallies=self.person.tallies | {kind: tally})
         failures = {key for key in self._listed if key.startswith(f"{_RANKS['failed']}{kind} ")}
         self._listed -= failures
         self._unsaved |= dict.fromkeys(failures)
 
     def forget_failed_check(self) -> None:
         """Clear the result of a check that could not run. Call this if the old system is readable again."""
-        if self.mover.check and self.mover.check.problem:
-            self.mover = replace(self.mover, check=None)
+        if self.person.check and self.person.check.problem:
+            self.person = replace(self.person, check=None)
 
     def note_check(
         self, result: CheckResult, absences: Sequence[Absence], now: float, problem: str = ""
@@ -127,7 +127,7 @@ class StoredLedger(Ledger):
 
     async def save(self) -> None:
         """Store the skipped items, the check result and the counts. Raises Superseded, Unavailable."""
-        omissions = OMISSIONS.under(self.mover.name)
+        omissions = OMISSIONS.under(self.person.name)
         while batch := list(islice(self._unsaved.items(), _BATCH)):
             await self._write(
                 [omissions[k].put(x) if x else omissions[k].delete() for k, x in batch]
@@ -138,26 +138,26 @@ class StoredLedger(Ledger):
         if unsaved := self._check:
             self._check = None
             await self._replace_check(*unsaved)
-        tallies = {x: self._tally(x) for x in (*self.mover.tallies, *self.tallies)}
-        self.mover = replace(self.mover, tallies=tallies, left_out=len(self._listed))
-        await self._write([MOVERS[self.mover.name].put(self.mover)])
+        tallies = {x: self._tally(x) for x in (*self.person.tallies, *self.tallies)}
+        self.person = replace(self.person, tallies=tallies, left_out=len(self._listed))
+        await self._write([PEOPLE[self.person.name].put(self.person)])
 
     async def _replace_check(self, check: LastCheck, absences: Sequence[Absence]) -> None:
-        columns = ABSENCES.under(self.mover.name)
+        columns = ABSENCES.under(self.person.name)
         new = {f"{number:05}": each for number, each in enumerate(absences)}
         outdated = [each for each in await self._row.keys(columns) if each not in new]
         operations: list[SubOperation] = [columns[key].put(each) for key, each in new.items()]
         operations += [columns[key].delete() for key in outdated]
         for batch in chunks(operations, _BATCH):
             await self._write(batch)
-        self.mover = replace(self.mover, check=check)
+        self.person = replace(self.person, check=check)
 
-    def _tally(self, kind: Kind) -> MoveTally:
+    def _tally(self, kind: Kind) -> ItemCounts:
         """Return the larger of the stored counts and this run's, for one kind.
 
         A run counts from zero, but the progress that people see must not decrease.
         """
-        old = self.mover.tallies.get(kind, MoveTally())
+        old = self.person.tallies.get(kind, ItemCounts())
         new = self.tallies.get(kind, Tally())
         return replace(
             old,
@@ -170,7 +170,7 @@ class StoredLedger(Ledger):
 
     @retry_on_conflict
     async def _write(self, operations: Sequence[SubOperation]) -> None:
-        stored = await self._row.read(MOVERS[self.mover.name])
-        if stored.value is None or stored.value.edition != self.mover.edition:
+        stored = await self._row.read(PEOPLE[self.person.name])
+        if stored.value is None or stored.value.edition != self.person.edition:
             raise Superseded
         await self._row.mutate([stored.if_unchanged(), *operations])

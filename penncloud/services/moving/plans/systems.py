@@ -18,15 +18,15 @@ from penncloud.services.mail.imports.server_names import parse_server
 MAX_SYSTEM_BYTES: Final = 16_000
 
 
-class BadMove(PennCloudError):
+class BadMigration(PennCloudError):
     """The migration cannot be created or changed in this way. The message says what to do."""
 
 
-class BadPlace(BadMove):
+class BadPlace(BadMigration):
     """The address of the old server or the path of the export is wrong."""
 
 
-class BadPeople(BadMove):
+class BadPeople(BadMigration):
     """An account, login or password in the list is wrong."""
 
 
@@ -118,9 +118,9 @@ def needs_password(system: OldSystem, *, is_group: bool) -> bool:
 
 
 def normalized(system: OldSystem) -> OldSystem:
-    """Validate an old system as it was typed, and return it with a normalized address. Raises BadMove."""
+    """Validate a typed old system, and return it with a normalized address. Raises BadMigration."""
     if len(msgspec.json.encode(system)) > MAX_SYSTEM_BYTES:
-        raise BadMove(tr("the address or the credentials are too long"))
+        raise BadMigration(tr("the address or the credentials are too long"))
     if isinstance(system, ImapServer):
         return _normalized_imap(system)
     if isinstance(system, DavServer):

@@ -1,10 +1,10 @@
-"""The worker jobs (*lanes*) of a migration. It has `at_once` lanes, each handling one person at a time.
+"""The workers of a migration. It has `at_once` of them, each handling one person at a time.
 
-A lane is a job, so its lease is the limit for the whole cluster. A person's cell names the lane that is
+A worker is a job, so its lease is the limit for the whole cluster. A person's cell names the worker that is
 running it, which continues with that person after a crash.
 
-The mail of an organisation has one more lane, which takes only people who have been copied. So their new mail
-does not wait for the large mailboxes of others.
+The mail of an organisation has one more worker, which takes only people who have been copied. So their new
+mail does not wait for the large mailboxes of others.
 """
 
 from __future__ import annotations
@@ -37,14 +37,14 @@ from penncloud.services.moving.plans.results import announce
 from penncloud.services.moving.plans.rows import (
     ACCESS,
     CREDENTIALS_ROW,
-    MOVE_ROWS,
-    MOVERS,
-    MOVES,
-    MOVES_ROW,
+    LIST_ROW,
+    MIGRATIONS,
     OMISSIONS,
     PASSWORDS,
-    Move,
-    Mover,
+    PEOPLE,
+    PROGRESS_ROWS,
+    PersonState,
+    StoredMigration,
     stored_text,
 )
 from penncloud.services.moving.plans.stored_ledger import StoredLedger, Superseded
@@ -61,11 +61,11 @@ MAX_SILENCE_S: Final = 6 * 3600.0
 FIRST_PAUSE_S: Final = 30.0
 _RETRY_S: Final = 3600.0
 _LONGEST_PAUSE_S: Final = 86400.0
-# After this time a lane begins with nobody else, and lets other migrations take their turn.
+# After this time a worker begins with nobody else, and lets other migrations take their turn.
 _TURN_S: Final = 60.0
 
 # Gets the person's old password too. Raises SourceError.
-OriginMaker = Callable[[Move, OldSystem, Mover, str], Awaitable[Origin]]
+OriginMaker = Callable[[StoredMigration, OldSystem, PersonState, str], Awaitable[Origin]]
 
 _log = Logger()
 
@@ -74,26 +74,26 @@ class _Incomplete(PennCloudError):
     """The last check has found items missing, so the migration keeps its credentials."""
 
 
-async def wake(common: Common, move: Move, delay_s: float = 0.0) -> None:
-    for lane in range(move.at_once):
-        await common.jobs.schedule(COPY_OWN if move.is_own else COPY, f"{move.id}/{lane}", delay_s)
-    if move.kind == "imap" and not move.is_own:
-        await common.jobs.schedule(FETCH, f"{move.id}/{move.at_once}", delay_s)
+async def wake(common: Common, migration: StoredMigration, delay_s: float = 0.0) -> None:
+    kind = COPY_OWN if migration.is_own else COPY
+    for worker in range(migration.at_once):
+        await common.jobs.schedule(kind, f"{migration.id}/{worker}", delay_s)
+    if migration.kind == "imap" and not migration.is_own:
+        await common.jobs.schedule(FETCH, f"{migration.id}/{migration.at_once}", delay_s)
 
 
-def _may_run(move: Move, mover: Mover, lane: int) -> bool:
-    if mover.lane is not None:
-        return mover.lane == lane
-    return lane < move.at_once or mover.copied is not None
+def _may_run(migration: StoredMigration, person: PersonState, worker: int) -> bool:
+    if person.worker is not None:
+        return person.worker == worker
+    return worker < migration.at_once or person.copied is not None
 
 
-def _is_finished(move: Move, movers: Sequence[Mover]) -> bool:
-    if any(not each.is_done(move) or each.awaits_check(move) for each in movers):
+def _is_finished(migration: StoredMigration, people: Sequence[PersonState]) -> bool:
+    if any(not each.is_done(migration) or each.awaits_check(migration) for each in people):
         return False
-    if move.stage == "finishing":
-        return True
     # Nothing more is fetched from an export, so its migration finishes by itself.
-    return move.stage == "copying" and bool(movers) and all(each.again is None for each in movers)
+    is_idle = bool(people) and all(each.again is None for each in people)
+    return migration.stage == "finishing" or (migration.stage == "copying" and is_idle)
 
 
 class MigrationWorkers:
@@ -109,31 +109,33 @@ class MigrationWorkers:
 
         This is the job `COPY`, `COPY_OWN` or `FETCH`.
         """
-        move_id, _, number = key.partition("/")
-        row = MOVE_ROWS.open(self._common.table, move_id)
-        lane = int(number)
-        if (move := await self._lifetimes.running(move_id)) is None:
+        migration_id, _, number = key.partition("/")
+        row = PROGRESS_ROWS.open(self._common.table, migration_id)
+        worker = int(number)
+        if (migration := await self._lifetimes.running(migration_id)) is None:
             return None
         began_s = self._clock.seconds()
-        for name in await self._waiting(row, move, lane):
-            if (mover := await self._claim(row, move, name, lane)) is None:
+        for name in await self._waiting(row, migration, worker):
+            if (person := await self._claim(row, migration, name, worker)) is None:
                 continue
             with suppress(Superseded):
-                if self._needs_only_check(move, mover):
-                    await self._check_person(row, move, mover)
-                elif (await self._run_person(row, move, mover)).is_paused:
+                await self._require_right(migration, person)
+                ledger = StoredLedger(row, person, await row.keys(OMISSIONS.under(name)))
+                if self._needs_only_check(migration, person):
+                    await self._check_person(migration, ledger)
+                elif (await self._run_person(migration, ledger)).is_paused:
                     # The server may refuse the next person for the same reason.
                     return self._now() + FIRST_PAUSE_S
             is_over = self._clock.seconds() - began_s > _TURN_S
-            if is_over or await self._lifetimes.running(move_id) != move:
+            if is_over or await self._lifetimes.running(migration_id) != migration:
                 return self._now()
-        movers = await row.values(MOVERS)
-        if _is_finished(move, movers):
-            await self._lifetimes.end(move, "finished", CLOUD)
+        people = await row.values(PEOPLE)
+        if _is_finished(migration, people):
+            await self._lifetimes.end(migration, "finished", CLOUD)
             return None
-        times = [each.due(move) for each in movers if _may_run(move, each, lane)]
-        if lane == move.at_once and move.stage != "survey":
-            # Whoever another lane completes from now on is not due before that time.
+        times = [each.due(migration) for each in people if _may_run(migration, each, worker)]
+        if worker == migration.at_once and migration.stage != "survey":
+            # Whoever another worker completes from now on is not due before that time.
             times.append(self._now() + ImapServer.interval_s)
         return min((max(at, self._now()) for at in times if at is not None), default=None)
 
@@ -141,56 +143,58 @@ class MigrationWorkers:
         """Delete the old passwords of a disabled user, and end the runs that have logged in with them."""
         table = self._common.table
         credentials = CREDENTIALS_ROW.open(table)
-        for move in await MOVES_ROW.open(table).values(MOVES):
-            if not move.has_ended and await credentials.get(PASSWORDS[move.id, user]) is not None:
-                await MOVE_ROWS.open(table, move.id).update(
-                    MOVERS[user], lambda old: old and replace(old, edition="disabled", round=0)
+        for migration in await LIST_ROW.open(table).values(MIGRATIONS):
+            password = PASSWORDS[migration.id, user]
+            if not migration.has_ended and await credentials.get(password) is not None:
+                await PROGRESS_ROWS.open(table, migration.id).update(
+                    PEOPLE[user], lambda old: old and replace(old, edition="disabled", round=0)
                 )
-                await wake(self._common, move)
-                await credentials.delete(PASSWORDS[move.id, user])
+                await wake(self._common, migration)
+                await credentials.delete(password)
 
-    async def _waiting(self, row: Row, move: Move, lane: int) -> list[str]:
-        """Return the people due for a run: this lane's interrupted person first, then by waiting time."""
-        due = [each for each in await row.values(MOVERS) if self._is_due(move, each, lane)]
-        due.sort(key=lambda each: (each.lane != lane, each.due(move) or 0.0, each.name))
+    async def _waiting(self, row: Row, migration: StoredMigration, worker: int) -> list[str]:
+        """Return the people due for a run: this worker's interrupted person first, then by waiting time."""
+        due = [each for each in await row.values(PEOPLE) if self._is_due(migration, each, worker)]
+        due.sort(key=lambda each: (each.worker != worker, each.due(migration) or 0.0, each.name))
         return [each.name for each in due]
 
-    def _is_due(self, move: Move, mover: Mover, lane: int) -> bool:
-        if mover.lane == lane:
+    def _is_due(self, migration: StoredMigration, person: PersonState, worker: int) -> bool:
+        if person.worker == worker:
             return True
-        if not _may_run(move, mover, lane):
+        if not _may_run(migration, person, worker):
             return False
-        due = mover.due(move)
+        due = person.due(migration)
         return due is not None and not is_pending(due, self._now(), _LONGEST_PAUSE_S)
 
-    def _needs_only_check(self, move: Move, mover: Mover) -> bool:
+    def _needs_only_check(self, migration: StoredMigration, person: PersonState) -> bool:
         """Return whether a check has been requested, and no run is due that has to come first."""
-        due = mover.run_due(move)
+        due = person.run_due(migration)
         is_waiting = due is None or is_pending(due, self._now(), _LONGEST_PAUSE_S)
-        return is_waiting and mover.awaits_check(move)
+        return is_waiting and person.awaits_check(migration)
 
-    async def _claim(self, row: Row, move: Move, name: str, lane: int) -> Mover | None:
-        stored = await row.read(MOVERS[name])
-        if stored.value is None or not self._is_due(move, stored.value, lane):
+    async def _claim(
+        self, row: Row, migration: StoredMigration, name: str, worker: int
+    ) -> PersonState | None:
+        stored = await row.read(PEOPLE[name])
+        if stored.value is None or not self._is_due(migration, stored.value, worker):
             return None
-        claimed = replace(stored.value, lane=lane)
+        claimed = replace(stored.value, worker=worker)
         try:
             await row.mutate(stored.replace(claimed))
         except Conflict:
             return None
         return claimed
 
-    async def _run_person(self, row: Row, move: Move, mover: Mover) -> Mover:
+    async def _run_person(self, migration: StoredMigration, ledger: StoredLedger) -> PersonState:
         """Run one person's migration; store and return the outcome. The job retries if the store fails."""
-        await self._require_right(move, mover)
-        ledger = StoredLedger(row, mover, await row.keys(OMISSIONS.under(mover.name)))
+        person = ledger.person
         try:
-            pause_s = await self._supervise(move, ledger, self._work(move, ledger))
+            pause_s = await self._supervise(migration, ledger, self._work(migration, ledger))
         except (CancelledError, Superseded, Unavailable):
             raise
         except Exception as error:  # noqa: BLE001 - one person must not stop the others
-            failures = 1 if ledger.total.added else mover.failures + 1
-            pause_s = _pause_after(error, failures, has_worked=mover.copied is not None)
+            failures = 1 if ledger.total.added else person.failures + 1
+            pause_s = _pause_after(error, failures, has_worked=person.copied is not None)
             problem = stored_text(_problem(error))
             is_paused = isinstance(error, TryLater)
         else:
@@ -198,60 +202,59 @@ class MigrationWorkers:
             problem = ""
             is_paused = False
             ledger.forget_failed_check()
-        ledger.mover = replace(
-            ledger.mover,
-            lane=None,
-            round=move.round,
+        ledger.person = replace(
+            ledger.person,
+            worker=None,
+            round=migration.round,
             again=self._now() + pause_s if pause_s else None,
             problem=problem,
             is_paused=is_paused,
             failures=failures,
         )
         await ledger.save()
-        if ledger.is_final and (last := ledger.mover.check):
-            await announce(self._common, move, mover, last.result)
-        return ledger.mover
+        if ledger.is_final and (last := ledger.person.check):
+            await announce(self._common, migration, person, last.result)
+        return ledger.person
 
-    async def _check_person(self, row: Row, move: Move, mover: Mover) -> None:
+    async def _check_person(self, migration: StoredMigration, ledger: StoredLedger) -> None:
         """Check one person without copying. A failure becomes the check's result, and is not retried."""
-        await self._require_right(move, mover)
-        ledger = StoredLedger(row, mover, await row.keys(OMISSIONS.under(mover.name)))
+        person = ledger.person
 
         async def work() -> float:
-            origin, _ = await self._open(move, mover)
+            origin, _ = await self._open(migration, person)
             result = await check(self._common, origin, ledger, repairs=False)
-            if move.stage == "finishing" and result.needs_attempt:
+            if migration.stage == "finishing" and result.needs_attempt:
                 # An earlier check may have passed. Another run keeps the migration from ending on that.
-                ledger.mover = replace(ledger.mover, round=0)
+                ledger.person = replace(ledger.person, round=0)
             return 0.0
 
         try:
-            await self._supervise(move, ledger, work())
+            await self._supervise(migration, ledger, work())
         except (CancelledError, Superseded, Unavailable):
             raise
         except Exception as error:  # noqa: BLE001 - one person must not stop the others
             ledger.note_check(CheckResult(), (), self._now(), _problem(error))
         # `_supervise` adds to `copying_s`, but a check is no part of that time.
-        ledger.mover = replace(
-            ledger.mover, lane=None, checks=move.checks, copying_s=mover.copying_s
+        ledger.person = replace(
+            ledger.person, worker=None, checks=migration.checks, copying_s=person.copying_s
         )
         await ledger.save()
 
-    async def _require_right(self, move: Move, mover: Mover) -> None:
-        if await self._lifetimes.running(move.id) is None:
+    async def _require_right(self, migration: StoredMigration, person: PersonState) -> None:
+        if await self._lifetimes.running(migration.id) is None:
             raise Superseded
-        if not await self._lifetimes.exists(mover.identity):
-            await self._lifetimes.remove_person(move, mover.name)
+        if not await self._lifetimes.exists(person.identity):
+            await self._lifetimes.remove_person(migration, person.name)
             raise Superseded
 
     async def _supervise(
-        self, move: Move, ledger: StoredLedger, task: Coroutine[Any, Any, float]
+        self, migration: StoredMigration, ledger: StoredLedger, task: Coroutine[Any, Any, float]
     ) -> float:
         """Run a task, and store its progress regularly.
 
         Interrupt it if it reports nothing for hours, its migration has ended, or its person has changed.
         """
-        is_first = move.stage != "survey" and ledger.mover.copied is None
+        is_first = migration.stage != "survey" and ledger.person.copied is None
         saved_s = reported_s = self._clock.seconds()
         reports = 0
         outcomes: list[float | Failure] = []
@@ -269,15 +272,15 @@ class MigrationWorkers:
                 await tick.addTimeout(SAVE_S, self._clock, onTimeoutCancel=lambda *_: None)
                 now_s = self._clock.seconds()
                 if is_first:
-                    spent_s = ledger.mover.copying_s + now_s - saved_s
-                    ledger.mover = replace(ledger.mover, copying_s=spent_s)
+                    spent_s = ledger.person.copying_s + now_s - saved_s
+                    ledger.person = replace(ledger.person, copying_s=spent_s)
                     saved_s = now_s
                 if ledger.reports != reports:
                     reports = ledger.reports
                     reported_s = now_s
                 if now_s - reported_s > MAX_SILENCE_S:
                     raise TryLater(tr("nothing has arrived from the source for hours"))
-                await self._require_right(move, ledger.mover)
+                await self._require_right(migration, ledger.person)
                 await ledger.save()
         finally:
             work.cancel()
@@ -285,25 +288,25 @@ class MigrationWorkers:
             outcome.raiseException()
         return outcome
 
-    async def _work(self, move: Move, ledger: StoredLedger) -> float:
+    async def _work(self, migration: StoredMigration, ledger: StoredLedger) -> float:
         """Do one person's next migration step: measure or copy their data, and verify it if that is due.
 
         Return the seconds until the next run, or 0 for none.
         """
-        mover = ledger.mover
-        origin, system = await self._open(move, mover)
+        person = ledger.person
+        origin, system = await self._open(migration, person)
         # Somebody has asked for another round after a complete run.
-        is_repeated = mover.copied is not None and mover.round < move.round
-        if move.stage == "survey" or mover.surveyed is None or is_repeated:
+        is_repeated = person.copied is not None and person.round < migration.round
+        if migration.stage == "survey" or person.surveyed is None or is_repeated:
             ledger.note_survey(await origin.survey(), self._now())
-        if move.stage == "survey":
+        if migration.stage == "survey":
             return 0.0
-        await origin.copy_to(Destination(self._common, mover.name, ledger))
+        await origin.copy_to(Destination(self._common, person.name, ledger))
         ledger.note_complete(self._now())
         is_export = isinstance(system, Export)
         # Once a person's last check has passed, only new mail is fetched while others are waited for.
-        has_passed = mover.is_done(move) and not ledger.verdicts["missing"]
-        is_last = is_export or (move.stage == "finishing" and not has_passed)
+        has_passed = person.is_done(migration) and not ledger.verdicts["missing"]
+        is_last = is_export or (migration.stage == "finishing" and not has_passed)
         if is_last or is_repeated:
             result = await check(self._common, origin, ledger, repairs=True)
             ledger.is_final = is_last
@@ -316,11 +319,13 @@ class MigrationWorkers:
                 )
         return system.interval_s
 
-    async def _open(self, move: Move, mover: Mover) -> tuple[Origin, OldSystem]:
-        system, password = await self._credentials(move, mover)
-        if move.kind == "imap" and mover.is_group:
-            await self._require_mailbox(mover.name)
-        return await self._make_origin(move, system, mover, password), system
+    async def _open(
+        self, migration: StoredMigration, person: PersonState
+    ) -> tuple[Origin, OldSystem]:
+        system, password = await self._credentials(migration, person)
+        if migration.kind == "imap" and person.is_group:
+            await self._require_mailbox(person.name)
+        return await self._make_origin(migration, system, person, password), system
 
     async def _require_mailbox(self, group: str) -> None:
         """Raise SourceError if a group has no shared mailbox. It would count as copied otherwise."""
@@ -331,15 +336,18 @@ class MigrationWorkers:
                 tr("the group has no shared mailbox; turn it on, and try again")
             ) from error
 
-    async def _credentials(self, move: Move, mover: Mover) -> tuple[OldSystem, str]:
+    async def _credentials(
+        self, migration: StoredMigration, person: PersonState
+    ) -> tuple[OldSystem, str]:
         row = CREDENTIALS_ROW.open(self._common.table)
-        access, own = await row.read_many((ACCESS[move.id], PASSWORDS[move.id, mover.name]))
+        cells = ACCESS[migration.id], PASSWORDS[migration.id, person.name]
+        access, own = await row.read_many(cells)
         if access.value is None:
             raise SourceError(
                 tr("backups do not contain the credentials for the source; enter them again")
             )
         system = access.value.system
-        account = await find_account(self._common.table, mover.name)
+        account = await find_account(self._common.table, person.name)
         if account and account.disabled:
             if needs_password(system, is_group=False):
                 raise SourceError(
@@ -350,7 +358,7 @@ class MigrationWorkers:
                 )
             return system, ""
         password = own.value.password if own.value and own.value.place == system.place else ""
-        if needs_password(system, is_group=mover.is_group and not own) and not password:
+        if needs_password(system, is_group=person.is_group and not own) and not password:
             raise SourceError(tr("enter the password for {server}", server=system.place))
         return system, password
 
@@ -371,5 +379,5 @@ def _problem(error: Exception) -> str:
         return tr("the account is full; with more space, the migration continues where it stopped")
     if isinstance(error, PennCloudError):
         return message_of(error) or type(error).__name__
-    _log.failure("a move has failed")
+    _log.failure("a migration has failed")
     return tr("the import has failed unexpectedly; the server's log has the details")

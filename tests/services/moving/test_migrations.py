@@ -1,4 +1,4 @@
-"""Moves from their survey to their end, with an old system that the tests control."""
+"""Migrations from their survey to their end, with an old system that the tests control."""
 
 import msgspec
 from twisted.internet.defer import Deferred
@@ -16,18 +16,18 @@ from penncloud.services.formats.sources import Skipped, SourceError, TryLater
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.imports.logins import PendingConsent
 from penncloud.services.moving import imap_origin
-from penncloud.services.moving.plans.lanes import MAX_SILENCE_S
 from penncloud.services.moving.plans.lifetimes import LIFETIME_S, REPORT_KEPT_S
-from penncloud.services.moving.plans.moves import ATTEMPTS, MAX_OWN_MOVES, NoSuchMove
-from penncloud.services.moving.plans.people_lists import MovePerson, read_people
-from penncloud.services.moving.plans.rows import ACCESS, CREDENTIALS_ROW, MOVE_ROWS
+from penncloud.services.moving.plans.people_lists import PersonEntry, read_people
+from penncloud.services.moving.plans.rows import ACCESS, CREDENTIALS_ROW, PROGRESS_ROWS
+from penncloud.services.moving.plans.service import ATTEMPTS, MAX_OWN_MIGRATIONS, NoSuchMigration
 from penncloud.services.moving.plans.stored_ledger import MAX_LISTED
-from penncloud.services.moving.plans.systems import BadMove, DavServer, ImapServer, normalized
+from penncloud.services.moving.plans.systems import BadMigration, DavServer, ImapServer, normalized
+from penncloud.services.moving.plans.workers import MAX_SILENCE_S
 from penncloud.store.table import BACKUP_ROW
-from tests.services.moving.move_case import SECRET, SERVER, MoveCase
+from tests.services.moving.migration_case import SECRET, SERVER, MigrationCase
 
 
-class CourseTests(MoveCase):
+class CourseTests(MigrationCase):
     def test_a_survey_copies_nothing_and_compares_with_quotas(self):
         self.do(self.cloud.accounts.set_quota("bob", 4000))
         self.create("ada\nbob")
@@ -50,11 +50,11 @@ class CourseTests(MoveCase):
     def test_unknown_and_repeated_accounts_are_named(self):
         self.assertIn(
             "eve, ada@other.test",
-            self.refusal(self.moves.create(SERVER, read_people("eve\nada\nada@other.test"))),
+            self.refusal(self.migrations.create(SERVER, read_people("eve\nada\nada@other.test"))),
         )
-        twice = [MovePerson("ada", "a"), MovePerson("ada", "b")]
-        self.assertIn("twice", self.refusal(self.moves.create(SERVER, twice)))
-        self.assertEqual(self.do(self.moves.all()), [])
+        twice = [PersonEntry("ada", "a"), PersonEntry("ada", "b")]
+        self.assertIn("twice", self.refusal(self.migrations.create(SERVER, twice)))
+        self.assertEqual(self.do(self.migrations.all()), [])
 
     def test_it_keeps_fetching_and_finishes_with_a_last_fetch(self):
         self.start()
@@ -64,16 +64,16 @@ class CourseTests(MoveCase):
         self.assertEqual(self.status().people[0].counts["mail"].here, 11)
         self.assertTrue(self.has_credentials())
         self.ada.messages = 12
-        self.do(self.moves.finish(self.move_id))
+        self.do(self.migrations.finish(self.migration_id))
         tally = self.status().people[0].counts["mail"]
         self.assertEqual((self.status().stage, tally.found, tally.here), ("finished", 12, 12))
         self.assertFalse(self.has_credentials())
-        self.assertIn("has ended", self.refusal(self.moves.start(self.move_id)))
+        self.assertIn("has ended", self.refusal(self.migrations.start(self.migration_id)))
 
     def test_a_failed_last_fetch_does_not_finish(self):
         self.start()
         self.ada.error = SourceError("refused")
-        self.do(self.moves.finish(self.move_id))
+        self.do(self.migrations.finish(self.migration_id))
         self.assertEqual((self.status().stage, self.states()), ("finishing", ["failed"]))
 
     def test_somebody_who_could_not_be_counted_is_missing_in_the_progress(self):
@@ -121,7 +121,7 @@ class CourseTests(MoveCase):
     def test_a_correction_restarts_the_run(self):
         self.ada.is_slow = True
         self.start()
-        self.do(self.moves.correct(self.move_id, people=[MovePerson("ada", "other")]))
+        self.do(self.migrations.correct(self.migration_id, people=[PersonEntry("ada", "other")]))
         self.wait(2)
         self.assertEqual(self.ada.calls, {"begun": 2, "cancelled": 1})
         self.ada.gate.errback(SourceError("gone"))
@@ -132,8 +132,8 @@ class CourseTests(MoveCase):
         self.ada.is_slow = True
         self.do(self.runner.stop())
         self.start()
-        [lane, *_] = self.feature.jobs().values()
-        run = Deferred.fromCoroutine(lane(f"{self.move_id}/0"))
+        [worker, *_] = self.feature.jobs().values()
+        run = Deferred.fromCoroutine(worker(f"{self.migration_id}/0"))
         self.clock.pump([2, MAX_SILENCE_S + 1])
         self.successResultOf(run)
         self.assertEqual((self.states(), self.ada.calls["cancelled"]), (["paused"], 1))
@@ -154,7 +154,9 @@ class CourseTests(MoveCase):
         self.assertEqual((self.states(), self.ada.calls["begun"]), (["failed", "copied"], 1))
         self.assertIn("ada: wrong password", self.do(self.feature.findings())[0].text)
         self.ada.error = None
-        self.do(self.moves.correct(self.move_id, people=[MovePerson("ada", password="new")]))
+        self.do(
+            self.migrations.correct(self.migration_id, people=[PersonEntry("ada", password="new")])
+        )
         self.assertEqual(self.ada.passwords[-1], ("old.test:993", "ada", "new"))
         self.assertEqual(self.do(self.feature.findings()), [])
 
@@ -176,16 +178,17 @@ class CourseTests(MoveCase):
         self.ada.skipped = [Skipped("b/\udcff", "renamed", False, True), Skipped("=a", "x" * 10**6)]
         self.ada.absent = self.ada.skipped[1:]
         self.start()
-        self.do(self.moves.start(self.move_id))
-        [first] = self.do(self.moves.left_out(self.move_id, limit=1))
-        [second] = self.do(self.moves.left_out(self.move_id, "ada", first.id))
+        self.do(self.migrations.start(self.migration_id))
+        [first] = self.do(self.migrations.left_out(self.migration_id, limit=1))
+        [second] = self.do(self.migrations.left_out(self.migration_id, "ada", first.id))
         self.assertEqual((first.outcome, second.position), ("failed", "b/?"))
         self.assertIn(
-            b"ada,mail,failed,'=a,x", self.listed(self.moves.left_out_csv(self.move_id))[1]
+            b"ada,mail,failed,'=a,x",
+            self.listed(self.migrations.left_out_csv(self.migration_id))[1],
         )
         self.ada.skipped = []
-        self.do(self.moves.start(self.move_id))
-        self.assertEqual(self.do(self.moves.left_out(self.move_id)), [second])
+        self.do(self.migrations.start(self.migration_id))
+        self.assertEqual(self.do(self.migrations.left_out(self.migration_id)), [second])
         self.assertEqual(self.status().people[0].counts["mail"].failed, 0)
 
     def test_the_list_is_bounded_but_all_failures_are_counted(self):
@@ -197,30 +200,32 @@ class CourseTests(MoveCase):
     def test_people_switch_one_by_one(self):
         old_system = self.cloud.mail.old_system
         self.create("ada\nbob")
-        self.assertIn("old_server", self.refusal(self.moves.start(self.move_id, gradually=True)))
+        self.assertIn(
+            "old_server", self.refusal(self.migrations.start(self.migration_id, gradually=True))
+        )
         old_system.configured = "old.test:25"
-        self.do(self.moves.start(self.move_id, gradually=True))
-        self.do(self.moves.switch(self.move_id, ["ada"]))
-        self.do(self.moves.start(self.move_id, gradually=True))
-        self.do(self.moves.correct(self.move_id, people=read_people("ada\ncyd")))
+        self.do(self.migrations.start(self.migration_id, gradually=True))
+        self.do(self.migrations.switch(self.migration_id, ["ada"]))
+        self.do(self.migrations.start(self.migration_id, gradually=True))
+        self.do(self.migrations.correct(self.migration_id, people=read_people("ada\ncyd")))
         self.assertEqual(
             [x.gets_mail_at_old_server for x in self.status().people], [False, True, True]
         )
-        self.do(self.moves.cancel(self.move_id))
+        self.do(self.migrations.cancel(self.migration_id))
         self.assertEqual(self.do(old_system.marked()), [])
 
     def test_mail_follows_a_corrected_login_until_the_switch(self):
         old_system = self.cloud.mail.old_system
         old_system.configured = "old.test:25"
         self.create("ada\nbob")
-        self.do(self.moves.start(self.move_id, gradually=True))
-        self.do(self.moves.switch(self.move_id, ["bob"]))
-        people = [MovePerson("ada", "al@old.test"), MovePerson("bob", "rob@old.test")]
-        self.do(self.moves.correct(self.move_id, people=people))
+        self.do(self.migrations.start(self.migration_id, gradually=True))
+        self.do(self.migrations.switch(self.migration_id, ["bob"]))
+        people = [PersonEntry("ada", "al@old.test"), PersonEntry("bob", "rob@old.test")]
+        self.do(self.migrations.correct(self.migration_id, people=people))
         self.assertEqual(self.do(old_system.addresses(["ada", "bob"])), {"ada": "al@old.test"})
 
 
-class CheckTests(MoveCase):
+class CheckTests(MigrationCase):
     def setUp(self):
         super().setUp()
         self.start("ada\nbob")
@@ -230,7 +235,10 @@ class CheckTests(MoveCase):
         return [each.check for each in self.status().people]
 
     def named(self):
-        return [(x.user, x.position, x.verdict) for x in self.do(self.moves.absent(self.move_id))]
+        return [
+            (x.user, x.position, x.verdict)
+            for x in self.do(self.migrations.absent(self.migration_id))
+        ]
 
     def news(self, user):
         found = self.do(self.cloud.notifications.news(user)).notifications
@@ -238,30 +246,30 @@ class CheckTests(MoveCase):
 
     def test_a_check_names_what_is_missing_and_copies_nothing(self):
         self.ada.comes_when_asked = True
-        self.do(self.moves.check(self.move_id))
+        self.do(self.migrations.check(self.migration_id))
         self.assertEqual([each.is_complete for each in self.checks()], [False, True])
         self.assertEqual(self.checks()[0].details, ["Found here: 9.", "Missing: 1."])
         self.assertEqual(self.named(), [("ada", "INBOX, UID 3", "missing")])
         self.assertEqual((self.ada.calls, self.states()), ({"begun": 1}, ["copied"] * 2))
         self.ada.absent = []
-        self.do(self.moves.check(self.move_id))
+        self.do(self.migrations.check(self.migration_id))
         self.assertEqual((self.named(), self.status().is_busy, self.news("ada")), ([], False, []))
 
     def test_a_check_that_fails_proves_nothing(self):
         self.ada.error = TryLater("busy")
-        self.do(self.moves.check(self.move_id))
+        self.do(self.migrations.check(self.migration_id))
         check = self.checks()[0]
         self.assertEqual((check.is_complete, check.problem), (False, "busy"))
 
     def test_a_failed_check_is_forgotten_when_the_old_system_works_again(self):
         self.ada.error = TryLater("busy")
-        self.do(self.moves.check(self.move_id))
+        self.do(self.migrations.check(self.migration_id))
         self.ada.error = None
         self.wait(SERVER.interval_s)
         self.assertIsNone(self.checks()[0])
 
     def test_a_check_is_out_of_date_when_what_it_has_missed_may_have_come(self):
-        self.do(self.moves.check(self.move_id))
+        self.do(self.migrations.check(self.migration_id))
         self.ada.messages = 0
         self.wait(SERVER.interval_s)
         self.assertIn("Missing: 1.", self.checks()[0].details)
@@ -278,12 +286,12 @@ class CheckTests(MoveCase):
         advice = " ".join(self.status().advice)
         self.assertRegex(advice, r"^Not everything has arrived for ada\. Fix")
         self.assertNotIn("The mail is copied", advice)
-        self.do(self.moves.finish(self.move_id))
+        self.do(self.migrations.finish(self.migration_id))
         self.assertRegex(self.status().advice[0], r"for ada\. Keep their old accounts")
 
     def test_finishing_brings_what_the_check_has_missed(self):
         self.ada.comes_when_asked = True
-        self.do(self.moves.finish(self.move_id))
+        self.do(self.migrations.finish(self.migration_id))
         self.assertEqual((self.status().stage, self.named()), ("finished", []))
         self.assertEqual(self.news("ada"), ["Everything has arrived."])
 
@@ -291,7 +299,7 @@ class CheckTests(MoveCase):
         hidden = Skipped("ada", "All Mail", is_failure=False, is_warning=True, verdict="hidden")
         for absent in (self.ada.absent, [hidden]):
             self.ada.absent = absent
-            self.do(self.moves.finish(self.move_id))
+            self.do(self.migrations.finish(self.migration_id))
             self.assertEqual(
                 (self.status().stage, self.states()), ("finishing", ["failed", "copied"])
             )
@@ -305,41 +313,41 @@ class CheckTests(MoveCase):
     def test_what_no_attempt_can_bring_is_named_and_does_not_hold_the_move(self):
         verdicts = "refused", "expiring", "deleted"
         self.ada.absent = [Skipped(each, "why", verdict=each) for each in reversed(verdicts)]
-        self.do(self.moves.finish(self.move_id))
+        self.do(self.migrations.finish(self.migration_id))
         self.assertEqual(self.status().stage, "finished")
         self.assertEqual(self.named(), [("ada", each, each) for each in verdicts])
 
     def test_a_later_check_keeps_the_move_open_for_somebody_who_had_passed(self):
-        self.do(self.moves.finish(self.move_id))
+        self.do(self.migrations.finish(self.migration_id))
         self.old["bob"].absent, self.ada.absent = self.ada.absent, []
-        self.do(self.moves.check(self.move_id))
-        self.do(self.moves.remove_people(self.move_id, ["ada"]))
+        self.do(self.migrations.check(self.migration_id))
+        self.do(self.migrations.remove_people(self.migration_id, ["ada"]))
         self.assertEqual((self.status().stage, self.states()), ("finishing", ["failed"]))
 
     def test_a_failure_that_the_check_has_repaired_is_not_counted(self):
         self.ada.skipped, self.ada.comes_when_asked = self.ada.absent, True
-        self.do(self.moves.finish(self.move_id))
+        self.do(self.migrations.finish(self.migration_id))
         ada = self.status().people[0]
         self.assertEqual((ada.counts["mail"].failed, ada.left_out), (0, 0))
 
     def test_the_result_for_a_wrong_login_goes_with_its_correction(self):
-        self.do(self.moves.check(self.move_id))
-        self.do(self.moves.correct(self.move_id, people=[MovePerson("ada", "other")]))
+        self.do(self.migrations.check(self.migration_id))
+        self.do(self.migrations.correct(self.migration_id, people=[PersonEntry("ada", "other")]))
         self.assertEqual(self.named(), [])
 
     def test_people_get_only_their_own_results(self):
-        self.do(self.moves.finish(self.move_id))
+        self.do(self.migrations.finish(self.migration_id))
 
         def result(user):
-            return self.feature.own(user, SYSTEM).result(self.move_id, "ada", "", 10)
+            return self.feature.own(user, SYSTEM).result(self.migration_id, "ada", "", 10)
 
         self.assertEqual([len(self.do(result(each)).items) for each in ("ada", "bob")], [1, 0])
-        self.refusal(result("cyd"), NoSuchMove)
-        self.do(self.moves.remove_people(self.move_id, ["ada"]))
+        self.refusal(result("cyd"), NoSuchMigration)
+        self.do(self.migrations.remove_people(self.migration_id, ["ada"]))
         self.assertEqual((self.named(), self.news("ada")), ([], []))
 
 
-class CredentialTests(MoveCase):
+class CredentialTests(MigrationCase):
     def test_the_password_of_a_disabled_user_is_deleted_and_no_longer_used(self):
         self.ada.is_slow = True
         self.start(f"account,password\nada,{SECRET}\nbob,other", ImapServer("old.test"))
@@ -347,7 +355,9 @@ class CredentialTests(MoveCase):
         self.assertFalse(self.has_credentials())
         self.wait(2)
         self.assertEqual(self.states(), ["failed", "copied"])
-        self.do(self.moves.correct(self.move_id, people=[MovePerson("ada", password=SECRET)]))
+        self.do(
+            self.migrations.correct(self.migration_id, people=[PersonEntry("ada", password=SECRET)])
+        )
         self.assertIn("disabled", self.status().people[0].problem)
         self.assertEqual(self.ada.calls, {"begun": 1, "cancelled": 1})
 
@@ -367,7 +377,7 @@ class CredentialTests(MoveCase):
         self.assertNotIn(SECRET, repr(shown))
 
     def test_they_are_in_no_other_row_and_no_export_or_log(self):
-        self.moves, self.ada.error = self.feature.own("ada", SYSTEM), KeyError()
+        self.migrations, self.ada.error = self.feature.own("ada", SYSTEM), KeyError()
         with capturedLogs() as events:
             self.start(f"account,password\nada,{SECRET}")
         self.assertEqual(len(self.flushLoggedErrors(KeyError)), 1)
@@ -392,16 +402,16 @@ class CredentialTests(MoveCase):
 
     def test_another_server_gets_no_stored_password(self):
         self.start(f"account,password\nada,{SECRET}", ImapServer("old.test"))
-        self.do(self.moves.correct(self.move_id, ImapServer("other.test")))
+        self.do(self.migrations.correct(self.migration_id, ImapServer("other.test")))
         self.assertEqual(set(self.ada.passwords), {("old.test:993", "ada", SECRET)})
         self.assertIn("enter the password", self.status().people[0].problem)
 
     def test_they_can_be_entered_again_after_a_restore(self):
         self.start()
-        self.do(CREDENTIALS_ROW.open(self.table).delete(ACCESS[self.move_id]))
+        self.do(CREDENTIALS_ROW.open(self.table).delete(ACCESS[self.migration_id]))
         self.wait(SERVER.interval_s)
         self.assertIn("enter them again", self.status().people[0].problem)
-        self.do(self.moves.correct(self.move_id, SERVER))
+        self.do(self.migrations.correct(self.migration_id, SERVER))
         self.assertEqual(self.states(), ["copied"])
 
     def _assert_ends(self, end):
@@ -413,17 +423,17 @@ class CredentialTests(MoveCase):
         self.assertEqual(self.ada.calls, {"begun": 1, "cancelled": 1})
 
     def test_cancelling_ends_them(self):
-        self._assert_ends(lambda: self.moves.cancel(self.move_id))
+        self._assert_ends(lambda: self.migrations.cancel(self.migration_id))
 
     def test_they_end_with_the_role_of_the_maker(self):
         self._assert_ends(lambda: self.cloud.user_admin.set_administrator("test", "boss", False))
 
     def test_own_ones_end_with_a_revocation(self):
-        self.moves = self.feature.own("ada", SYSTEM)
+        self.migrations = self.feature.own("ada", SYSTEM)
         self._assert_ends(lambda: self.cloud.user_admin.revoke("boss", "ada"))
 
     def test_own_ones_end_when_the_account_is_disabled(self):
-        self.moves = self.feature.own("ada", SYSTEM)
+        self.migrations = self.feature.own("ada", SYSTEM)
         self._assert_ends(lambda: self.cloud.user_admin.set_enabled("boss", "ada", False))
 
     def test_a_deleted_account_leaves_nothing(self):
@@ -431,40 +441,40 @@ class CredentialTests(MoveCase):
         self.start(f"account,password\nada,{SECRET}", DavServer("old.test"))
         self.do(self.feature.delete("ada"))
         self.assertFalse(self.has_credentials())
-        self.assertFalse(self.do(MOVE_ROWS.open(self.table, self.move_id).has_any()))
+        self.assertFalse(self.do(PROGRESS_ROWS.open(self.table, self.migration_id).has_any()))
 
     def test_a_forgotten_move_ends_and_its_report_later(self):
         self.create()
         self.wait(LIFETIME_S)
         self.assertEqual((self.status().stage, self.has_credentials()), ("cancelled", False))
         self.wait(REPORT_KEPT_S)
-        self.assertEqual(self.do(self.moves.all()), [])
+        self.assertEqual(self.do(self.migrations.all()), [])
 
 
-class OwnMoveTests(MoveCase):
+class OwnMoveTests(MigrationCase):
     def setUp(self):
         super().setUp()
-        self.moves = self.feature.own("ada", SYSTEM)
+        self.migrations = self.feature.own("ada", SYSTEM)
 
     def test_it_is_only_for_its_user(self):
         self.start()
         self.assertEqual(self.states(), ["copied"])
-        self.refusal(self.moves.correct(self.move_id, people=[MovePerson("bob")]))
-        self.refusal(self.moves.switch(self.move_id, None), NotAllowed)
+        self.refusal(self.migrations.correct(self.migration_id, people=[PersonEntry("bob")]))
+        self.refusal(self.migrations.switch(self.migration_id, None), NotAllowed)
         self.refusal(self.feature.administered("ada").all(), NotAllowed)
         for other in (self.feature.own("bob", SYSTEM), self.feature.administered("boss")):
-            self.refusal(other.status(self.move_id), NoSuchMove)
+            self.refusal(other.status(self.migration_id), NoSuchMigration)
 
     def test_moves_and_attempts_are_limited(self):
-        for _ in range(MAX_OWN_MOVES):
+        for _ in range(MAX_OWN_MIGRATIONS):
             self.create()
         self.assertIn(
             "migrations can run at once",
-            self.refusal(self.moves.create(SERVER, [MovePerson("ada")])),
+            self.refusal(self.migrations.create(SERVER, [PersonEntry("ada")])),
         )
-        for _ in range(ATTEMPTS.events - MAX_OWN_MOVES - 1):
-            self.do(self.moves.correct(self.move_id, SERVER))
-        self.refusal(self.moves.correct(self.move_id, SERVER), TooManyAttempts)
+        for _ in range(ATTEMPTS.events - MAX_OWN_MIGRATIONS - 1):
+            self.do(self.migrations.correct(self.migration_id, SERVER))
+        self.refusal(self.migrations.correct(self.migration_id, SERVER), TooManyAttempts)
 
 
 class InputTests(SynchronousTestCase):
@@ -495,7 +505,7 @@ class InputTests(SynchronousTestCase):
 
     def test_unclear_lists_are_refused_without_showing_a_password(self):
         for text in ("ada,hunter2", "ada hunter2", "ada:hunter2", "user,password\nada,hunter2,x"):
-            self.assertNotIn("hunter2", str(self.assertRaises(BadMove, read_people, text)))
+            self.assertNotIn("hunter2", str(self.assertRaises(BadMigration, read_people, text)))
 
     def test_old_and_new_names_are_not_confused(self):
         for headings in (
@@ -504,11 +514,13 @@ class InputTests(SynchronousTestCase):
             "Email;New address",
             "email;old_email",
         ):
-            error = self.assertRaises(BadMove, read_people, f"{headings}\nada@x.test;bob@x.test")
+            error = self.assertRaises(
+                BadMigration, read_people, f"{headings}\nada@x.test;bob@x.test"
+            )
             self.assertIn("is unknown", str(error))
 
     def test_a_login_under_an_unknown_heading_is_not_ignored(self):
-        self.assertRaises(BadMove, read_people, "account,old name\nada,lovelace")
+        self.assertRaises(BadMigration, read_people, "account,old name\nada,lovelace")
 
     def test_addresses_of_servers(self):
         for typed, place in {
@@ -518,4 +530,4 @@ class InputTests(SynchronousTestCase):
         }.items():
             self.assertEqual(normalized(ImapServer(typed)).place, place)
         for system in (ImapServer(""), ImapServer("a:0"), DavServer("https://a:b@old.test")):
-            self.assertRaises(BadMove, normalized, system)
+            self.assertRaises(BadMigration, normalized, system)

@@ -1,4 +1,4 @@
-"""A fake origin, and the base class of the tests that run moves."""
+"""A fake origin, and the base class of the tests that run migrations."""
 
 from collections import Counter
 
@@ -15,7 +15,7 @@ from penncloud.services.moving.feature import MovingFeature
 from penncloud.services.moving.origin import Amount
 from penncloud.services.moving.plans.people_lists import read_people
 from penncloud.services.moving.plans.rows import CREDENTIALS_ROW
-from penncloud.services.moving.plans.systems import BadMove, ImapServer
+from penncloud.services.moving.plans.systems import BadMigration, ImapServer
 from tests.harness.clouds import cloud_on
 from tests.harness.environment import environment
 from tests.harness.memory_table import MemoryTable
@@ -63,7 +63,7 @@ class _Mailbox:
             self.absent = []
 
 
-class MoveCase(SynchronousTestCase):
+class MigrationCase(SynchronousTestCase):
     def setUp(self):
         self.clock, self.table = Clock(), MemoryTable()
         self.cloud = cloud_on(self.table, environment(self.clock))
@@ -73,12 +73,12 @@ class MoveCase(SynchronousTestCase):
             self.do(self.cloud.accounts.create_without_password(name))
         self.do(self.cloud.user_admin.set_administrator("test", "boss", True))
         self.feature = MovingFeature(self.cloud, self._origin)
-        self.moves = self.feature.administered("boss")
+        self.migrations = self.feature.administered("boss")
         self.runner = self.frontend(1)
 
-    async def _origin(self, move, system, mover, password):
-        self.old[mover.name].passwords.append((system.place, mover.login, password))
-        return self.old[mover.name]
+    async def _origin(self, migration, system, person, password):
+        self.old[person.name].passwords.append((system.place, person.login, password))
+        return self.old[person.name]
 
     def frontend(self, number):
         jobs = Jobs(self.table, self.cloud.environment, lambda: [self.feature.jobs()])
@@ -92,21 +92,21 @@ class MoveCase(SynchronousTestCase):
         self.clock.pump([0.125] * 4)
         return self.successResultOf(result)
 
-    def refusal(self, coroutine, kind=BadMove):
+    def refusal(self, coroutine, kind=BadMigration):
         return str(self.failureResultOf(Deferred.fromCoroutine(coroutine), kind).value)
 
     def wait(self, seconds):
         self.clock.pump([seconds, 0.25, 0.25, 0.25])
 
     def create(self, people="ada", system=SERVER, **options):
-        self.move_id = self.do(self.moves.create(system, read_people(people), **options))
+        self.migration_id = self.do(self.migrations.create(system, read_people(people), **options))
 
     def start(self, *arguments, **options):
         self.create(*arguments, **options)
-        self.do(self.moves.start(self.move_id))
+        self.do(self.migrations.start(self.migration_id))
 
     def status(self):
-        return self.do(self.moves.status(self.move_id))
+        return self.do(self.migrations.status(self.migration_id))
 
     def states(self):
         return [each.state for each in self.status().people]
