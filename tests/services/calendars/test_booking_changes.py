@@ -195,9 +195,9 @@ class BookingChangeTests(TrashCase):
         await self.book(await self.ask(page, self.address("ada")), NINE)
         self.assertEqual(await self.booking.slots.free(page, NINE, ELEVEN), [])
 
-    async def test_a_revocation_ends_the_link_in_a_group_that_its_maker_has_left(self):
+    async def test_a_revocation_pauses_the_link_in_a_group_that_its_maker_has_left(self):
         await self.pages.create("ada", "lab~default", SETTINGS)
         await self.cloud.groups.remove("lab", "ada")
-        await self.booking.revoke("ada", ())
+        await self.cloud.given_access.pause("ada", ())
         [page] = await self.pages.owned_by("lab")
-        self.assertEqual(await self.pages.link_state(page), "off")
+        self.assertEqual(await self.pages.link_state(page), "paused")
