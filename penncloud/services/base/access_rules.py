@@ -155,8 +155,3 @@ def replaced_key(rows: RowKind, pattern: str, label: str) -> AccessRule:
         return cell.choose(cell.present, "key", name, f"The backup's {label} stays replaced.")
 
     return AccessRule(rows, pattern, carry)
-
-
-def earlier(first: float | None, second: float | None) -> float | None:
-    """Return the earlier of two expiry times. None means never."""
-    return min((each for each in (first, second) if each is not None), default=None)

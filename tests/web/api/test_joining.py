@@ -193,9 +193,9 @@ class ImportTests(JoiningCase):
             left = 1000
             [(action, username)] = await self.actions(text)
             user = await self.admin.call("GET", f"/users/{username}")
-            self.assertEqual(
-                (username, user["full_name"], user["groups"]), (name, "Kim", [f"g{number}"])
-            )
+            # A job completes the index from which the user's own list of groups comes.
+            group = await self.admin.call("GET", f"/groups/g{number}")
+            self.assertEqual((username, user["full_name"], group["members"]), (name, "Kim", [name]))
             self.assertIn(f"{name}@uni.example", await self.mails())
             if action == "unchanged":
                 return
