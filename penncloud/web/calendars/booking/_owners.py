@@ -25,7 +25,7 @@ from penncloud.services.identity.profiles import city_zones
 from penncloud.web.calendars._sidebar import read_sidebar
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.edits import ask_on_conflict, read_base
+from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.fields import Inputs, conflict_labels
 from penncloud.web.core.forms import Form
@@ -40,7 +40,10 @@ _DONE: Final = {
     "linked": tr("Link saved."),
     "deleted": tr("Booking page deleted. Its bookings stay in the calendar."),
 }
-_LABELS: Final = {**conflict_labels(BOOKING_FIELDS), "calendar": tr("Calendar")}
+_LABELS: Final[dict[str, str | Shown]] = {
+    **conflict_labels(BOOKING_FIELDS),
+    "calendar": tr("Calendar"),
+}
 
 
 class OwnerPages:
