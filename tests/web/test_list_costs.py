@@ -110,8 +110,9 @@ class FileListTests(CostCase):
             "app: older photos": (".jpg", *search(MEDIA, before)),
             "app: photos of a large folder": (f"{last}.jpg", *search(MEDIA, folder="photos")),
             "app: photos of a small folder": ("rare.jpg", *search(MEDIA, folder="small")),
-            "app: recent files": (f"{last}.txt", *search(after)),
-            "app: latest files": (f"{last}.txt", *search(compare("lt", "d:getlastmodified", 2e9))),
+            # The three newest files and their folders have one time, and a page has only five of them.
+            "app: recent files": (f"/{last}.", *search(after)),
+            "app: latest files": (f"/{last}.", *search(compare("lt", "d:getlastmodified", 2e9))),
             "app: favourites": ("rare.jpg", *search(compare("eq", "oc:favorite", "yes"))),
             "app: report of favourites": ("rare.jpg", "REPORT", FILES, FAVOURITES),
             "app: file by id": ("rare.jpg", *search(compare("eq", "oc:fileid", number))),
