@@ -12,9 +12,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.stored import Stored
-from penncloud.services.base.access_rules import earlier
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import MARK, Identity, Record, Row, json_of
+from penncloud.services.base.strictness import EARLIEST
 from penncloud.services.files.shares.links import FILE_LINK, LINK_INDEX, LINKS
 from penncloud.services.files.tree.rows import FILE_ROWS, POINTER_ROWS
 from penncloud.services.identity.grants import GRANT_CELLS, INLINE_GRANTS, Grant
@@ -64,7 +64,7 @@ async def _move_grant_limit(row: Row, item: str, grantee: str) -> None:
 
 def _limited(grant: Grant, limits: Limits) -> Grant:
     """Return a grant with its own limits and those of the copy. A restore can have added its own."""
-    expires = earlier(grant.terms.expires, limits.expires)
+    expires = EARLIEST.merge(grant.terms.expires, limits.expires)
     denied = tuple(dict.fromkeys((*grant.terms.denied, *limits.denied)))
     return replace(grant, terms=replace(grant.terms, expires=expires, denied=denied))
 

@@ -13,8 +13,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from penncloud.services.base.access_rules import AccessRule, earlier
+from penncloud.services.base.access_rules import AccessRule
 from penncloud.services.base.consequences import Consequence
+from penncloud.services.base.strictness import EARLIEST
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.grants import Grant
 from penncloud.services.identity.logins.two_factor import SecondFactors
@@ -66,7 +67,7 @@ def _second_factors(saved: SecondFactors, _: float) -> SecondFactors:
 
 
 def _guest(saved: Guest, now: float) -> Guest:
-    return replace(saved, expires=earlier(saved.expires, now))
+    return replace(saved, expires=EARLIEST.merge(saved.expires, now))
 
 
 def _grant(saved: Grant, _: float) -> Grant | None:
