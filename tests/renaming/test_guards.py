@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.services.base.consequences import Preview
+from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.identity.accounts import AccountLeaving, NameTaken, ProviderLink
 from penncloud.services.identity.cloud_settings import RENAMED_USERS, SETTINGS_ROW
 from penncloud.services.identity.renamed_users import AccountNames
@@ -75,6 +75,13 @@ class GuardTests(IdentityCase):
         self.assertEqual(writes, [])
         self.do(self.renaming.release("bob"))
         self.assertIsNone(self.stored())
+
+    def test_preview_has_the_consequences_of_other_features(self):
+        async def previewer(key, new):
+            yield Consequence("loss", f"{key} to {new}", "", "")
+
+        self.renaming.previewers.append(previewer)
+        self.assertIn("bob to new", self.preview("bob"))
 
     def test_preview_mentions_only_what_applies(self):
         usual = {"username", "address", "login"}

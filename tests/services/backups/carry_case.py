@@ -33,11 +33,15 @@ class CarryCase(SynchronousTestCase):
         return Comparison(self.saved, self.present, NOW, choices, lambda *_: None, self.namers)
 
     def carry(self, rows, pattern, saved, present, *, owner="ada", key="", **choices):
-        """Return the value to restore, and the kinds of the consequences. `text` gets their texts."""
+        """Return the value to restore, and the kinds of the consequences.
+
+        `text` gets their texts, and `cell` the `Difference`.
+        """
         rules = (rule for feature in DECLARATIONS for rule in feature.access_rules)
         [rule] = [each for each in rules if each.rows is rows and each.pattern == pattern]
         comparison = self.comparison(**choices)
-        value = self.do(rule.carry(Difference(comparison, owner, key, saved, present)))
+        self.cell = Difference(comparison, owner, key, saved, present)
+        value = self.do(rule.carry(self.cell))
         self.text = " ".join(each.text for each in comparison.consequences)
         return value, " ".join(each.kind for each in comparison.consequences)
 

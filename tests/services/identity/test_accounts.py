@@ -156,9 +156,10 @@ class AccountsTests(AccountsAndSessionsCase):
         hasher = CountingHasher(time_cost=1, memory_cost=8, parallelism=1)
         accounts = Accounts(self.table, environment_for(self.clock), hasher)
         await accounts.create("anna", "correct horse")
-        for name in ("anna", "nobody", "not a name!"):
+        await accounts.create_without_password("ben")
+        for name in ("anna", "ben", "nobody", "not a name!"):
             self.assertIsNone(await accounts.verify(name, "wrong wrong"))
-        self.assertEqual(len(verified), 3)
+        self.assertEqual([each[:7] for each in verified], ["$argon2"] * 4)
 
     async def test_change_password_replaces_the_old_password(self) -> None:
         account = await self.accounts.create("anna", "correct horse")

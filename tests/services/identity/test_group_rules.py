@@ -21,7 +21,7 @@ from penncloud.services.identity.groups import (
 )
 from penncloud.services.identity.rows import DELETION_ROW, TAGS, USER_ROWS
 from penncloud.store.table import Unavailable
-from penncloud.store.wire.limits import MAX_GET_RANGES
+from penncloud.store.wire.limits import MAX_GET_RANGES, MAX_SCAN_CELLS
 from tests.harness.memory_table import READS, WRITES, MemoryTable
 from tests.services.identity.identity_case import IdentityCase
 
@@ -88,6 +88,7 @@ class NameTests(GroupCase):
 
     def test_locked_group_is_reported_as_deleted(self):
         self.do(self.cloud.deletions.start_group("lab", actor="ann"))
+        self.assertIn("already a group", str(self.refused(NameTaken, self.groups.create("lab"))))
         self.do(self.groups.lock("lab"))
         self.assertIn("was in use before", str(self.refused(NameTaken, self.groups.create("lab"))))
 
@@ -130,6 +131,12 @@ class NameTests(GroupCase):
         self.assertTrue(self.do(is_same_owner(saved, saved, "lab")))
         self.assertEqual(self.do(find_owner(saved, "lab")), self.lab)
 
+    def test_user_and_group_of_one_name_are_different_owners(self):
+        saved = MemoryTable()
+        self.do(USER_ROWS.open(saved, "lab").put(ACCOUNT, replace(self.account("bob"), tag="2")))
+        for tables in (self.table, saved), (saved, self.table):
+            self.assertFalse(self.do(is_same_owner(*tables, "lab")))
+
     def test_lists_leave_out_locked_groups(self):
         for name in "abcd":
             self.do(self.groups.create(name))
@@ -155,6 +162,7 @@ class RoleTests(GroupCase):
         self.assertEqual(self.do(self.groups.restore_managers("lab", ["ann"])).managers, ())
         group = self.do(self.groups.add("lab", "ann", is_delegated=True))
         self.assertEqual((group.managers, group.former_managers), ((), ("ann",)))
+        self.update(members=group.members)
         group = self.do(self.groups.restore_managers("lab", ["ann", "bob"]))
         self.assertEqual(replace(group, changes=()), replace(self.lab, changes=()))
 
@@ -256,6 +264,11 @@ class FollowTests(GroupCase):
         )
         self.assertEqual(self.told(self.groups.delete("lab")), ["-ann", "-bob", "lab"])
 
+    def test_new_member_takes_one_write_of_the_index(self):
+        writes = self.table.record(WRITES)
+        self.do(self.groups.add("lab", "dora"))
+        self.assertEqual([each.row for each in writes].count(b"memberships"), 1)
+
     def test_member_who_returns_after_an_interrupted_removal_is_told_again(self):
         self.listener.is_away = True
         self.do(self.groups.remove("lab", "bob"))
@@ -264,12 +277,12 @@ class FollowTests(GroupCase):
 
     def test_groups_of_several_users_take_one_read_of_the_index(self):
         requests = self.table.record(READS)
-        found = self.do(self.groups.of_each(["ann", "dora"]))
+        found = self.do(self.groups.of_each(["dora", "ann"]))
         self.assertEqual(found, {"ann": ["lab"], "dora": []})
         self.assertEqual([each.row for each in requests], [b"memberships", b"groups"])
 
     def test_user_with_more_groups_than_that_read_returns(self):
-        names = [f"g{number:02}" for number in range(40)]
+        names = [f"g{number:03}" for number in range(MAX_SCAN_CELLS // MAX_GET_RANGES + 1)]
         for name in names:
             self.do(self.groups.create(name, members=["dora"]))
         users = ["dora", *(f"u{number}" for number in range(MAX_GET_RANGES - 1))]
