@@ -30,7 +30,11 @@ class CarryCase(SynchronousTestCase):
 
     def comparison(self, **choices):
         choices = Choices(**choices)
-        return Comparison(self.saved, self.present, NOW, choices, lambda *_: None, self.namers)
+        return Comparison(self.saved, self.present, NOW, choices, self._read_saved, self.namers)
+
+    def _read_saved(self, row, column):
+        cell = self.do(self.saved.get(row, column))
+        return cell and cell.value
 
     def carry(self, rows, pattern, saved, present, *, owner="ada", key="", **choices):
         """Return the value to restore, and the kinds of the consequences.

@@ -7,8 +7,13 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.backups.plan.state import CLOSED, CLUSTER_ID
-from penncloud.services.backups.storage.access import SavedAccess, apply_offline, plan_access
+from penncloud.services.backups.plan.state import CLOSED, CLUSTER_ID, JOURNAL, UNFINISHED
+from penncloud.services.backups.storage.access import (
+    AccessCells,
+    SavedAccess,
+    apply_offline,
+    plan_access,
+)
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.reopening import Reopening, find_closed
 from penncloud.services.base.access_rules import AccessRule, Choices
@@ -22,15 +27,18 @@ from penncloud.services.identity.cloud_settings import RENAMED_USERS, SETTINGS_R
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.renamed_users import AccountNames
 from penncloud.services.identity.rows import ALIAS_ROW
-from penncloud.store.table import StorageFailed
+from penncloud.store.table import PutCell, StorageFailed
 from tests.harness import environment
 from tests.harness.memory_table import MemoryTable
 from tests.services.backups.carry_case import NOW, USER, CarryCase
 from tests.services.backups.case import MemorySnapshot
+from tests.services.backups.rule_case import RuleCase
 
 KEY_ROWS = RowKind("door-keys/{owner}", "The keys of an owner.")
 KEY_ROWS.columns("key/ID", TEXT, "a key")
 KEY_ROWS.columns("log/ID", TEXT, "a use of a key")
+KEY_ROWS.columns("webhook/ID", TEXT, "a key that counts as revoked without the cloud")
+KEY_ROWS.columns("ended/ID", TEXT, "a revoked key")
 KEY_ROWS.column("count", COUNTER, "the number of keys")
 ROW = b"door-keys/ada"
 ADMINISTRATOR = replace(USER, administrator=True)
@@ -38,9 +46,11 @@ GRANT = b"grants/ada", b"to/notes/a/bob"
 
 
 async def _key(cell):
+    if not cell.comparison.keeps_closed("key", cell.owner, "A key stays revoked."):
+        return cell.saved
     cell.counts["count"] -= 1
-    cell.new_cells.append(SimpleNamespace(col=b"ended/" + cell.key.encode(), value=b""))
-    return cell.choose(None, "key", cell.owner, "A key stays revoked.")
+    cell.new_cells.append(PutCell(b"ended/" + cell.key.encode(), b""))
+    return None
 
 
 async def _log(cell):
@@ -48,10 +58,12 @@ async def _log(cell):
 
 
 class Keys(Feature):
-    name = "keys"
+    name = "chat"  # for its assumption about webhooks
+    rows = (KEY_ROWS,)
     access_rules = (
         AccessRule(KEY_ROWS, "key/ID", _key),
         AccessRule(KEY_ROWS, "log/ID", _log, sees_new=True, is_log=True),
+        AccessRule(KEY_ROWS, "webhook/ID", _key),
         AccessRule(KEY_ROWS, "count"),
     )
 
@@ -120,6 +132,13 @@ class ComparisonTests(PlanCase):
         self.assertEqual((plan.shown, self.taken.closed), (plan.consequences, True))
         self.assertNotIn((ROW, b"other"), plan.present)
 
+    def test_cells_without_a_rule_are_not_kept_in_memory(self):
+        for row in (ROW, b"other"):
+            self.do(self.saved.put(row, b"other", b""))
+        found = AccessCells(FEATURES)
+        found.add(self.cells())
+        self.assertEqual([each.col for each in found.found], [b"account"] * 2)
+
     def test_cell_that_a_rule_leaves_alone_gets_no_substitute(self):
         self.put_account(self.present, "ada", replace(USER, quota=1))
         self.assertEqual(self.do(self.plan()).substitutes, {})
@@ -144,6 +163,12 @@ class ComparisonTests(PlanCase):
         self.do(SETTINGS_ROW.open(self.present).put(RENAMED_USERS, names))
         found = self.do(self.plan()).consequences
         self.assertEqual([each.subject for each in found if each.kind == "username"], ["bob"])
+
+    def test_name_at_the_end_of_a_sentence_is_explained_too(self):
+        self.do(self.saved.put(ALIAS_ROW.row(), b"info\0", b'["bob"]'))
+        names = {"bob": AccountNames("rob", ("rob",))}
+        self.do(SETTINGS_ROW.open(self.present).put(RENAMED_USERS, names))
+        self.assertEqual(self.kinds(), ["alias", "username"])
 
     def test_lockout_is_reported_if_no_administrator_is_left(self):
         def lockouts():
@@ -198,6 +223,11 @@ class WithoutCloudTests(PlanCase):
                 [x for row, x in self.do(self.plan()).substitutes if row == ROW], expected
             )
 
+    def test_cell_without_an_assumption_does_not_end_the_closing(self):
+        self.lose_cloud()
+        self.do(self.saved.put(b"user/ada", b"revoked", b"id"))
+        self.assertIn((b"user/bob", b"account"), self.do(self.plan()).substitutes)
+
     def test_mail_of_a_closed_alias_goes_to_the_first_enabled_administrator(self):
         self.lose_cloud()
         address = ALIAS_ROW.row(), b"info\0"
@@ -251,6 +281,32 @@ class ReopeningTests(PlanCase):
             [x.target for x in self.do(self.audit.page()).entries], ["password:ada", "account:ada"]
         )
 
+    def test_person_after_one_who_stays_closed_is_reopened(self):
+        self.restore()
+        self.reopen("account:bob")
+        self.assertEqual([self.account(x).disabled for x in ("ada", "bob")], [True, False])
+
+    def test_cells_of_no_person_are_reopened(self):
+        cells = {
+            (ALIAS_ROW.row(), b"a\0"): b'["a@b.c"]',
+            (b"grants/lab", GRANT[1]): b'{"created":1}',
+        }
+        for address, value in cells.items():
+            self.do(self.saved.put(*address, value))
+        self.restore()
+        self.assertEqual(self.reopen("all"), [])
+        self.assertEqual({x: self.do(self.present.get(*x)).value for x in cells}, cells)
+
+    def test_counter_keeps_what_was_added_since(self):
+        row = b"door-keys/lab"
+        for column, value in (b"count", b"5"), (b"webhook/1", b"x"):
+            self.do(self.saved.put(row, column, value))
+        self.restore()
+        self.do(self.present.put(row, b"count", b"14"))
+        self.assertEqual(self.reopen("all"), [])
+        cells = {x: value for x, (_, value) in self.present.rows()[row].items()}
+        self.assertEqual(cells, {b"count": b"15", b"webhook/1": b"x"})
+
     def test_later_change_of_another_field_stays(self):
         self.restore()
         self.put_account(self.present, "ada", replace(self.account(), quota=1, disabled=False))
@@ -292,3 +348,42 @@ class ReopeningTests(PlanCase):
 
     def test_cloud_with_nothing_closed_is_refused(self):
         self.failureResultOf(Deferred.fromCoroutine(find_closed(self.present)), ConfigurationError)
+
+
+class Crash(Exception):
+    pass
+
+
+class JournalTests(RuleCase):
+    def setUp(self):
+        super().setUp()
+        self.back_up()
+        self.row = BACKUPS_ROW.open(self.table)
+
+    def interrupt(self):
+        def crash(*_):
+            raise Crash
+
+        self.assertRaises(Crash, self.restore, progress=crash)
+
+    def test_journal_is_written_once_in_parts_and_removed_at_the_end(self):
+        self.wait(self.row.put(JOURNAL["9"], b"left by an earlier restore"))
+        for name in "abcde":
+            self.wait(self.table.put(b"user/ada", f"app/{name}".encode(), bytes(100_000)))
+        self.interrupt()
+        self.assertEqual(self.wait(self.row.keys(JOURNAL)), ["0", "1", "2"])
+        began = self.wait(self.row.get(UNFINISHED))
+        self.servers.clock.advance(120)
+        self.interrupt()
+        self.assertEqual(self.wait(self.row.get(UNFINISHED)), began)
+        self.restore()
+        self.assertEqual(self.wait(self.row.keys(JOURNAL)), [])
+
+    def test_restore_records_what_it_has_closed(self):
+        self.table.rows().clear()
+        self.restore()
+        self.assertIsNotNone(self.wait(self.row.get(CLOSED)))
+        actions = {each.action for each in self.wait(self.cloud.audit.page()).entries}
+        self.assertLessEqual({"restore backup", "restore: closed"}, actions)
+        self.restore()
+        self.assertIsNone(self.wait(self.row.get(CLOSED)))

@@ -31,6 +31,8 @@ from penncloud.services.chat.model import (
 from penncloud.services.identity.rows import DELETION_ROW, GROUP_ROW, GROUPS, Deletion, Group
 from penncloud.services.mail.addresses.disabled_users import FORWARD_ROW
 from penncloud.services.mail.lists.rows import LIST_ROWS, ListSettings, Subscriber
+from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
+from penncloud.services.mail.settings.mail_settings import MailSettings
 from penncloud.services.push.devices import DEVICES
 from tests.services.backups.carry_case import USER, CarryCase
 
@@ -226,6 +228,20 @@ class MailTests(CarryCase):
         self.assertEqual(
             [settings(None, is_open), settings(is_open, None)], [(None, ""), (is_open, "")]
         )
+
+    def test_mail_is_forwarded_only_to_the_targets_of_both(self):
+        def to(*addresses):
+            return replace(
+                MailSettings(),
+                forwarding=replace(MailSettings().forwarding, addresses=addresses, keep_copy=True),
+            )
+
+        settings = partial(self.carry, MAILBOX_ROWS, "settings")
+        self.assertKeepsClosed(settings, to("a@b.c"), None, to(), "forwarding")
+        self.assertKeepsClosed(
+            settings, to("a@b.c", "b@b.c"), to("b@b.c"), to("b@b.c"), "forwarding"
+        )
+        self.assertEqual(settings(MailSettings(), to("a@b.c")), (MailSettings(), ""))
 
     def test_forward_of_a_disabled_user(self):
         forward = partial(self.carry, FORWARD_ROW, "USER")

@@ -6,13 +6,15 @@ from attrs import evolve
 from msgspec.structs import replace
 
 from penncloud.services.base.access_rules import Difference
+from penncloud.services.calendars.access_rules import ACCESS_RULES as CALENDAR_RULES
 from penncloud.services.calendars.booking.rows import OWNER_ROWS, PAGES, Booking, BookingPage
 from penncloud.services.calendars.booking.settings import BookingSettings
 from penncloud.services.calendars.cells import CALENDAR_ROWS
-from penncloud.services.calendars.links import CalendarLink, with_link
+from penncloud.services.calendars.links import LINK, CalendarLink, with_link
 from penncloud.services.collections.cells import COLLECTIONS, TRASHED_COLLECTIONS
 from penncloud.services.collections.collections import Collection
 from penncloud.services.files.shares.links import LINKS, Link
+from penncloud.services.files.tree.cells import NODES, Node
 from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.forms.questions import Design
 from penncloud.services.forms.rows import FORM, FORM_ROWS, TRASHED, Form, TrashedForm
@@ -98,6 +100,20 @@ class FeatureTests(CarryCase):
         limited = replace(saved, token="token", can_edit=False)
         self.assertKeepsClosed(link, saved, None, limited, "link")
 
+    def test_items_are_named_from_the_backup(self):
+        self.do(FILE_ROWS.open(self.saved, "ada").put(NODES["id"], Node("", "Notes")))
+        for entry_id, name in ("id", "Notes"), ("other", "files"):
+            self.carry(FILE_ROWS, "link/TOKEN", Link(entry_id, created=0), None)
+            self.assertIn(f"“{name}”", self.text)
+        for name in "ab":
+            self.do(
+                CALENDAR_ROWS.open(self.saved, "ada").put(
+                    COLLECTIONS[name], Collection(name, name.upper())
+                )
+            )
+        [namer] = [each.name_item for each in CALENDAR_RULES if each.name_item]
+        self.assertEqual(self.do(namer(self.comparison(), "ada", "b")), "B")
+
     def test_calendar(self):
         def calendar(token, right="read"):
             return Collection(
@@ -119,6 +135,8 @@ class FeatureTests(CarryCase):
             self.assertKeepsClosed(carry, calendar("t"), None, Collection("id"), "link")
             self.do(row.put(columns["id"], calendar("t", "busy")))
             self.assertKeepsClosed(carry, calendar("t"), None, calendar("t", "busy"), "link")
+            unchanged = Collection("id", properties={LINK: "t"})
+            self.assertEqual(carry(unchanged, None), (unchanged, ""))
             self.do(row.delete(columns["id"]))
 
     def test_booking_page(self):
@@ -127,7 +145,7 @@ class FeatureTests(CarryCase):
                 id="id",
                 owner="ada",
                 calendar="",
-                settings=BookingSettings(title="Talk", time_zone="UTC"),
+                settings=BookingSettings(title="Talk", time_zone="UTC", hours=()),
                 secret=secret,
             )
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from datetime import UTC, date, datetime, timedelta, timezone
 
-from attrs import evolve
+from attrs import asdict, evolve
 from msgspec.structs import replace
 
 from penncloud.services.base.secrets import StoredSecret
 from penncloud.services.identity.groups import find_owner
-from penncloud.services.identity.links.kinds import is_editor, is_manager
+from penncloud.services.identity.links.kinds import LinkKind, is_editor, is_manager
 from penncloud.services.identity.links.link import expiry_for, last_day_of
 from penncloud.services.identity.rows import Group
 from tests.harness.memory_table import READS
@@ -223,6 +223,13 @@ class ListTests(LinkCase):
         self.posters.items["a"] = evolve(item, link=replace(item.link, created=5))
         self.assertEqual(self.info(item).created.timestamp(), 5)
 
+    def test_entry_has_the_date_only_if_the_kind_asks_for_it(self):
+        for is_dated, value in (True, b"1000000"), (False, b"true"):
+            self.do(
+                evolve(self.kind, is_dated=is_dated).enlist(self.table, poster(created=self.now))
+            )
+            self.assertEqual([x for _, x in self.table.rows()[b"poster-links"].values()], [value])
+
     def test_deletion_by_an_administrator(self):
         item = self.create()
         info = self.info(item)
@@ -268,6 +275,16 @@ class ListTests(LinkCase):
 
 
 class PauseTests(LinkCase):
+    def test_kind_gets_the_group_to_tell_the_makers(self):
+        class OfMembers(LinkKind):
+            def makers(self, group, link):
+                return group and group.members
+
+        self.assertEqual(self.kind.makers(None, poster().link), set())
+        self.create("lab")
+        self.posters.kind = OfMembers(**asdict(self.kind, recurse=False))
+        self.assertEqual([x.makers for x in self.do(self.posters.given("lab"))], [("bob", "carl")])
+
     def test_expired_link_is_not_listed(self):
         self.create(expires=self.now)
         self.assertEqual(self.do(self.posters.given("bob")), [])
