@@ -68,7 +68,7 @@ class LdapPages(AdminPages):
         values: dict[str, Any] = {name: form.text(name, "") for name in _FIELDS}
         typed = Settings(**values | {"has_groups": "has_groups" in form.fields}).tidied()
         try:
-            with ask_on_conflict(_FIELDS, form, secrets={"password": tr("Password")}):
+            with ask_on_conflict(_FIELDS, form):
                 await self._admin.save_draft(typed, form.text("password", ""), read_base(form))
         except LdapRefused as error:
             return await self.show(request, sentence(error), typed)

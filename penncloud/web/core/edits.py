@@ -91,14 +91,18 @@ def ask_on_conflict(
     has_file: bool = False,
     secrets: Mapping[str, str] | None = None,
 ) -> Iterator[None]:
-    """Turn an EditConflict in the block into a ConflictQuestion. Only JSON requests omit `form`."""
+    """Turn an EditConflict in the block into a ConflictQuestion. Only JSON requests omit `form`.
+
+    A field named `password` is always among the `secrets`.
+    """
     try:
         yield
     except EditConflict as error:
         fields = [(_as_shown(labels[each.name]), each) for each in error.fields]
         resent = [] if form is None else _fields_to_resend(form)
         filled = {name for name, value in resent if value}
-        asked = {name: label for name, label in (secrets or {}).items() if name in filled}
+        hidden = {"password": tr("Password"), **(secrets or {})}
+        asked = {name: label for name, label in hidden.items() if name in filled}
         public = [(name, value) for name, value in resent if name not in asked]
         raise ConflictQuestion(sentence(error), fields, public, has_file, asked) from error
 

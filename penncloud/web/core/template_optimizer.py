@@ -80,7 +80,13 @@ def _has_variables(value: nodes.Expr) -> bool:
 def _filter_block(value: nodes.Expr) -> nodes.FilterBlock:
     if isinstance(value, nodes.CondExpr) and value.expr2 is None:
         value.expr2 = nodes.Const("")  # Jinja would create an `Undefined` object.
-    html = nodes.Filter(value, "as_html", [], [], None, None, lineno=value.lineno)
+    no_arguments: tuple[Any, ...] = (
+        [],
+        [],
+        None,
+        None,
+    )  # Jinja takes the fields of a node only by position.
+    html = nodes.Filter(value, "as_html", *no_arguments, lineno=value.lineno)
     return nodes.FilterBlock([], html, lineno=value.lineno)
 
 

@@ -140,7 +140,7 @@ class EditorPages:
     async def save_link(self, request: WebRequest, address: str) -> bytes:
         access, fields = await self._open(request, address), request.form()
         try:
-            with ask_on_conflict(LIMIT_LABELS, fields, secrets={"password": tr("Password")}):
+            with ask_on_conflict(LIMIT_LABELS, fields):
                 await self._forms.change_link(access, read_limits(fields, time_zone(request)))
         except (BadForm, UpgradePending) as error:
             return await self.show_link(request, address, sentence(error))

@@ -250,6 +250,17 @@ class VisitorTests(BookingCase):
 
 
 class OwnerTests(BookingCase):
+    async def test_the_question_about_a_conflict_does_not_contain_the_typed_password(self):
+        await self.new_page()
+        listing = (await self.browser.get("/calendar/booking")).text
+        base = html.unescape(re.search('name="base" value="([^"]*)"', listing)[1])
+        fields = {"key": self.page["key"], "action": "save-link", "base": base}
+        await self.browser.post("/calendar/booking", fields | {"expires": "2100-01-01"})
+        typed = {"expires": "2100-02-02", "password": "blue-heron"}
+        question = await self.browser.post("/calendar/booking", fields | typed)
+        self.assertEqual(question.status, 409)
+        self.assertNotIn("blue-heron", question.text)
+
     async def test_the_form_keeps_its_input_and_creates_a_page(self):
         await self.browser.get("/calendar/booking-page")
         fields = {"title": "Tea", "time_zone": "New York", "hours-2": "9-5"}

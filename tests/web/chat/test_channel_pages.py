@@ -28,7 +28,7 @@ class ChannelPageTests(ApiCase):
         return answer.header("location")
 
     async def test_meetings_are_offered_while_a_service_is_named(self):
-        for service in ("meet.example.org", None):
+        for service in ("meet.example.org", ""):
             await self.cloud.settings.change("admin", meeting_service=service)
             for path in ("/chat", "/chat/channels"):
                 page = (await self.ada.get(path)).text
