@@ -396,10 +396,11 @@ class Forms:
             change.audit = partial(FORM_LINK.revoked, self._common, user, old)
 
     async def new_link(self, user: str, form: Form) -> LinkChange[PublicLink]:
-        """Prepare a user's new public link to a form. Raises BadForm."""
+        """Prepare a user's new public link to a form. A password stays. Raises BadForm."""
         if form.audience:
             raise BadForm(tr("This poll cannot have a public link."))
-        link = PublicLink(created=0.0, is_paused=form.is_paused)
+        kept = form.linked.link.password_hash if form.linked else ""
+        link = PublicLink(created=0.0, password_hash=kept, is_paused=form.is_paused)
         return await FORM_LINK.create(self._common, user, Linked(form.owner, form.id, link))
 
     async def change_link(self, access: Access[Edit], limits: Limits) -> None:

@@ -1,5 +1,7 @@
 """Deleted forms come back with their answers and files."""
 
+from msgspec.structs import replace
+
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.trash import KEPT_S, NotInTrash
 from penncloud.services.forms.answers import MAX_FORM_BYTES, Submission
@@ -75,6 +77,15 @@ class TrashTests(FormsCase):
         self.do(self.trash.restore("ada", self.delete()))
         self.assertIsNone(self.open(None))
         self.assertIsNotNone(self.do(self.forms.find(None, self.open().form.address)))
+
+    def test_the_new_link_of_a_poll_keeps_the_password(self):
+        self.create(is_public=True, options={"kind": "date"})
+        item = self.form.linked
+        self.do(self.feature.links.store(item, replace(item.link, password_hash="hash")))
+        self.do(self.trash.restore("ada", self.delete()))
+        address = self.open().form.address
+        self.assertIsNone(self.do(self.forms.find(None, address)))
+        self.assertIsNotNone(self.do(self.forms.find(None, address, is_unlocked=True)))
 
     def test_each_end_leaves_nothing(self):
         def purge():
