@@ -335,15 +335,12 @@ class FormsTests(ApiCase):
         await self.make(shows_results="on")
         own = (await self.send()).header("location")
         await self.ada.call("PATCH", f"{self.path}/link", {"password": "open sesame"})
-        for path in (self.link, own):
+        for path in (self.link, own, f"{self.link}/results"):
             page = await self.visitor.get(path)
             self.assertIn("Enter the password", page.text)
             self.assertNotIn("Fair", page.text)
-        results = await self.visitor.get(f"{self.link}/results")
         withdrawal = await self.visitor.post(f"{self.link}/withdraw", {})
-        self.assertEqual(
-            [x.status for x in (results, withdrawal, await self.send("Fay"))], [403] * 3
-        )
+        self.assertEqual([x.status for x in (withdrawal, await self.send("Fay"))], [403] * 2)
         form = await OpenForm.load(self.visitor, own, "password")
         self.assertIn("Incorrect password", (await form.fill("password", "no").submit()).text)
         self.assertEqual(

@@ -21,6 +21,11 @@ from penncloud.services.identity import zxcvbn_internals
 MIN_CHARACTERS: Final = 8
 # Bounds the time that one request can spend on hashing.
 MAX_BYTES: Final = 1024
+TOO_LONG: Final = trn(
+    "Passwords can have at most {count} byte.",
+    "Passwords can have at most {count} bytes.",
+    MAX_BYTES,
+)
 # The first password of `admin` in a cluster that is reachable from its own machine only.
 DEFAULT_PASSWORD: Final = "password"
 _MAX_CONCURRENT_HASHES: Final = 2
@@ -47,13 +52,7 @@ def check_password(name: str, password: str, *, may_be_common: bool = False) -> 
             )
         )
     if len(password.encode()) > MAX_BYTES:
-        raise BadPassword(
-            trn(
-                "Passwords can have at most {count} byte.",
-                "Passwords can have at most {count} bytes.",
-                MAX_BYTES,
-            )
-        )
+        raise BadPassword(TOO_LONG)
     if password.casefold() in (name.casefold(), DEFAULT_PASSWORD):
         raise BadPassword(tr("This password is too easy to guess."))
     if not may_be_common and is_common(password.strip()):

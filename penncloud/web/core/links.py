@@ -75,13 +75,9 @@ class PasswordPage:
         self._context = context
         self._passwords = LinkPasswords(context.cloud)
 
-    async def guard(self, request: WebRequest, link: PublicLink, root: str) -> bytes | None:
-        """Respond as `ask` unless the visitor may go on. Call this for GET and POST at the link's path."""
-        if not link.password_hash:
-            return None
-        if _is_attempt(request) or not await is_unlocked(self._context.cloud, request, link):
-            return await self.ask(request, link, root)
-        return None
+    async def is_due(self, request: WebRequest, link: PublicLink) -> bool:
+        """Return whether `ask` has to answer a GET or POST at the link's path."""
+        return _is_attempt(request) or not await is_unlocked(self._context.cloud, request, link)
 
     async def ask(
         self, request: WebRequest, link: PublicLink, root: str, action: str = ""
@@ -104,6 +100,8 @@ class PasswordPage:
 
     async def _unlock(self, request: WebRequest, link: PublicLink, password: str) -> str:
         """Set the cookie, or return why not."""
+        if not link.password_hash:  # It was removed after the form was shown.
+            return ""
         try:
             if not await self._passwords.verify(link, password, request.client_address):
                 return tr("Incorrect password.")

@@ -59,7 +59,7 @@ def mount(app: Application, context: WebContext) -> None:
     get("/forms/<address>/link")(editor.show_link)
     post("/forms/<address>/link")(editor.save_link)
     post("/forms/<address>/delete")(editor.delete)
-    get("/forms/<address>", access="public")(answering.show)
+    get("/forms/<address>", access="public")(answering.with_password(answering.show))
     submit = post(
         "/forms/<address>",
         access="public",
@@ -70,7 +70,7 @@ def mount(app: Application, context: WebContext) -> None:
     submit(answering.submit)
     post("/forms/<address>/password", access="public")(answering.ask_password)
     post("/forms/<address>/withdraw", access="public")(answering.withdraw)
-    get("/forms/<address>/results", access="public")(results.show_summary)
+    get("/forms/<address>/results", access="public")(answering.with_password(results.show_summary))
     get("/forms/<address>/answers")(results.show_table)
     get("/forms/<address>/answers.csv")(results.send_table)
     get("/forms/<address>/answers.xlsx")(results.send_workbook)

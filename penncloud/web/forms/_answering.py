@@ -5,7 +5,8 @@ The field of a question is `q-QUESTION`, and that of an offered time `q-QUESTION
 
 from __future__ import annotations
 
-from functools import partial
+from collections.abc import Awaitable, Callable
+from functools import partial, wraps
 from typing import Final
 from urllib.parse import SplitResult, urlencode
 
@@ -49,6 +50,8 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.forms._labels import answer_labels
 from penncloud.web.forms._pages import NeedsPassword, form_page, open_form, path_of, zone_for
 
+_Show = Callable[[WebRequest, str], Awaitable[bytes]]
+
 MAX_BODY_BYTES: Final = (MAX_FILE_QUESTIONS + 1) * MAX_FILE_BYTES
 # The receipt of the first answer that a browser without a login has given to one form.
 _RECEIPT_COOKIE: Final = "penncloud_answer"
@@ -75,10 +78,7 @@ class AnswerPages:
         return LinkPreview("form", form.design.title, "" if is_open else tr("Closed"))
 
     async def show(self, request: WebRequest, address: str) -> bytes:
-        try:
-            access = await open_form(self._context, request, address)
-        except NeedsPassword:
-            return await self.ask_password(request, address)
+        access = await open_form(self._context, request, address)
         receipt = request.query.text("receipt", "")
         if not (receipt or request.query.text("other", "")):
             receipt, _ = await self._earlier(request, access)
@@ -98,10 +98,22 @@ class AnswerPages:
             )
         return form_page(self._context, request, "answered.html", access, own=own, receipt=receipt)
 
+    def with_password(self, show: _Show) -> _Show:
+        """Return a handler that asks for the password of the link first, if the visitor needs it."""
+
+        @wraps(show)
+        async def ask_first(request: WebRequest, address: str) -> bytes:
+            try:
+                return await show(request, address)
+            except NeedsPassword:
+                return await self.ask_password(request, address)
+
+        return ask_first
+
     async def ask_password(self, request: WebRequest, address: str) -> bytes:
         access = await self._forms.find(None, address, is_unlocked=True)
         item = access.form.linked if access else None
-        if item is None or not item.link.password_hash:
+        if item is None:
             raise NoSuchForm
         path = f"/forms/{address}"
         return await self._password.ask(request, item.link, path, f"{path}/password")

@@ -337,7 +337,7 @@ class OwnerTests(BookingCase):
             self.assertNotIn("Office hours", response.text)
         self.assertFalse(await OWNER_ROWS.open(self.cloud.table, "ada").has_any(REQUESTS))
         unlocked = await self.visitor.post(self.path, {"password": "Wind", "next": "//far.example"})
-        self.assertEqual(unlocked.header("location"), self.path)
+        self.assertEqual((unlocked.status, unlocked.header("location")), (303, self.path))
         self.assertEqual(await self.slots(), ["09:00", "10:00"])
         await self.api.call("PATCH", link, {"password": "Snow"})
         self.assertIn("This link is protected.", (await self.visitor.get(self.path)).text)

@@ -19,6 +19,7 @@ from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.throttle import Limit
 from penncloud.services.formats.times import day_message
 from penncloud.services.identity.links.link import AnyLink, PublicLink, expiry_for
+from penncloud.services.identity.passwords import MAX_BYTES, TOO_LONG
 from penncloud.services.identity.services import IdentityServices
 
 # Stands for a link's password in Nextcloud's apps. It opens no link, because older releases have stored it
@@ -82,7 +83,9 @@ class Limits:
     async def _hash(
         self, services: IdentityServices, user: str, refusal: type[PennCloudError]
     ) -> str:
-        password = self.password
+        password = self.password or ""
+        if len(password.encode()) > MAX_BYTES:
+            raise refusal(TOO_LONG)
         if password == PASSWORD_PLACEHOLDER:
             raise refusal(tr("choose another password than “{password}”", password=password))
         return await services.accounts.passwords.hash(password, client=user) if password else ""

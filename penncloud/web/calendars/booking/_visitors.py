@@ -77,8 +77,8 @@ class VisitorPages:
 
     async def show_slots(self, request: WebRequest, owner: str, secret: str) -> bytes:
         opened = await self._pages.open_link(owner, secret)
-        if locked := await self._password.guard(request, opened.link, opened.page.path):
-            return locked
+        if await self._password.is_due(request, opened.link):
+            return await self._password.ask(request, opened.link, opened.page.path)
         zone = _zone(request, request.query, opened.page)
         if start_s := _start(request.query):
             return await self._show_contact_form(request, opened, start_s, zone)
@@ -86,8 +86,8 @@ class VisitorPages:
 
     async def request_slot(self, request: WebRequest, owner: str, secret: str) -> bytes:
         opened, form = await self._pages.open_link(owner, secret), request.form()
-        if locked := await self._password.guard(request, opened.link, opened.page.path):
-            return locked
+        if await self._password.is_due(request, opened.link):
+            return await self._password.ask(request, opened.link, opened.page.path)
         start_s, zone = _start(form), _zone(request, form, opened.page)
         ask_again = partial(self._show_contact_form, request, opened, start_s, zone)
         try:
