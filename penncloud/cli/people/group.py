@@ -20,6 +20,7 @@ from penncloud.cli._command import (
     format_json,
     print_list,
 )
+from penncloud.cli._fields import add_field_options
 from penncloud.cli._preview import add_dry_run_option
 from penncloud.cli.people._leaving import add_delete_options, delete_group, show_preview
 from penncloud.platform.errors import ConfigurationError
@@ -27,28 +28,9 @@ from penncloud.platform.text.sizes import parse_quota, quota_with_unit, size_tex
 from penncloud.services.base.consequences import Action
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.administration import public_group
+from penncloud.services.identity.rows import TOGGLE_NAMES, TOGGLES
 
-# Options of `group set`: the field of the group, and the help.
-_SWITCHES: Final = {
-    "--folder": (
-        "has_folder",
-        "a team folder for all members; turning it off keeps its files",
-    ),
-    "--mailbox": (
-        "has_mailbox",
-        "one shared mailbox, instead of a copy of each message for each member",
-    ),
-    "--channel": (
-        "has_channel",
-        "a private channel in chat for all members; turning it off keeps its messages",
-    ),
-    "--calendar": ("has_calendar", "a calendar for all members; turning it off keeps its events"),
-    "--members-only": ("members_only", "accept mail only from members"),
-    "--list": (
-        "is_list",
-        "a mailing list; `penncloud list set GROUP --public` then lets anybody subscribe",
-    ),
-}
+_OPTIONS: Final = {field: "--" + name.replace("_", "-") for field, name in TOGGLE_NAMES.items()}
 _LISTS: Final = {
     "readers": ("USER", "the members with read-only access to what the group owns"),
     "managers": ("USER", "the members who can add and remove members"),
@@ -94,8 +76,7 @@ def _add_set_command(actions: Any) -> argparse.ArgumentParser:
         details="Omitted settings keep their values. A list replaces the current one, and can be empty.",
         example="penncloud group set lab --folder --quota 50 --managers ada grace",
     )
-    for option, (field, text) in _SWITCHES.items():
-        parser.add_argument(option, dest=field, action=argparse.BooleanOptionalAction, help=text)
+    add_field_options(parser, TOGGLES, _OPTIONS)
     for field, (metavar, text) in _LISTS.items():
         parser.add_argument(f"--{field}", metavar=metavar, nargs="*", action="extend", help=text)
     parser.add_argument(
@@ -106,11 +87,11 @@ def _add_set_command(actions: Any) -> argparse.ArgumentParser:
 
 
 def _set(arguments: argparse.Namespace) -> int:
-    options = vars(arguments)
-    plain = ("description", *(field for field, _ in _SWITCHES.values()))
-    changes: Any = {field: options[field] for field in plain if options[field] is not None}
+    changes = TOGGLES.read(arguments)
+    if arguments.description is not None:
+        changes["description"] = arguments.description
     for field in _LISTS:
-        if (words := options[field]) is not None:
+        if (words := getattr(arguments, field)) is not None:
             changes[field] = get_optional_names(arguments, words)
     if arguments.quota is not None:
         changes["quota"] = parse_quota(arguments.quota)
@@ -137,7 +118,7 @@ def _show(arguments: argparse.Namespace) -> int:
         print(f"description: {group.description or '-'}")
         for field in ("members", *_LISTS):
             print(f"{field}: {' '.join(map(cloud.renamed.username, getattr(group, field))) or '-'}")
-        for option, (field, _) in _SWITCHES.items():
+        for field, option in _OPTIONS.items():
             print(f"{option.removeprefix('--')}: {'yes' if getattr(group, field) else 'no'}")
         quota = quota_with_unit(group.quota)
         print(f"quota: {quota}\nused: {size_text(used_bytes)}")

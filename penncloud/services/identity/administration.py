@@ -6,7 +6,7 @@ The managers of a group change its members through `OwnGroups`.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any, Final
@@ -21,7 +21,7 @@ from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.text.sizes import quota_with_unit
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.consequences import MailChoice
-from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import SYSTEM, NotAllowed
 from penncloud.services.formats.times import utc_time
@@ -38,7 +38,7 @@ from penncloud.services.identity.accounts import (
 )
 from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.credentials import LAST_LOGIN
-from penncloud.services.identity.groups import BadGroup, GroupChanges, Groups, NoSuchGroup
+from penncloud.services.identity.groups import BadGroup, Groups, NoSuchGroup
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.logins.app_passwords import NewAppPassword
 from penncloud.services.identity.logins.authentication import Authenticator
@@ -53,7 +53,7 @@ from penncloud.services.identity.profiles import (
     check_typed_name,
 )
 from penncloud.services.identity.quotas import Quotas, Usage
-from penncloud.services.identity.rows import USER_ROWS, Group
+from penncloud.services.identity.rows import GROUP_JSON_KEYS, TOGGLES, USER_ROWS, Group
 from penncloud.store.table import Table
 
 MAX_KEPT_BYTES: Final = 4 * 1024 * 1024
@@ -114,7 +114,11 @@ class User(msgspec.Struct, frozen=True):
     storage: Storage
 
 
-class UserGroup(msgspec.Struct, frozen=True):
+_SETTINGS: Final[Any] = [*((each, bool) for each in TOGGLES), ("quota", int | None)]
+_Settings: Any = msgspec.defstruct("Settings", _SETTINGS, kw_only=True, rename=GROUP_JSON_KEYS)
+
+
+class UserGroup(_Settings, frozen=True):  # type: ignore[misc, call-arg]
     """A group of users, which is also a mail address.
 
     `readers` cannot change what the group owns, and `managers` add and remove members; both are members.
@@ -128,32 +132,11 @@ class UserGroup(msgspec.Struct, frozen=True):
     readers: tuple[str, ...]
     managers: tuple[str, ...]
     outside: tuple[str, ...]
-    folder: bool
-    mailbox: bool
-    channel: bool
-    calendar: bool
-    members_only: bool
-    mailing_list: bool
-    quota_bytes: int | None
 
 
 def public_group(group: Group) -> UserGroup:
     """Convert a group to the `UserGroup` that the API and `--json` output."""
-    return UserGroup(
-        name=group.name,
-        description=group.description,
-        members=group.members,
-        readers=group.readers,
-        managers=group.managers,
-        outside=group.outside,
-        folder=group.has_folder,
-        mailbox=group.has_mailbox,
-        channel=group.has_channel,
-        calendar=group.has_calendar,
-        members_only=group.members_only,
-        mailing_list=group.is_list,
-        quota_bytes=group.quota,
-    )
+    return UserGroup(**values_of(group, UserGroup.__struct_fields__))
 
 
 @frozen
@@ -416,7 +399,7 @@ class UserAdministration:
         return group
 
     async def update_group(
-        self, actor: str, name: str, changes: GroupChanges, base: Base = NO_BASE
+        self, actor: str, name: str, changes: Mapping[str, Any], base: Base = NO_BASE
     ) -> Group:
         """Change some settings of a group.
 
@@ -429,7 +412,7 @@ class UserAdministration:
                 )
         old = await self._groups.get(name)
         group = await self._groups.update(name, base, **changes)
-        before, after = (msgspec.structs.asdict(public_group(each)) for each in (old, group))
+        before, after = (msgspec.to_builtins(public_group(each)) for each in (old, group))
         if changed := [key for key in after if before[key] != after[key]]:
             details = "; ".join(
                 f"{key}: {_setting(key, before[key], after[key])}" for key in changed

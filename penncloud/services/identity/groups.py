@@ -7,9 +7,9 @@ whole group, in case the process dies in between.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final, TypedDict, Unpack, cast
+from typing import Any, Final
 
 import msgspec
 
@@ -91,23 +91,6 @@ class GroupFull(BadGroup):
                 name=name,
             )
         )
-
-
-class GroupChanges(TypedDict, total=False):
-    """The fields of a `Group` that get new values."""
-
-    members: Collection[str]
-    description: str
-    quota: int | None
-    readers: Collection[str]
-    managers: Collection[str]
-    outside: Collection[str]
-    has_folder: bool
-    has_mailbox: bool
-    has_channel: bool
-    has_calendar: bool
-    members_only: bool
-    is_list: bool
 
 
 async def find_group(table: Table, name: str) -> Group | None:
@@ -332,9 +315,7 @@ class Groups:
         await self._store(name, slot.version, msgspec.structs.replace(group, name=name))
 
     @retry_on_conflict
-    async def update(
-        self, name: str, base: Base = NO_BASE, /, **changes: Unpack[GroupChanges]
-    ) -> Group:
+    async def update(self, name: str, base: Base = NO_BASE, /, **changes: Any) -> Group:
         """Change some fields of a group at once.
 
         Raises NoSuchGroup, NoSuchAccount, BadAddress, BadGroup, EditConflict.
@@ -467,13 +448,12 @@ def _members_among(group: Group, users: Collection[str]) -> list[str]:
     return [each for each in group.members if each in users]
 
 
-def _merged(changes: GroupChanges, group: Group, base: Base) -> GroupChanges:
+def _merged(typed: Mapping[str, Any], group: Group, base: Base) -> dict[str, Any]:
     """Merge an edit of a group with the changes made since `base`. Raises EditConflict."""
-    typed: dict[str, Any] = dict(changes)
     stored = values_of(group, typed)
     sets = {x: base.merge_members(x, typed[x], stored[x]) for x in SET_FIELDS if x in typed}
     others = {name: value for name, value in typed.items() if name not in sets}
-    return cast(GroupChanges, base.merge(others, stored) | sets)
+    return base.merge(others, stored) | sets
 
 
 def _with_members(group: Group, members: set[str], *, is_delegated: bool = False) -> Group:

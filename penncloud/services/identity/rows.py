@@ -12,11 +12,13 @@ from functools import cached_property
 from typing import Annotated, Final, Literal
 
 import msgspec
+from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr, trc
 from penncloud.platform.stored import Stored
 from penncloud.services.base.audit.entries import AuditEntry
+from penncloud.services.base.fields import BadField, Fields, Switch
 from penncloud.services.base.records import (
     MARK,
     TEXT,
@@ -47,6 +49,13 @@ class RecordedChange(Stored, frozen=True, array_like=True):
     checksum: int  # of the group afterwards
 
 
+@frozen
+class Toggle(Switch):
+    """A switch of a group. The form hides it while the cloud's `part` is turned off."""
+
+    part: str = ""
+
+
 class Group(Stored, frozen=True, omit_defaults=True):
     """A group. `members` are names of users; they and the other lists are in alphabetical order."""
 
@@ -56,12 +65,70 @@ class Group(Stored, frozen=True, omit_defaults=True):
     readers: tuple[str, ...] = ()  # members who cannot change what the group owns
     managers: tuple[str, ...] = ()  # members who add and remove members
     outside: Annotated[tuple[str, ...], INTERSECTION] = ()  # addresses that only get its mail
-    has_folder: Annotated[bool, BOTH] = False
-    has_mailbox: Annotated[bool, BOTH] = False  # its mail is not copied to the members
-    has_channel: Annotated[bool, BOTH] = False
-    has_calendar: Annotated[bool, BOTH] = False
-    members_only: Annotated[bool, EITHER] = False  # it accepts mail only from members
-    is_list: Annotated[bool, BOTH] = False  # its mail goes through `mail.lists`
+    has_folder: Annotated[
+        bool,
+        BOTH,
+        Toggle(
+            tr("Team folder"),
+            hint=tr("Appears in the files of every member. Turning it off keeps the files."),
+            help="a team folder for all members; turning it off keeps its files",
+        ),
+    ] = False
+    has_mailbox: Annotated[
+        bool,
+        BOTH,
+        Toggle(
+            tr("Shared mailbox"),
+            hint=tr(
+                "Members work in one mailbox, instead of getting a copy each. If you turn it off, they see"
+                " it until it is empty."
+            ),
+            help="one shared mailbox, instead of a copy of each message for each member",
+        ),
+    ] = False
+    has_channel: Annotated[
+        bool,
+        BOTH,
+        Toggle(
+            tr("Channel"),
+            part="chat",
+            hint=tr(
+                "A private channel in chat for all members. Turning it off keeps the messages."
+            ),
+            help="a private channel in chat for all members; turning it off keeps its messages",
+        ),
+    ] = False
+    has_calendar: Annotated[
+        bool,
+        BOTH,
+        Toggle(
+            tr("Calendar"),
+            part="calendars",
+            hint=tr("A calendar for all members. Turning it off keeps the events."),
+            help="a calendar for all members; turning it off keeps its events",
+        ),
+    ] = False
+    members_only: Annotated[
+        bool,
+        EITHER,
+        Toggle(
+            tr("Only accept mail from members"),
+            hint=tr("Mail from others is rejected."),
+            help="accept mail only from members",
+        ),
+    ] = False
+    is_list: Annotated[
+        bool,
+        BOTH,
+        Toggle(
+            tr("Mailing list"),
+            part="lists",
+            hint=tr(
+                "The managers choose who may post and subscribe. The shared mailbox is the archive."
+            ),
+            help="a mailing list; `penncloud list set GROUP --public` then lets anybody subscribe",
+        ),
+    ] = False
     former_readers: tuple[str, ...] = ()  # were readers when they left, see `Groups.add`
     absent_readers: tuple[str, ...] = ()  # those of them whom no administrator has removed
     former_managers: tuple[str, ...] = ()  # may have made the shares and links that name no maker
@@ -88,6 +155,12 @@ class Group(Stored, frozen=True, omit_defaults=True):
     @property
     def editing_managers(self) -> frozenset[str]:
         return frozenset(self.managers).difference(self.readers)
+
+
+TOGGLES: Final = Fields(Group, BadField)
+# The name of each toggle in the form and the command.
+TOGGLE_NAMES: Final = {each: each.removeprefix("has_").removeprefix("is_") for each in TOGGLES}
+GROUP_JSON_KEYS: Final = TOGGLE_NAMES | {"is_list": "mailing_list", "quota": "quota_bytes"}
 
 
 class Deletion(Stored, frozen=True, omit_defaults=True):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
@@ -10,7 +10,8 @@ from penncloud.services.base.consequences import Action
 from penncloud.services.base.edits import members_of, values_of
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.accounts import BadName, NoSuchAccount
-from penncloud.services.identity.groups import SET_FIELDS, BadGroup, GroupChanges
+from penncloud.services.identity.groups import SET_FIELDS, BadGroup
+from penncloud.services.identity.rows import TOGGLE_NAMES, TOGGLES
 from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.services.ldap.feature import LdapFeature
 from penncloud.web.admin._layout import AdminPages
@@ -33,12 +34,7 @@ _REFUSALS: Final = (
 )
 _FIELDS: Final[dict[str, str | Shown]] = {
     "description": tr("Description"),
-    "has_folder": tr("Team folder"),
-    "has_mailbox": tr("Shared mailbox"),
-    "has_channel": tr("Channel"),
-    "has_calendar": tr("Calendar"),
-    "is_list": tr("Mailing list"),
-    "members_only": tr("Only accept mail from members"),
+    **{name: toggle.label for name, toggle in TOGGLES.items()},
     "quota": Shown(tr("Quota in GB"), quota_message),
 }
 
@@ -63,6 +59,8 @@ class GroupPages(AdminPages):
             "group",
             problem,
             group=group,
+            toggles=TOGGLES,
+            toggle_names=TOGGLE_NAMES,
             follows_directory=await cloud.feature(LdapFeature).admin.is_followed(group.name),
             base=base_to_show(values, request.form(), "quota"),
             members=await members_page(request, cloud.people, group),
@@ -99,21 +97,14 @@ class GroupPages(AdminPages):
             return await self.show(request, name, sentence(error))
         return see_other(request, f"/admin/groups/{name}?done={action}")
 
-    def _settings(self, form: Form) -> GroupChanges:
+    def _settings(self, form: Form) -> dict[str, Any]:
         """Parse the group's settings from the form. Raises AmbiguousNames, BadSize."""
-        return GroupChanges(
-            description=form.text("description"),
-            managers=self._names(form, "managers"),
-            readers=self._names(form, "readers"),
-            outside=self._names(form, "outside"),
-            has_folder="folder" in form.fields,
-            has_mailbox="mailbox" in form.fields,
-            has_channel="channel" in form.fields,
-            has_calendar="calendar" in form.fields,
-            is_list="list" in form.fields,
-            members_only="members_only" in form.fields,
-            quota=parse_quota(form.text("quota").strip() or "default"),
-        )
+        return {
+            "description": form.text("description"),
+            **{field: self._names(form, field) for field in SET_FIELDS},
+            **{field: name in form.fields for field, name in TOGGLE_NAMES.items()},
+            "quota": parse_quota(form.text("quota").strip() or "default"),
+        }
 
     def _names(self, form: Form, field: str) -> list[str]:
         return self._context.cloud.renamed.parse_list(form.text(field))

@@ -18,7 +18,7 @@ from penncloud.services.identity.groups import (
     find_group,
 )
 from penncloud.services.identity.logins.api_tokens import ADMIN_SCOPE, GROUPS_SCOPE
-from penncloud.services.identity.rows import Group
+from penncloud.services.identity.rows import GROUP_JSON_KEYS, TOGGLES, Group
 from penncloud.services.identity.user_names import bare_address
 from penncloud.services.leaving.deletions import (
     DeletionRefused,
@@ -46,15 +46,6 @@ MAX_NAMES: Final = 10_000
 _NO_SUCH_GROUP: Final = Refusal(404, "no_such_group", NoSuchGroup)
 _FULL: Final = Refusal(409, "bad_group", GroupFull)
 _NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
-# The fields of `GroupChange` that have another name in `GroupChanges`.
-_FIELDS: Final = {
-    "folder": "has_folder",
-    "mailbox": "has_mailbox",
-    "channel": "has_channel",
-    "calendar": "has_calendar",
-    "mailing_list": "is_list",
-    "quota_bytes": "quota",
-}
 _Names = Annotated[list[Name], Meta(max_length=MAX_NAMES)]
 _Description = Annotated[str, Meta(max_length=MAX_DESCRIPTION)]
 
@@ -78,7 +69,11 @@ class GroupDeletion(Body, frozen=True):
     erase_now: bool = False
 
 
-class GroupChange(Body, frozen=True):
+_TOGGLES: Final[Any] = [(each, bool | UnsetType, UNSET) for each in TOGGLES]
+_Toggles: Any = msgspec.defstruct("Toggles", _TOGGLES, bases=(Body,), rename=GROUP_JSON_KEYS)
+
+
+class GroupChange(_Toggles, frozen=True):  # type: ignore[misc, call-arg]
     """Changes to a group (see `UserGroup`).
 
     Omitted fields stay unchanged, and a list replaces the current list.
@@ -88,13 +83,7 @@ class GroupChange(Body, frozen=True):
     readers: _Names | UnsetType = UNSET
     managers: _Names | UnsetType = UNSET
     outside: _Names | UnsetType = UNSET
-    folder: bool | UnsetType = UNSET
-    mailbox: bool | UnsetType = UNSET
-    channel: bool | UnsetType = UNSET
-    calendar: bool | UnsetType = UNSET
-    members_only: bool | UnsetType = UNSET
-    mailing_list: bool | UnsetType = UNSET
-    quota_bytes: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
+    quota: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
 
 
 class Members(Body, frozen=True):
@@ -167,8 +156,8 @@ async def get_group(call: Call, name: Name) -> UserGroup:
 )
 async def change_group(call: Call, name: Name, body: GroupChange) -> UserGroup:
     """Give a group a team folder, a shared mailbox, a channel or a calendar, or change its other settings."""
-    given: Any = {
-        _FIELDS.get(key, key): unique_names(call, value) if isinstance(value, list) else value
+    given = {
+        key: unique_names(call, value) if isinstance(value, list) else value
         for key, value in msgspec.structs.asdict(body).items()
         if value is not UNSET
     }
