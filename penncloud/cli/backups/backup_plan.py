@@ -34,6 +34,7 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
 )
+from penncloud.cli._fields import add_field_options
 from penncloud.cli._progress import Progress, printable
 from penncloud.cli.backups._show_key import show_key
 from penncloud.cli.backups._source import (
@@ -50,7 +51,7 @@ from penncloud.platform.process import end_with_parent
 from penncloud.platform.text.sizes import size_text
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.backups.plan.key_folders import key_folder, outer_target
-from penncloud.services.backups.plan.plan import HOURS, Plan, checked_plan, is_bucket
+from penncloud.services.backups.plan.plan import SCHEDULE_FIELDS, Plan, checked_plan, is_bucket
 from penncloud.services.backups.plan.plans import BackupStatus, DeletesBackups, NoPlan
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.state import HOW_TO_CONFIRM, SHARES_DISK, StoredPlan
@@ -61,17 +62,12 @@ from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.store.client.connect import StoreTable
 
 _DEFAULTS: Final = Plan(target="")
-_NUMBERS: Final = {
-    "keep_latest": "keep the last N backups",
-    "keep_daily": "also keep one backup for each of the last N days",
-    "keep_weekly": "also keep one backup for each of the last N weeks",
-    "keep_monthly": "also keep one backup for each of the last N months",
-    "check_days": "verify a new backup every N days; 0: verify every backup",
-}
 _NICENESS: Final = 10
 
 
 def add_to(commands: Any) -> None:
+    defaults = SCHEDULE_FIELDS.read(_DEFAULTS).items()
+    initial = " ".join(f"--{name.replace('_', '-')} {value}" for name, value in defaults)
     actions = add_group(commands, "backup-plan", "set up and monitor automatic backups")
     change = add_command(
         actions,
@@ -80,7 +76,8 @@ def add_to(commands: Any) -> None:
         _set,
         details="The first one starts immediately. Omitted options keep their values. For a bucket, the"
         " cloud stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY from this command's environment."
-        " With --key-file, this also confirms a plan that was set in the admin console.",
+        " With --key-file, this also confirms a plan that was set in the admin console."
+        f" A new plan has the defaults `{initial}`.",
         example="penncloud backup-plan set /mnt/backup --key-file recovery-key.txt --every day",
     )
     add_target_options(change, "file with the recovery key; it is created if it does not exist")
@@ -97,17 +94,7 @@ def add_to(commands: Any) -> None:
         help="also apply the retention to the backups that `show` lists as not made by the plan",
     )
     add("--yes", action="store_true", help="do not ask before a change that deletes backups")
-    add("--every", type=str.lower, choices=HOURS, help=f"how often (default: {_DEFAULTS.every})")
-    add("--at", metavar="HH:MM", help=f"time of day (default: {_DEFAULTS.at})")
-    add("--zone", metavar="NAME", help=f"its time zone (default: {_DEFAULTS.zone})")
-    for name, text in _NUMBERS.items():
-        default = getattr(_DEFAULTS, name)
-        add(
-            f"--{name.replace('_', '-')}",
-            type=int,
-            metavar="N",
-            help=f"{text} (default: {default})",
-        )
+    add_field_options(change, SCHEDULE_FIELDS)
     show = add_command(actions, "show", "show the plan and its latest results", _show)
     add_json_option(show)
     key = add_command(
@@ -154,8 +141,9 @@ def add_to(commands: Any) -> None:
 
 def _set(arguments: argparse.Namespace) -> int:
     target, path = plan_target(arguments.target), arguments.key_file
-    fields = ("machine", "every", "at", "zone", *_NUMBERS)
-    changes = {name: value for name in fields if (value := getattr(arguments, name)) is not None}
+    changes = SCHEDULE_FIELDS.read(arguments)
+    if arguments.machine is not None:
+        changes["machine"] = arguments.machine
     if arguments.new_key and path is not None and not is_new_key_file(path):
         raise ConfigurationError(
             "--new-key writes the key to --key-file: name a file that does not exist"

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import shlex
-import unicodedata
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import tr
 from penncloud.platform.stored import known_fields
 from penncloud.services.backups.plan.edits import PlanRemoved, edited_values
-from penncloud.services.backups.plan.plan import HOURS, BadPlan, Plan, checked_plan, is_bucket
+from penncloud.services.backups.plan.plan import (
+    SCHEDULE_FIELDS,
+    BadPlan,
+    Plan,
+    checked_plan,
+    is_bucket,
+)
 from penncloud.services.backups.plan.plans import DeletesBackups, NoPlan
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.backups.plan.state import advice_message, unconfirmed_message
@@ -20,7 +25,8 @@ from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
-from penncloud.web.core.forms import Form, parse_number
+from penncloud.web.core.fields import conflict_labels
+from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
@@ -32,25 +38,10 @@ _DONE: Final = {
     "start-over": tr("A full backup is starting in the empty target."),
     "test-key": tr("This is the correct recovery key."),
 }
-_TEXTS: Final = ("target", "machine", "at", "zone")
-_NUMBERS: Final = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly", "check_days")
-_INTERVALS: Final = {
-    "hour": tr("Every hour"),
-    "6-hours": tr("Every 6 hours"),
-    "day": tr("Every day"),
-    "week": tr("Every Sunday"),
-}
 _FIELDS: Final[dict[str, str | Shown]] = {
     "place": tr("Target"),
     "access_key_id": tr("Access key ID"),
-    "every": Shown(tr("Frequency"), lambda every: _INTERVALS[every]),
-    "at": trc("time of day", "At"),
-    "zone": tr("Time zone"),
-    "keep_latest": tr("Latest backups to keep"),
-    "keep_daily": tr("Daily backups to keep"),
-    "keep_weekly": tr("Weekly backups to keep"),
-    "keep_monthly": tr("Monthly backups to keep"),
-    "check_days": tr("Days between verifications"),
+    **conflict_labels(SCHEDULE_FIELDS),
 }
 _SECRETS: Final = {"secret_access_key": tr("Secret access key"), "key": tr("Recovery key")}
 
@@ -98,7 +89,7 @@ class BackupPages(AdminPages):
             unconfirmed=unconfirmed_message(status.unconfirmed),
             values=values,
             base=base or Base.of(edited_values(status.plan, status.access_key_id)),
-            intervals=_INTERVALS,
+            schedule=SCHEDULE_FIELDS,
             is_entered=is_entered,
             deleted=deleted,
             machines=sorted({*machines, plan.machine} - {""}),
@@ -177,14 +168,6 @@ def _read_credentials(form: Form, stored_id: str, base: Base) -> tuple[str, str]
 
 def _read_plan(form: Form, *, is_paused: bool) -> Plan:
     """Parse the backup plan from the form. Raises BadPlan."""
-    values: dict[str, Any] = {name: text for name in _TEXTS if (text := form.text(name, ""))}
-    for name in _NUMBERS:
-        if form.all(name):
-            values[name] = parse_number(unicodedata.normalize("NFKC", form.text(name)).strip())
-            if values[name] is None:
-                raise BadPlan(tr("“{text}” is not a whole number", text=form.text(name)))
-    values["every"] = form.text("every", "day")
-    if values["every"] not in HOURS:
-        raise WebError(400, tr("Invalid request."))
-    values.setdefault("target", "")
-    return Plan(paused=is_paused, **values)
+    schedule = SCHEDULE_FIELDS.check(SCHEDULE_FIELDS.parse(form.fields))
+    target, machine = form.text("target", ""), form.text("machine", "")
+    return Plan(target=target, machine=machine, paused=is_paused, **schedule)

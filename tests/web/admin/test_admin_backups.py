@@ -65,6 +65,14 @@ class BackupPageTests(ApiCase):
         self.assertNotIn("very/secret", answer.text)
         self.assertIsNone((await self.admin.call("GET", "/backups"))["plan"])
 
+    async def test_empty_or_invalid_count_is_refused(self):
+        browser = await self.log_in()
+        for text in ("", "seven", "101"):
+            form = {"target": "/mnt/backup", "keep_daily": text}
+            answer = await browser.post("/admin/backups", form)
+            self.assertIn("“Daily backups to keep” must be a number from 0 to 100", answer.text)
+        self.assertIsNone((await self.admin.call("GET", "/backups"))["plan"])
+
     async def test_secrets_stay_when_the_form_is_saved_again_and_are_shown_nowhere(self):
         saved = await self.admin.call("PUT", "/backups/plan", {"target": BUCKET, **ACCESS})
         browser = await self.log_in()

@@ -2,20 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from attrs import evolve, field, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.services.backups.plan.plan import BadPlan, Plan
+from penncloud.services.backups.plan.plan import SCHEDULE_FIELDS, BadPlan, Plan
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.plan.state import StoredPlan
-from penncloud.services.base.edits import Base, values_of
-
-_SCHEDULE: Final = tuple(
-    x for x in Plan.__struct_fields__ if x not in ("target", "machine", "paused")
-)
+from penncloud.services.base.edits import Base
 
 
 class PlanRemoved(BadPlan):
@@ -43,7 +37,7 @@ class PlanEdit:
             if not base.has_seen("place", None):
                 raise PlanRemoved
             return self
-        plan = base.merge_fields(self.plan, old.plan, _SCHEDULE)
+        plan = base.merge_fields(self.plan, old.plan, SCHEDULE_FIELDS)
         has_secret = bool(self.key or self.credentials)
         if not base.takes_typed("place", _place(self.plan), _place(plan), has_secret=has_secret):
             return PlanEdit(plan)
@@ -59,8 +53,8 @@ class PlanEdit:
 def edited_values(plan: Plan | None, access_key_id: str) -> dict[str, object]:
     """Return the editable fields of a plan, as recorded in a `Base` to detect conflicting edits."""
     if plan is None:
-        return dict.fromkeys(("place", *_SCHEDULE)) | {"access_key_id": ""}
-    return values_of(plan, _SCHEDULE) | {"place": _place(plan), "access_key_id": access_key_id}
+        return dict.fromkeys(("place", *SCHEDULE_FIELDS)) | {"access_key_id": ""}
+    return SCHEDULE_FIELDS.read(plan) | {"place": _place(plan), "access_key_id": access_key_id}
 
 
 def _place(plan: Plan) -> str:

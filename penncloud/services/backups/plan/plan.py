@@ -6,14 +6,16 @@ import re
 import unicodedata
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, time, timedelta
+from functools import partial
 from typing import Annotated, Final, Literal, get_args
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import msgspec
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, trc
 from penncloud.platform.stored import Stored
+from penncloud.services.base.fields import Choice, Field, Fields, Integer
 from penncloud.store.client.bucket_url import BucketUrl
 
 NAME_FORMAT: Final = "%Y%m%dT%H%M%SZ"
@@ -26,13 +28,39 @@ WRITABLE_PLACES: Final = ("/mnt", "/media", "/srv", "/var/backups")
 
 Every = Literal["hour", "6-hours", "day", "week"]
 HOURS: Final[dict[Every, int]] = dict(zip(get_args(Every), (1, 6, 24, 168), strict=True))
+_INTERVALS: Final = {
+    "hour": tr("Every hour"),
+    "6-hours": tr("Every 6 hours"),
+    "day": tr("Every day"),
+    "week": tr("Every Sunday"),
+}
 _SUNDAY: Final = 6
 
 _Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_KEPT)]
+# An empty input is out of range, because taking it for 0 would delete backups.
+_number = partial(Integer, low=0, high=MAX_KEPT, empty=-1)
 
 
 class BadPlan(ConfigurationError):
     """A value of a plan is invalid. The message tells which."""
+
+
+def _parse_time(text: str) -> str:
+    found = re.fullmatch(
+        r"(\d\d?)(?:[:.h]([0-5]\d)(?::00)?)?\s*(?:([ap])\.?m\.?)?",
+        unicodedata.normalize("NFKC", text).strip().lower(),
+    )
+    if found is None or int(found[1]) > (12 if found[3] else 23):
+        raise BadPlan(tr("“{text}” is not a time of day such as 03:00", text=text))
+    hour = int(found[1]) % 12 + 12 * (found[3] == "p") if found[3] else int(found[1])
+    return f"{hour:02}:{int(found[2] or 0):02}"
+
+
+def _parse_zone(text: str) -> str:
+    try:
+        return ZoneInfo(text.strip()).key
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise BadPlan(tr("“{zone}” is not a time zone such as Europe/Berlin", zone=text)) from None
 
 
 class Plan(Stored, frozen=True, kw_only=True):
@@ -46,15 +74,49 @@ class Plan(Stored, frozen=True, kw_only=True):
 
     target: str
     machine: str = ""
-    every: Every = "day"
-    at: str = "03:00"
-    zone: str = "UTC"
-    keep_latest: Annotated[int, msgspec.Meta(ge=1, le=MAX_KEPT)] = 3
-    keep_daily: _Count = 7
-    keep_weekly: _Count = 4
-    keep_monthly: _Count = 12
-    check_days: Annotated[int, msgspec.Meta(ge=0, le=MAX_CHECK_DAYS)] = 7
+    every: Annotated[Every, Choice(tr("Frequency"), _INTERVALS, help="how often")] = "day"
+    at: Annotated[
+        str, Field(trc("time of day", "At"), metavar="HH:MM", help="time of day", clean=_parse_time)
+    ] = "03:00"
+    zone: Annotated[
+        str, Field(tr("Time zone"), metavar="NAME", help="its time zone", clean=_parse_zone)
+    ] = "UTC"
+    keep_latest: Annotated[
+        int,
+        msgspec.Meta(ge=1, le=MAX_KEPT),
+        _number(tr("Latest backups to keep"), low=1, help="keep the last N backups"),
+    ] = 3
+    keep_daily: Annotated[
+        _Count,
+        _number(
+            tr("Daily backups to keep"), help="also keep one backup for each of the last N days"
+        ),
+    ] = 7
+    keep_weekly: Annotated[
+        _Count,
+        _number(
+            tr("Weekly backups to keep"), help="also keep one backup for each of the last N weeks"
+        ),
+    ] = 4
+    keep_monthly: Annotated[
+        _Count,
+        _number(
+            tr("Monthly backups to keep"), help="also keep one backup for each of the last N months"
+        ),
+    ] = 12
+    check_days: Annotated[
+        int,
+        msgspec.Meta(ge=0, le=MAX_CHECK_DAYS),
+        _number(
+            tr("Days between verifications"),
+            high=MAX_CHECK_DAYS,
+            help="verify a new backup every N days, or with 0 every backup",
+        ),
+    ] = 7
     paused: bool = False
+
+
+SCHEDULE_FIELDS: Final = Fields(Plan, BadPlan)
 
 
 def is_bucket(target: str) -> bool:
@@ -93,59 +155,8 @@ def checked_plan(plan: Plan) -> Plan:
         if not target.startswith("/"):
             raise BadPlan(tr("the path of the directory must begin with /, such as /mnt/backup"))
         target = target.rstrip("/") or "/"
-    limits = {"latest": 1, "daily": 0, "weekly": 0, "monthly": 0}
-    for kind, least in limits.items():
-        if not least <= getattr(plan, f"keep_{kind}") <= MAX_KEPT:
-            raise BadPlan(_kept_refusal(kind, least))
-    if not 0 <= plan.check_days <= MAX_CHECK_DAYS:
-        raise BadPlan(
-            tr("the days between verifications must be from 0 to {limit}", limit=MAX_CHECK_DAYS)
-        )
-    try:
-        ZoneInfo(plan.zone.strip())
-    except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise BadPlan(
-            tr("“{zone}” is not a time zone such as Europe/Berlin", zone=plan.zone)
-        ) from None
-    return msgspec.structs.replace(
-        plan, target=target, at=_parse_time(plan.at), zone=plan.zone.strip()
-    )
-
-
-def _kept_refusal(kind: str, least: int) -> str:
-    return {
-        "latest": tr(
-            "the number of latest backups to keep must be from {least} to {limit}",
-            least=least,
-            limit=MAX_KEPT,
-        ),
-        "daily": tr(
-            "the number of daily backups to keep must be from {least} to {limit}",
-            least=least,
-            limit=MAX_KEPT,
-        ),
-        "weekly": tr(
-            "the number of weekly backups to keep must be from {least} to {limit}",
-            least=least,
-            limit=MAX_KEPT,
-        ),
-        "monthly": tr(
-            "the number of monthly backups to keep must be from {least} to {limit}",
-            least=least,
-            limit=MAX_KEPT,
-        ),
-    }[kind]
-
-
-def _parse_time(text: str) -> str:
-    found = re.fullmatch(
-        r"(\d\d?)(?:[:.h]([0-5]\d)(?::00)?)?\s*(?:([ap])\.?m\.?)?",
-        unicodedata.normalize("NFKC", text).strip().lower(),
-    )
-    if found is None or int(found[1]) > (12 if found[3] else 23):
-        raise BadPlan(tr("“{text}” is not a time of day such as 03:00", text=text))
-    hour = int(found[1]) % 12 + 12 * (found[3] == "p") if found[3] else int(found[1])
-    return f"{hour:02}:{int(found[2] or 0):02}"
+    schedule = SCHEDULE_FIELDS.check(SCHEDULE_FIELDS.read(plan))
+    return msgspec.structs.replace(plan, target=target, **schedule)
 
 
 def next_time(plan: Plan, after: float) -> float:
