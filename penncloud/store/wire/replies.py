@@ -182,11 +182,6 @@ class ReplyDecoder:
         output, self._output = self._output, []
         return output
 
-    @property
-    def buffered_bytes(self) -> int:
-        """The size of what is kept of an incomplete line."""
-        return len(self._unread) + sum(map(len, self._partial.pieces if self._partial else ()))
-
     def _read_lines(self, data: bytes) -> int:
         """Decode as much of `data` as possible, and return where the rest begins."""
         size = len(data)

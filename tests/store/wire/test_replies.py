@@ -71,7 +71,7 @@ class ExampleTests(SynchronousTestCase):
         decoder = ReplyDecoder()
         pieces = [*map(stream.read, sizes), stream.read()]
         self.assertEqual([each for piece in pieces for each in decoder.feed(piece)], replies)
-        self.assertEqual(decoder.buffered_bytes, 0)
+        self.assertEqual((decoder._unread, decoder._partial), (b"", None))
 
     def test_text_of_errors(self) -> None:
         """The text of an error is one line of limited length."""
