@@ -60,7 +60,7 @@ def clean_line(text: str) -> str:
 
 @frozen
 class Field:
-    """Annotates a field that users edit. Use a subclass, unless the template has its own input for it.
+    """Annotates a field that users edit. This class has no limit, so prefer a subclass such as `Text`.
 
     help: a phrase in English, for the API and the command.
     hint: a sentence below the input.
@@ -90,7 +90,7 @@ class Field:
 
     def parse(self, texts: Sequence[str]) -> Any:
         """Return the value for what a form or a command has sent. Invalid text is left for `check`."""
-        return texts[-1]
+        return texts[-1].replace("\r\n", "\n")
 
     def format(self, value: Any) -> str:
         """Return the text that a form shows for a value. `parse` is its inverse."""
@@ -245,7 +245,7 @@ class Fields(Mapping[str, Field], Generic[_S]):
 
     def create(self, values: Mapping[str, Any], **others: Any) -> _S:
         """Return a new record. `others` are its fields that users do not edit."""
-        required = [name for name, each in self.declarations.items() if each.required]
+        required = [x for x in self if self[x].is_required or self.declarations[x].required]
         empty = self.parse({name: [""] for name in required})
         return self._struct(**self.check(empty | dict(values)), **others)
 

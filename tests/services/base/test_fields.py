@@ -64,6 +64,12 @@ class InputTests(SynchronousTestCase):
     def test_a_form_without_a_required_field_is_refused(self):
         self.assertRaises(BadMemo, from_form)
 
+    def test_a_required_field_is_needed_although_it_has_a_default(self):
+        class Tag(Stored, frozen=True):
+            name: Annotated[str, FIELDS["title"]] = ""
+
+        self.assertRaises(BadMemo, Fields(Tag, BadMemo).create, {})
+
     @settings(derandomize=True, database=None, deadline=None)
     @given(strategies.text(max_size=6), strategies.text(max_size=20))
     def test_saving_a_form_unchanged_changes_nothing(self, title, notes):
@@ -99,3 +105,8 @@ class MergeTests(SynchronousTestCase):
         merged = FIELDS.merge(FIELDS.read(stored) | {"days": 7}, stored)
         self.assertEqual((merged.title, merged.days), ("x" * 50, 7))
         self.assertIn(b'"later":1', msgspec.json.encode(merged))
+
+    def test_the_line_breaks_of_a_browser_are_no_change_of_a_text_over_the_limit(self):
+        stored = Memo("a", "line\n" * 9 + "end")
+        sent = {"notes": [stored.notes.replace("\n", "\r\n")], "days": ["7"]}
+        self.assertEqual(FIELDS.merge(FIELDS.parse(sent), stored), Memo("a", stored.notes, 7))
