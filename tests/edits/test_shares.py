@@ -52,5 +52,6 @@ class ShareEditTests(TestCase):
         form = OpenForm(self.browser, second.action, question.text, "base")
         await form.choose("The other").submit()
         self.assertEqual(await self.shares.links(), [link])
-        await form.choose("Your").submit()
+        self.assertEqual(form.value("password"), "")
+        await form.choose("Your").fill("password", "second").submit()
         self.assertNotIn((await self.shares.links())[0].password_hash, ("", link.password_hash))
