@@ -5,8 +5,6 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from attrs import asdict
-
 from penncloud.platform.i18n import tr
 from penncloud.services.base.edits import NO_BASE
 from penncloud.services.base.fields import Field
@@ -19,6 +17,7 @@ from penncloud.services.mail.other_accounts.accounts import (
     ACCOUNT_FIELDS,
     NoSuchOtherAccount,
     OtherAccounts,
+    TypedAccount,
 )
 from penncloud.services.mail.other_accounts.credentials import AccountLogin
 from penncloud.services.mail.other_accounts.feature import OtherAccountsFeature
@@ -108,7 +107,7 @@ class _Pages:
         accounts, typed = self._accounts(request), request.query.text("address", "")
         if id_ := request.query.text("id", ""):
             account = await accounts.get(id_)
-            values = {name: getattr(account, name, "") for name in ("id", *_FIELDS)}
+            values = {"id": account.id, **Inputs.of(ACCOUNT_FIELDS, account).texts}
             is_oauth = account.uses_oauth
         else:
             try:
@@ -116,14 +115,21 @@ class _Pages:
             except BadAccount as error:
                 return await self.show(request, sentence(error) if typed else "", typed)
             found = await accounts.find_servers(address)
-            values = {"address": address, "username": address, **asdict(found)}
+            proposed = TypedAccount(
+                address=address,
+                imap_server=found.imap_server,
+                smtp_server=found.smtp_server,
+                username=address,
+                login=Password(""),
+            )
+            values = dict(Inputs.of(ACCOUNT_FIELDS, proposed).texts)
             is_oauth = found.needs_oauth
         values["method"] = request.query.text("method", "oauth" if is_oauth else "password")
         return self._form(request, values)
 
     async def connect(self, request: WebRequest) -> bytes:
         form, accounts = request.form(), self._accounts(request)
-        values = {name: form.text(name, "") for name in ("method", *_FIELDS)}
+        values = {name: form.fields.get(name, [""])[-1] for name in ("method", *_FIELDS)}
         login: AccountLogin | PendingConsent = Password(form.text("other_password", ""))
         try:
             if values["method"] == "oauth":

@@ -8,13 +8,19 @@ from penncloud.platform.dns.lookups import DnsClient
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.mail.imports.logins import LoginRefused, Password
 from penncloud.services.mail.imports.source import Content, SourceMessage
-from penncloud.services.mail.other_accounts.accounts import ATTEMPTS, OtherAccounts, TypedAccount
+from penncloud.services.mail.other_accounts.accounts import (
+    ACCOUNT_FIELDS,
+    ATTEMPTS,
+    OtherAccounts,
+    TypedAccount,
+)
 from penncloud.services.mail.other_accounts.arrivals import Arrivals
 from penncloud.services.mail.other_accounts.feature import OtherAccountsFeature
 from penncloud.services.mail.other_accounts.rows import KEYS, KEYS_ROW, FetchPosition, MailServer
 from penncloud.services.mail.other_accounts.servers import MICROSOFT, FoundServers, find_servers
 from penncloud.services.mail.settings.filters import FilterCondition, MailFilter
 from penncloud.services.mail.settings.mail_settings import change_settings
+from tests.edits.open_form import OpenForm
 from tests.harness.memory_table import WRITES
 from tests.services.dns_zone import Zone
 from tests.web.core.case import FrontendCase
@@ -99,6 +105,19 @@ class OtherAccountTests(FrontendCase):
         self.assertIn("invisible characters", answer.text)
         self.assertIn(f'value="{FORM["smtp_server"]}"', answer.text)
         self.assertNotIn(SECRET, answer.text)
+
+    async def test_the_form_shows_every_declared_field_as_it_was_stored(self):
+        await self.connect()
+        await self.browser.post("/mail/accounts/connect", FORM | {"username": "lovelace"})
+        path = f"/mail/accounts/connect?id={self.account.id}"
+        form = await OpenForm.load(self.browser, path, "address")
+        expected = {
+            "address": ADDRESS,
+            "imap_server": "mail.uni.test:993",
+            "smtp_server": "mail.uni.test:465",
+            "username": "lovelace",
+        }
+        self.assertEqual({name: form.value(name) for name in ACCOUNT_FIELDS}, expected)
 
     async def test_login_reaches_no_other_server(self):
         await self.connect()

@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import closing
 from typing import Annotated, Final, Literal
 
-import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
@@ -42,6 +41,7 @@ from penncloud.services.mail.other_accounts.rows import (
     CONSENTS,
     KEYS_ROW,
     AccountServers,
+    AccountSettings,
     FetchPosition,
     OtherAccount,
     account_id,
@@ -76,10 +76,9 @@ def _check_username(text: str) -> str:
     return text.strip()
 
 
-class TypedAccount(msgspec.Struct, frozen=True, kw_only=True):
+class TypedAccount(AccountSettings, frozen=True, kw_only=True):
     """An account as a user has entered it. `login` is no declared field, so no page or response gets it."""
 
-    address: Annotated[str, Field(tr("Email address"))]
     imap_server: Annotated[
         str, Text(tr("Incoming server (IMAP)"), _MAX_TEXT_CHARS, help="`HOST` or `HOST:PORT`")
     ]
@@ -95,14 +94,13 @@ class TypedAccount(msgspec.Struct, frozen=True, kw_only=True):
 ACCOUNT_FIELDS: Final = Fields(TypedAccount, BadAccount)
 
 
-class AccountStatus(msgspec.Struct, frozen=True):
+class AccountStatus(AccountSettings, frozen=True, kw_only=True):
     """An account at another provider. `last_check` is the Unix time of the last successful check.
 
     The state is `failing` while the cloud keeps trying, and `needs_login` when it has stopped.
     """
 
     id: str
-    address: str
     username: str
     imap_server: str
     smtp_server: str
@@ -114,8 +112,8 @@ class AccountStatus(msgspec.Struct, frozen=True):
 
 def status_of(account: OtherAccount) -> AccountStatus:
     status = AccountStatus(
+        **account.settings,
         id=account.id,
-        address=account.address,
         username=account.servers.username,
         imap_server=str(account.servers.imap),
         smtp_server=str(account.servers.smtp),
@@ -204,14 +202,13 @@ class OtherAccounts:
         label = await self._label(address)
         await self._store.schedule_check(self._user, id_, MARGIN_S)  # in case this process dies
         login = await self._store.credentials.seal(servers, typed.login)
-        new = OtherAccount(
-            address=address,
-            servers=servers,
-            login=login,
-            label=label,
-            position=position,
-            checked=position.new_since,
-        )
+        entered = typed.settings | {
+            "address": address,
+            "servers": servers,
+            "login": login,
+            "label": label,
+        }
+        new = OtherAccount(**entered, position=position, checked=position.new_since)
         replaced: OtherAccount | None = None
 
         def connected(old: OtherAccount | None) -> OtherAccount:
@@ -222,9 +219,7 @@ class OtherAccounts:
             # Another mailbox can have the same UIDVALIDITY by chance, so it counts as renumbered.
             is_same = (old.servers.imap, old.servers.username) == (servers.imap, servers.username)
             kept = old.position if is_same else replace(old.position, validity=0)
-            return replace(
-                without_problem(old), servers=servers, login=login, label=label, position=kept
-            )
+            return replace(without_problem(old), **entered, position=kept)
 
         row = ACCOUNT_ROWS.open(self._common.table, self._user)
         stored = await row.update(ACCOUNTS[id_], connected) or new

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import hashlib
-from typing import Final
+from typing import Annotated, Any, Final
 
 from penncloud.platform.addresses import url_host
-from penncloud.platform.i18n import Wording
+from penncloud.platform.i18n import Wording, tr
 from penncloud.platform.stored import Stored
+from penncloud.services.base.edits import values_of
+from penncloud.services.base.fields import Field
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import TEXT, RowKind, json_of
 from penncloud.services.base.restoration import BACKUPS_ROW
@@ -61,8 +63,17 @@ class FetchPosition(Stored, frozen=True):
     renumbered_uid: int = 0
 
 
-class OtherAccount(Stored, frozen=True):
-    address: str
+class AccountSettings(Stored, frozen=True):
+    """The fields that an account's input, its stored record and its status have in common."""
+
+    address: Annotated[str, Field(tr("Email address"))]
+
+    @property
+    def settings(self) -> dict[str, Any]:
+        return values_of(self, AccountSettings.__struct_fields__)
+
+
+class OtherAccount(AccountSettings, frozen=True, kw_only=True):
     servers: AccountServers
     login: SealedLogin | None  # None after a revocation
     label: str  # the keyword of its messages
