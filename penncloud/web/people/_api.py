@@ -33,6 +33,7 @@ _REFUSALS: Final = (
     Refusal(409, "being_deleted", AccountLeaving),
 )
 _PRIVATE: Final = [name for name, each in PROFILE_FIELDS.items() if isinstance(each, LocaleTag)]
+_TEXTS: Final = [name for name, value in PROFILE_FIELDS.read(Person()).items() if value == ""]
 _Text = Annotated[str, Meta(max_length=1000)]
 
 
@@ -63,7 +64,7 @@ class ProfilePhoto(msgspec.Struct):
     content: Base64
 
 
-@with_fields(PROFILE_FIELDS, "patch", types=dict.fromkeys(PROFILE_FIELDS, _Text))
+@with_fields(PROFILE_FIELDS, "patch", types=dict.fromkeys(_TEXTS, _Text))
 class NewProfile(Body, frozen=True):
     """Changes to a profile.
 
