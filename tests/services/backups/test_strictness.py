@@ -13,6 +13,8 @@ from hypothesis import given, settings, strategies
 from msgspec import inspect
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.stored import Stored
+from penncloud.services.applications.rows import Client
 from penncloud.services.base.access_rules import Choices, Comparison, Difference
 from penncloud.services.base.strictness import (
     BOTH,
@@ -26,6 +28,7 @@ from penncloud.services.base.strictness import (
     strictness_of,
 )
 from penncloud.services.cloud import DECLARATIONS
+from penncloud.services.identity.links.link import PublicLink
 from tests.services.backups.rule_case import RuleCase
 
 SEEDED = settings(derandomize=True, database=None, deadline=None, max_examples=25)
@@ -109,6 +112,25 @@ def ruled_structs():
                 yield rule, codec, info
 
 
+def nested_structs(record):
+    """Return the fields of a record that are structs, by their names."""
+    fields = msgspec.structs.asdict(record)
+    return {name: value for name, value in fields.items() if isinstance(value, msgspec.Struct)}
+
+
+def structs_in(info):
+    yield info.cls
+    for field in info.fields:
+        if isinstance(field.type, inspect.StructType):
+            yield from structs_in(field.type)
+
+
+def subclasses_of(base):
+    for each in base.__subclasses__():
+        yield each
+        yield from subclasses_of(each)
+
+
 class RestoreTests(RuleCase):
     def restored_by(self, rule, codec, saved, present):
         row = re.sub(r"\{\w+\}", "lab", rule.rows.pattern)
@@ -131,10 +153,15 @@ class RestoreTests(RuleCase):
             restored = self.restored_by(rule, codec, saved, present)
             is_gone = restored is None or getattr(restored, "is_removed", False)
             if not is_gone and saved != present:
+                if isinstance(present, Client) and present.settings.allows_all_users:
+                    # It names no groups, and admits them all.
+                    present = msgspec.structs.replace(present, groups=WORDS)
                 where = f"{rule.rows.pattern} {rule.pattern}"
                 self.assertEqual(granted(restored) - granted(present), set(), where)
                 self.assertEqual(granted(restored) - granted(saved), set(), where)
                 self.assertFalse(allows_more(restored, present), where)
+                for name, part in nested_structs(restored).items():
+                    self.assertFalse(allows_more(part, getattr(present, name)), f"{where} {name}")
 
         check()
 
@@ -145,6 +172,18 @@ class RestoreTests(RuleCase):
         self.assertLessEqual({"Grant", "Link", "Client", "Form", "Group", "StoredToken"}, names)
         for rule, codec, info in rules:
             self.check_rule(rule, codec, values(info, varies=False))
+
+    def test_every_declaration_has_a_rule_that_applies_it(self):
+        checked = {each for _, _, info in ruled_structs() for each in structs_in(info)}
+        ignored = [
+            f"{struct.__name__}.{name}"
+            for struct in subclasses_of(Stored)
+            if struct.__module__.startswith("penncloud.") and not struct._unknown_names
+            # `test_public_links` restores links, which can be stored in lists.
+            if struct not in checked and not issubclass(struct, PublicLink)
+            for name in strictness_of(struct)
+        ]
+        self.assertEqual(ignored, [], "a restore would reopen the access in these fields")
 
 
 class Sample(msgspec.Struct, frozen=True):
