@@ -96,7 +96,7 @@ class GroupChannels:
                 await self._lists.remove_if_listed(user, channel.id)
 
     async def check_transfer(self, group: str, new_owner: str) -> None:
-        """Raise BadChannel if nobody would see a group's messages, because the new owner's channel is off."""
+        """Raise BadChannel if a group's messages would be moved into a channel that is turned off."""
         receiver = await find_group(self._table, new_owner)
         if receiver is None or receiver.has_channel or not await self.find(new_owner):
             return

@@ -66,7 +66,7 @@ class BadProfile(BadField):
 
 
 class Name(Text):
-    """A name that can be empty. One that shows nothing is refused, instead of being taken as empty."""
+    """An optional name. Input with only invisible characters is refused, and does not clear the name."""
 
     def _normalize(self, value: str) -> str:
         name = super()._normalize(value)

@@ -61,7 +61,7 @@ MAX_SILENCE_S: Final = 6 * 3600.0
 FIRST_PAUSE_S: Final = 30.0
 _RETRY_S: Final = 3600.0
 _LONGEST_PAUSE_S: Final = 86400.0
-# After this time a worker begins with nobody else, and lets other migrations take their turn.
+# After this time, a worker starts no further person, so that other migrations get their turn.
 _TURN_S: Final = 60.0
 
 # Gets the person's old password too. Raises SourceError.
@@ -135,7 +135,7 @@ class MigrationWorkers:
             return None
         times = [each.due(migration) for each in people if _may_run(migration, each, worker)]
         if worker == migration.at_once and migration.stage != "survey":
-            # Whoever another worker completes from now on is not due before that time.
+            # A person whom another worker finishes later is due after this interval at the earliest.
             times.append(self._now() + ImapServer.interval_s)
         return min((max(at, self._now()) for at in times if at is not None), default=None)
 
