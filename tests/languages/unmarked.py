@@ -65,7 +65,7 @@ def _in_template(source):
     parser, environment = _Texts(), Environment()
     # The bodies of these calls have attributes.
     source = re.sub(
-        r"(\{% call (?:people_field|side_link|switch).*?%\})(.*?)(\{% endcall)",
+        r"(\{% call (?:field|people_field|side_link|switch).*?%\})(.*?)(\{% endcall)",
         r"\1<input \2>\3",
         source,
     )
