@@ -69,6 +69,12 @@ def _in_template(source):
         r"\1<input \2>\3",
         source,
     )
+    # So do the blocks and macros whose names end with "attributes".
+    source = re.sub(
+        r"(?s)(\{% (set|macro) \w*attributes(?:\(.*?\))? -?%\})(.*?)(\{%-? end\2)",
+        r"\1<input \3>\4",
+        source,
+    )
     source = re.sub(r"(\{% block \w+_class %\})[a-z -]+", r"\1", source)
     blanked = re.sub(
         r"(?s)\{\{.*?\}\}(?!\})|\{%.*?%\}|\{#.*?#\}",
