@@ -79,7 +79,10 @@ class Target:
     def _load(self, source: str) -> None:
         codes = dict(self._compile(source))
         for place, function in self._functions:
-            function.__code__ = codes.get(place, function.__code__)
+            code = codes.get(place)
+            # A function cannot lose a variable of its closure. Such a mutant has no effect, and survives.
+            if code and code.co_freevars == function.__code__.co_freevars:
+                function.__code__ = code
 
     def _compile(self, source: str) -> Iterator[tuple[tuple[str, int, int], CodeType]]:
         """Yield each code object with its name, its line, and its number among the lambdas of that line."""

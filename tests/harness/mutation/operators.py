@@ -52,6 +52,9 @@ def mutants_of(module: str, source: str) -> list[Mutant]:
         if forced is not None:
             # The condition is still evaluated, because it can assign a variable.
             replacement = f"({source[start:end]}) {'or' if forced else 'and'} {forced}"
+        elif isinstance(node, cst.Expr):
+            # As dead code, a call of `super` keeps the closure of its method.
+            replacement = f"False and ({source[start:end]})"
         mutant = Mutant(
             module=module,
             name=name if seen[name] == 1 else f"{name} #{seen[name]}",

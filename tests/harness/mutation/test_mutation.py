@@ -21,6 +21,10 @@ def fee(age, notes):
         "adult"
     )
     return 5
+
+class Fees(list):
+    def clear(self):
+        super().clear()
 """
 TESTS = """\
 from twisted.internet.defer import maybeDeferred
@@ -82,6 +86,10 @@ class RunnerTests(SynchronousTestCase):
         verdict = self.runner.judge(mutant("18", "19"), ["broken", "child"])
         self.assertEqual(verdict, Verdict(Outcome.SURVIVED))
 
+    def test_mutant_that_would_change_a_closure_has_no_effect(self):
+        changed = mutant("super().clear()", "pass", is_statement=True)
+        self.assertEqual(self.runner.judge(changed, ["child"]), Verdict(Outcome.SURVIVED))
+
     def test_neither_the_file_nor_this_process_changes(self):
         self.runner.judge(mutant("5", "6"), ["adult"])
         self.assertEqual((self.directory / "fees.py").read_text(), SOURCE)
@@ -104,6 +112,7 @@ class OperatorTests(SynchronousTestCase):
                 (4, "fee: 0 -> 1"),
                 (5, 'fee: notes.append( "adult" ) -> pass'),
                 (8, "fee: 5 -> 6"),
+                (12, "Fees.clear: super().clear() -> pass"),
             ],
         )
 

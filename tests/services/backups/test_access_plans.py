@@ -39,6 +39,7 @@ KEY_ROWS.columns("key/ID", TEXT, "a key")
 KEY_ROWS.columns("log/ID", TEXT, "a use of a key")
 KEY_ROWS.columns("webhook/ID", TEXT, "a key that counts as revoked without the cloud")
 KEY_ROWS.columns("ended/ID", TEXT, "a revoked key")
+KEY_ROWS.column("copy", TEXT, "restored from a cell that has no rule")
 KEY_ROWS.column("count", COUNTER, "the number of keys")
 ROW = b"door-keys/ada"
 ADMINISTRATOR = replace(USER, administrator=True)
@@ -57,6 +58,11 @@ async def _log(cell):
     return cell.present
 
 
+async def _copy(cell):
+    value = cell.comparison.read_saved(ROW, b"original")
+    return value and value.decode()
+
+
 class Keys(Feature):
     name = "chat"  # for its assumption about webhooks
     rows = (KEY_ROWS,)
@@ -64,6 +70,7 @@ class Keys(Feature):
         AccessRule(KEY_ROWS, "key/ID", _key),
         AccessRule(KEY_ROWS, "log/ID", _log, sees_new=True, is_log=True),
         AccessRule(KEY_ROWS, "webhook/ID", _key),
+        AccessRule(KEY_ROWS, "copy", _copy),
         AccessRule(KEY_ROWS, "count"),
     )
 
@@ -138,6 +145,18 @@ class ComparisonTests(PlanCase):
         found = AccessCells(FEATURES)
         found.add(self.cells())
         self.assertEqual([each.col for each in found.found], [b"account"] * 2)
+
+    def test_rule_reads_other_cells_only_if_all_tablets_with_data_have_an_index(self):
+        def indexed(tablets):
+            original = SavedCell(ROW, b"original", 1, 5, b"found")
+            return SimpleNamespace(get=lambda *_: original if tablets else None)
+
+        self.repository.indexed = indexed
+        self.do(self.saved.put(ROW, b"copy", b"x"))
+        for layer, expected in ("", b"found"), ("old", None):
+            with_index = SimpleNamespace(index=object(), layer="new")
+            self.manifest.tablets = [with_index, SimpleNamespace(index=None, layer=layer)]
+            self.assertEqual(self.do(self.plan()).substitutes, {(ROW, b"copy"): expected})
 
     def test_cell_that_a_rule_leaves_alone_gets_no_substitute(self):
         self.put_account(self.present, "ada", replace(USER, quota=1))
@@ -223,10 +242,11 @@ class WithoutCloudTests(PlanCase):
                 [x for row, x in self.do(self.plan()).substitutes if row == ROW], expected
             )
 
-    def test_cell_without_an_assumption_does_not_end_the_closing(self):
+    def test_cells_without_an_assumption_stay(self):
         self.lose_cloud()
-        self.do(self.saved.put(b"user/ada", b"revoked", b"id"))
-        self.assertIn((b"user/bob", b"account"), self.do(self.plan()).substitutes)
+        for column in (b"key/1", b"key/2"):
+            self.do(self.saved.put(ROW, column, b"x"))
+        self.assertNotIn("key", self.kinds())
 
     def test_mail_of_a_closed_alias_goes_to_the_first_enabled_administrator(self):
         self.lose_cloud()
@@ -306,6 +326,18 @@ class ReopeningTests(PlanCase):
         self.assertEqual(self.reopen("all"), [])
         cells = {x: value for x, (_, value) in self.present.rows()[row].items()}
         self.assertEqual(cells, {b"count": b"15", b"webhook/1": b"x"})
+
+    def test_cells_of_a_name_without_an_account_stay_closed(self):
+        self.do(self.saved.put(b"user/eve", b"app/1", b'{"label":"","created":1}'))
+        self.restore()
+        self.put_account(self.present, "eve", USER)
+        self.assertEqual(self.reopen("all"), ["user/eve app"])
+
+    def test_cell_that_only_the_restore_has_added_stays_after_a_change(self):
+        self.do(self.saved.put(ROW, b"webhook/1", b"x"))
+        self.restore()
+        self.do(self.present.put(ROW, b"ended/1", b"changed"))
+        self.assertEqual(self.reopen("all"), ["door-keys/ada ended"])
 
     def test_later_change_of_another_field_stays(self):
         self.restore()

@@ -17,7 +17,7 @@ from penncloud.services.applications.rows import (
     TokenHashes,
 )
 from penncloud.services.applications.settings import ClientSettings
-from penncloud.services.base.audit.entries import AuditEntry
+from penncloud.services.base.audit.entries import LOGINS_ROW, AuditEntry
 from penncloud.services.chat.channels.lists import LIST_ROWS as CHANNEL_LISTS
 from penncloud.services.chat.channels.membership import StoredWebhook
 from penncloud.services.chat.model import (
@@ -241,13 +241,21 @@ class MailTests(CarryCase):
         self.assertKeepsClosed(
             settings, to("a@b.c", "b@b.c"), to("b@b.c"), to("b@b.c"), "forwarding"
         )
-        self.assertEqual(settings(MailSettings(), to("a@b.c")), (MailSettings(), ""))
+        unused = replace(to(), forwarding=replace(to().forwarding, keep_copy=False))
+        self.assertEqual(settings(unused, to("a@b.c")), (unused, ""))
 
     def test_forward_of_a_disabled_user(self):
         forward = partial(self.carry, FORWARD_ROW, "USER")
         self.assertEqual([forward("a@b.c", None, key=x) for x in ("ada", "nia")], [(None, "")] * 2)
         self.put_account(self.saved, "ada", replace(USER, mail="forward"))
         self.assertKeepsClosed(forward, "a@b.c", "x@b.c", None, "forwarding", key="ada")
+
+
+class LogTests(CarryCase):
+    def test_only_later_logins_are_counted(self):
+        for saved, counts in (None, {"count": 1}), ("started", {}):
+            kept, _ = self.carry(LOGINS_ROW, "e/POSITION", saved, "done")
+            self.assertEqual((kept, self.cell.counts), ("done", counts))
 
 
 class DeviceTests(CarryCase):
