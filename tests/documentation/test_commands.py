@@ -226,6 +226,7 @@ NOT_EXECUTED = {
     r"systemctl edit( penncloud-single)?": "opens an editor",
     r"ruff check --fix \.|node static/minify\.cjs": "changes files of the checkout",
     r"dns connect|\w+ import|import \w+|move (create|set)|mail filters|note \w+": "only names a command",
+    r"app show|group set|penncloud note": "only names a command",
     r"await (cloud\.parts|common)\..*|with context\.gates\..*": "not a command: Python",
     r"kill -9|nc -N|scripts/ec2": "only names a program",
     r"add header|no action|rewrite subject|soft reject": "not a command: an action of rspamd",
