@@ -29,7 +29,7 @@ class GuideTests(SynchronousTestCase):
             source = map(str.strip, (ROOT / name).read_text().splitlines())
             for line in map(str.strip, code.splitlines()):
                 # `in` advances the iterator, so the order counts too.
-                self.assertTrue(line == "..." or line in source, f"{name} lacks {line}")
+                self.assertTrue(line in ("", "...") or line in source, f"{name} lacks {line}")
 
     @second_tier
     def test_a_field_needs_one_declaration_and_one_line_in_a_template(self):
