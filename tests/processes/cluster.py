@@ -17,6 +17,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import select
 import signal
 import socket
 import ssl
@@ -228,8 +229,13 @@ class RunningCluster:
         return done
 
     def kill(self, node_id: str) -> None:
-        """Kill a server. The agent restarts it."""
-        os.kill(self.pid(node_id), signal.SIGKILL)
+        """Kill a server, and wait until its connections are closed. The agent restarts it."""
+        process = os.pidfd_open(self.pid(node_id))
+        signal.pidfd_send_signal(process, signal.SIGKILL)
+        poller = select.poll()
+        poller.register(process, select.POLLIN)
+        poller.poll(PATIENCE_S * 1000)
+        os.close(process)
 
     def kill_all(self) -> None:
         """Kill the agent and all servers, and wait until they have ended."""
