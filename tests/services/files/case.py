@@ -156,6 +156,7 @@ class SavingCase(FilesCase):
         super().setUp()
         files = self.world.files
         self.shares = files.shares("ann")
+        self.run_now(self.world.table.mutate(USER_ROWS.row("ann"), [Account("", 0).put]))
         docs = self.run_now(self.home.create_folder(ROOT, "docs"))
         for content in (b"first", b"old"):
             self.file = self.run_now(
