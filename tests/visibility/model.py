@@ -250,6 +250,7 @@ class Form(Thing):
     owner: str
     title: str
     is_public: bool
+    maker: str
     responses: dict[str, str] = Factory(dict)  # the respondent of each marker
     id: str = ""
     url: str = ""
@@ -258,7 +259,8 @@ class Form(Thing):
     def respondents(self) -> set[str]:
         if self.owner in self.people.disabled:
             return set()
-        return self.people.users | ({GUEST, VISITOR} if self.is_public else set())
+        has_maker = self.maker in self.people.members(self.owner) - self.people.disabled
+        return self.people.users | ({GUEST, VISITOR} if self.is_public and has_maker else set())
 
     def shows(self, actor):
         if actor in self.people.members(self.owner):

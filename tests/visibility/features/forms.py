@@ -11,7 +11,7 @@ def create_form(world):
     client = world.user()
     is_member = client.actor in world.model.people.groups[TEAM]
     owner = TEAM if is_member and world.sometimes() else client.actor
-    form = world.model.add(Form, owner, world.mark(), world.sometimes(0.7))
+    form = world.model.add(Form, owner, world.mark(), world.sometimes(0.7), client.actor)
     design = {"title": form.title, "is_public": form.is_public, "questions": _QUESTIONS}
     created = client.do("POST /api/v1/forms", {"owner": owner, "design": design}).json
     form.id, form.url = created["id"], created["path"]
