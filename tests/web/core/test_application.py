@@ -86,6 +86,7 @@ class AdmissionTests(FrontendCase):
                 "/book/<owner>/<secret>",
                 "/book/<owner>/booking/<secret>",
                 "/forms/<address>",
+                "/forms/<address>/password",
                 "/forms/<address>/results",
                 "/forms/<address>/withdraw",
                 # For subscribers of mailing lists. A code is the login.
