@@ -1,4 +1,4 @@
-"""The former help pages to which the alerts of 0.7 link. Administrators have got those by mail."""
+"""The former help pages of the previous release, and those to which the mailed alerts of 0.7 link."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from typing import Final
 
 # The section to which each former page redirects.
 MOVED_PAGES: Final = {
+    "developing/access-example": "developing/sharing-and-groups#public-links",
+    "developing/edits-example": "developing/edits#add-a-trash",
     "running/floating-address": "running/machines#set-up-a-floating-ip-address",
     "running/move-gradually": "running/move-in#migrate-mail-gradually-with-split-delivery",
     "running/reliability": "running/machines#which-failures-a-cloud-survives",
