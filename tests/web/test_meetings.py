@@ -94,6 +94,7 @@ class MeetingTests(ApiCase):
         other = Cloud(self.cloud.table, self.cloud.environment, self.cluster)
         self.assertFalse(await other.meetings.is_offered())
         await self.cloud.settings.change("admin", meeting_service="meet.example.org")
-        await self.cloud.table.put(SETTINGS_ROW.row(), b"settings", b'{"sign_up":"open"}')
+        older = b'{"sign_up":"open","default_quota_bytes":null}'
+        await self.cloud.table.put(SETTINGS_ROW.row(), b"settings", older)
         self.now += KEPT_S
         self.assertTrue(await other.meetings.is_offered())

@@ -22,13 +22,14 @@ class ConversationRuleTests(MailCase):
         await super().setUp()
         self.cloud, self.count = self.frontend.context.cloud, 0
         self.box, self.domain = self.cloud.mail.mailbox("bob"), self.cloud.cluster.domain
+        self.ascending_ids = self.bodies()  # Messages of the same instant are sorted by their IDs.
 
     async def arrive(self, subject, parent="", fields="", to=None):
         self.count += 1
         fields += f"In-Reply-To: {parent}\r\nReferences: {parent}\r\n" if parent else ""
         head = f"From: ann@x.org\r\nTo: {to or 'bob@' + self.domain}\r\nSubject: {subject}\r\n"
         raw = f"{head}Message-ID: <{self.count}@x>\r\n{fields}\r\ntext".encode()
-        writer = await self.bodies().open()
+        writer = await self.ascending_ids.open()
         await writer.write(raw)
         await writer.finish(["inbox/bob"])
         key = writer.message_id
