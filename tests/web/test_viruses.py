@@ -38,7 +38,7 @@ class UploadCase(ApiCase):
         await self.visitor.get(f"/s/{self.link.token}")
         await self.owner.post("/chat/new", {"name": "deal", "private": "1", "members": ADDRESS})
         editor = (await self.owner.post("/forms", {"title": "New"})).header("location")
-        design = {"title": "Fair", "title-f": "Photo", "kind-f": "file", "public": "on"}
+        design = {"title": "Fair", "title-f": "Photo", "kind-f": "file", "is_public": "on"}
         await self.owner.post(editor, design)
         self.form_path = editor.removesuffix("/edit")
         self.form_link = (await self.ada.call("GET", self.form_path))["path"]
