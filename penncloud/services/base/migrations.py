@@ -210,7 +210,7 @@ class Migrations:
         version = stored.value_or(DataVersion())
         if version.is_from_old_release:
             raised = replace(version, begun=COMPATIBILITY_FLOOR)
-            due = Deadline(self.latest, now)
+            due = Deadline(self.latest, now, is_extended=True)  # also if other machines start late
             await self._row.mutate([*stored.replace(raised), DEADLINE.put(due)])
 
     async def start_over(self, begun: int = 0) -> None:

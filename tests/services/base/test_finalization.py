@@ -88,6 +88,18 @@ class FinalizationTests(CloudCase):
         self.upgrade(DataVersion(old, old, old))
         self.assertEqual(self.version(), AFTER)
 
+    def test_skipping_a_release_is_final_when_its_last_server_is_upgraded_much_later(self):
+        old = COMPATIBILITY_FLOOR - 1
+        migrations = self.cloud().migrations
+        self.directory.set(node("http-2", old))
+        self.do(migrations.advance(DataVersion(old, old, old)))
+        self.do(migrations.exclude_old_releases(self.environment.now()))
+        self.upgrade(DataVersion())
+        self.jump(3 * 3600)
+        self.directory.set(node("http-2", 101))
+        self.advance(100)
+        self.assertEqual(self.version(), AFTER)
+
     def test_the_week_begins_with_the_last_server(self):
         self.directory.set(node("http-2", 100, "dead"))
         self.upgrade()

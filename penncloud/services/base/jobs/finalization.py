@@ -100,8 +100,10 @@ class Finalization:
         now, latest = self._now(), self._migrations.latest
         if _begun(version) >= latest:
             return None
-        if await self._older_servers():
-            if deadline:  # A machine was rolled back.
+        if older := await self._older_servers():
+            # A server of a still older release has been stopped, and waits for its upgrade.
+            is_rolled_back = any(node.data_version >= COMPATIBILITY_FLOOR for node in older)
+            if deadline and is_rolled_back:
                 await self._row.mutate(deadline.replace(None))
             return now + SERVERS_CHECK_S
         # A new cloud, or one that has skipped the previous release, has nothing to roll back to.
