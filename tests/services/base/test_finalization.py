@@ -90,7 +90,7 @@ class FinalizationTests(CloudCase):
 
     def test_skipping_a_release_is_final_when_its_last_server_is_upgraded_much_later(self):
         old = COMPATIBILITY_FLOOR - 1
-        migrations = self.cloud().migrations
+        migrations = self.cloud(migrations=[FIRST, SECOND]).migrations
         self.directory.set(node("http-2", old))
         self.do(migrations.advance(DataVersion(old, old, old)))
         self.do(migrations.exclude_old_releases(self.environment.now()))
