@@ -19,7 +19,7 @@ def add_field_options(
     without: Collection[str] = (),
     required: Collection[str] = (),
 ) -> None:
-    """Add an option for each field. `Fields.read` returns the values of those that were given.
+    """Add an option for each field. `Fields.read` returns the values of the given options.
 
     The option for `full_name` is `--full-name`, unless `options` has another one for that field.
     """

@@ -1,4 +1,4 @@
-"""How the public link of a calendar is stored. See `identity.links` for its rules.
+"""Stores the public link of a calendar. See `identity.links` for its rules.
 
 The link is in the properties of its calendar, and its URL names the owner. So it ends with the calendar.
 A group's link without a creator depends on all managers until one of them saves it.

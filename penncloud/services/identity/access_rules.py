@@ -222,7 +222,7 @@ async def _guest_mode(cell: Difference[str]) -> str | None:
 
 
 async def _parts(cell: Difference[dict[str, bool]]) -> dict[str, bool] | None:
-    """Keep features switched off. One that has no entry follows the configuration, which may disable it."""
+    """Keep features switched off. A feature without an entry follows the configuration."""
     parts, present = dict(cell.saved or {}), cell.present or {}
     keeps_closed = partial(cell.comparison.keeps_closed, "setting")
     for part in sorted({*parts, *present}):

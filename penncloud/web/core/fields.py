@@ -19,7 +19,7 @@ _Struct = TypeVar("_Struct", bound=msgspec.Struct)
 
 @frozen
 class Inputs:
-    """What the macro `field` of fields.html needs: the fields, the texts in them, and the edit's base."""
+    """Holds a form's fields, their texts and the edit's base, for the macro `field` of fields.html."""
 
     fields: Mapping[str, Field]
     texts: Mapping[str, str]

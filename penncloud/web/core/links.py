@@ -1,4 +1,4 @@
-"""What the pages and endpoints of all public links share: their limits, and the visitor's password."""
+"""Reads the expiry and password of a public link from requests, and asks visitors for the password."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tells the owner of a migration what to do next, and warns administrators of one that is stuck."""
+"""Tells the owner of a migration what to do next, and warns administrators if it is stuck."""
 
 from __future__ import annotations
 
