@@ -30,7 +30,14 @@ from penncloud.services.base.records._codecs import (
     msgpack_of,
 )
 from penncloud.services.base.records._columns import Column, Columns, Record, Slot, Span
-from penncloud.services.base.records._identities import UNKNOWN, Identity, identity_of, name_of
+from penncloud.services.base.records._identities import (
+    IS_ACCOUNT_KEY,
+    UNKNOWN,
+    AccountKey,
+    Identity,
+    identity_of,
+    name_of,
+)
 from penncloud.services.base.records._kinds import USED, Declaration, Layout, RowKind
 from penncloud.services.base.records._large_values import LargeValues, lacks_digest, with_digest
 from penncloud.services.base.records._logs import ChangeLog, LogExpired
@@ -42,11 +49,13 @@ __all__ = [
     "COUNTER",
     "HEX",
     "INTEGER",
+    "IS_ACCOUNT_KEY",
     "MARK",
     "TEXT",
     "UNKNOWN",
     "USED",
     "WHOLE_ROW",
+    "AccountKey",
     "ChangeLog",
     "Codec",
     "Column",

@@ -5,15 +5,23 @@ Each release of the name makes a random *tag*, and the next owner is `NAME#TAG`.
 
 A cell that can outlast the owner whom it names has an `Identity`. Get one from `find_identity`, and show it
 with `People.identify`. A cell can have a plain name only if the deletion of the owner removes it.
+
+`AccountKey` is the type of a struct's field with such a plain name. A renamed account keeps its first name as
+its key, and responses and the output of commands have the current username in each field of this type. In a
+message, `i18n.account_name(key)` does the same.
 """
 
 from __future__ import annotations
 
-from typing import Final, NewType
+from typing import Annotated, Final, NewType, TypeAlias
 
 Identity = NewType("Identity", str)
 # The default of a field that earlier releases have not stored.
 UNKNOWN: Final = Identity("")
+
+IS_ACCOUNT_KEY: Final = object()
+# It may also hold the name of a group or guest, or an outside address. Those are shown unchanged.
+AccountKey: TypeAlias = Annotated[str, IS_ACCOUNT_KEY]
 
 
 def identity_of(name: str, tag: str) -> Identity:
