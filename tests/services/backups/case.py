@@ -17,6 +17,7 @@ from penncloud.services.backups.plan.plan import Plan
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.storage.contents import find_gaps
 from penncloud.services.backups.storage.create import create_backup
+from penncloud.services.backups.storage.files import Directory, NewFile
 from penncloud.services.backups.storage.repository import (
     MIN_PACKED_BYTES,
     Manifest,
@@ -256,3 +257,25 @@ def storage_on(number: int, state: str = "live") -> NodeInfo:
         agent=f"{host}:2",
         machine=f"machine-{number}",
     )
+
+
+class MeteredDirectory(Directory):
+    """A target that counts the bytes that are read and written."""
+
+    read_bytes = written_bytes = 0
+
+    def read(self, name: str, offset: int, size: int) -> bytes:
+        data = super().read(name, offset, size)
+        self.read_bytes += len(data)
+        return data
+
+    def create(self, name: str) -> NewFile:
+        file = super().create(name)
+        write = file.write
+
+        def count(data: bytes) -> None:
+            self.written_bytes += len(data)
+            write(data)
+
+        file.write = count  # type: ignore[method-assign]
+        return file

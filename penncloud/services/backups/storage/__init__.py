@@ -6,6 +6,7 @@
 - `bucket`: an S3 bucket as a target
 - `encryption`: encrypts the files of a target
 - `contents`: check that a backup has the contents of all files and mails
+- `lookup`: find single cells and key ranges in the backups
 - `changes`: find the cells that differ from the previous backup
 - `scratch`: cells that may not fit into memory
 - `create`: write a backup

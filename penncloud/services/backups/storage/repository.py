@@ -70,10 +70,11 @@ from penncloud.services.backups.storage.legacy import (
     cells_without_layers,
 )
 from penncloud.store.lsm import keys
+from penncloud.store.lsm.cleared import Cleared
 from penncloud.store.lsm.history import History
 from penncloud.store.lsm.merging import merged_runs
 from penncloud.store.lsm.tablet import ScannedCell
-from penncloud.store.server.backup_messages import SnapshotCell
+from penncloud.store.server.backup_messages import DELETED, SnapshotCell
 
 # Smaller values are stored with their cells.
 MIN_PACKED_BYTES: Final = 4096
@@ -128,6 +129,11 @@ class SavedTablet(msgspec.Struct, frozen=True):
     cell_bytes: int = 0  # see `layers.size_of`; after a split, it is an estimate
     compared_at: float = 0.0  # when all cells were last read from the store
     history: History = ()
+
+    def may_have(self, low: bytes, high: bytes) -> bool:
+        """Return whether the tablet can have cells with low <= key < high."""
+        # The tablets with the chunks of a bucket can have any row.
+        return self.id <= 0 or (keys.hash_key(self.lo) < high and low < keys.hash_key(self.hi))
 
 
 class Manifest(msgspec.Struct, frozen=True):
@@ -251,15 +257,29 @@ class SavedCells:
         sources = [in_order, *(self.stack(each).runs() for each in self._chunks)]
         return merged_runs([filter(None, each) for each in sources])
 
+    def runs_between(self, low: bytes, high: bytes) -> Iterator[Run]:
+        """Like `runs`, for the cells with low <= key < high."""
+
+        def runs(tablet: SavedTablet) -> Iterator[Run]:
+            for run in self._cached_stack(tablet).runs_within([Cleared(low, high, 0)]):
+                if present := [item for item in run if item[1].size != DELETED]:
+                    yield present
+
+        in_order = chain.from_iterable(runs(t) for t in self._tablets if t.may_have(low, high))
+        return merged_runs([in_order, *map(runs, self._chunks)])
+
     def get(self, row: bytes, col: bytes) -> SavedCell | None:
         key = keys.pack(row, col)
         end = bisect_right(self._tablets, keys.hash_of(key), key=attrgetter("lo"))
         for tablet in self._tablets[end - 1 : end] + self._chunks:
-            if tablet.id not in self._stacks:
-                self._stacks[tablet.id] = self.stack(tablet)
-            if (cell := self._stacks[tablet.id].get(key)) is not None:
+            if (cell := self._cached_stack(tablet).get(key)) is not None:
                 return cell
         return None
+
+    def _cached_stack(self, tablet: SavedTablet) -> Stack:
+        if tablet.id not in self._stacks:
+            self._stacks[tablet.id] = self.stack(tablet)
+        return self._stacks[tablet.id]
 
 
 class Repository:
