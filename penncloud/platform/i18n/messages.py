@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextvars import ContextVar
 from datetime import datetime
 from typing import Final, TypeAlias
 
@@ -17,6 +18,10 @@ from penncloud.platform.i18n.locales import NEUTRAL, reader_locale, speaking
 
 _ENDS: Final = tuple(".?!\N{IDEOGRAPHIC FULL STOP}\uff01\uff1f")
 _NAME: Final = re.compile(r"[\w-]+[.@]\w")  # begins the name of a server or file, or an address
+_ACCOUNT: Final = "account key"  # the context of an `account_name`
+
+# Returns the current username for an account's key. Requests, jobs and commands set it.
+current_username: Final[ContextVar[Callable[[str], str]]] = ContextVar("username", default=str)
 
 
 class _Value(Struct, frozen=True, tag=True, omit_defaults=True):
@@ -115,6 +120,8 @@ class Wording(_Value, frozen=True):
         return message
 
     def __str__(self) -> str:
+        if self.context == _ACCOUNT:
+            return current_username.get()(str(self.values["key"]))
         language = reader_locale.get().language
         text = catalogue_of(language).find(self.context, self.text, self.plural, self.count)
         if self.values:
@@ -154,6 +161,14 @@ def trc(context: str, text: str, /, **values: object) -> Message:
 def trn(text: str, plural: str, count: int, /, **values: object) -> Message:
     """Like `tr`, for a string with plural forms. The number is available as the value `count`."""
     return Wording(text, _values({"count": Number(count)} | values), "", plural, count).message()
+
+
+def account_name(key: str) -> Message:
+    """Return the value for an account's key in a message. It is shown as the current username.
+
+    Any other name, such as a group's, is shown unchanged. This is a `Wording`, because 0.8 can read that.
+    """
+    return Wording("{key}", {"key": key}, _ACCOUNT).message()
 
 
 def translate(text: object) -> str:
