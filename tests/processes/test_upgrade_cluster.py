@@ -25,7 +25,7 @@ from tests.processes.cluster import ROOT, TIMERS, RunningCluster
 from tests.processes.ports import free_ports
 from tests.processes.role_process import start_role
 from tests.processes.upgrade_load import ATTEMPT_S, PASSWORD, STORE, Load, retry
-from tests.processes.user import User
+from tests.processes.user import GENERAL_CHAT, User
 from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -93,10 +93,10 @@ class Host:
 class SpreadLoad(Load):
     """Sends each attempt to the next machine, as clients do whose cloud has an address for each."""
 
-    def __init__(self, alice, ports):
+    def __init__(self, alice, ports, chat_path):
         self._ports = ports
         self._addresses = itertools.cycle(ADDRESSES * 2 + ADDRESSES[:1])
-        super().__init__(alice, (ADDRESSES[0], ports["smtp"]))
+        super().__init__(alice, (ADDRESSES[0], ports["smtp"]), chat_path)
 
     def _repeat(self, step):
         def at_next_machine():
@@ -127,13 +127,13 @@ class ClusterCase(SynchronousTestCase):
         for host in self.hosts:
             self.addCleanup(host.stop, subprocess.Popen.kill)
 
-    def start_with_load(self, release):
+    def start_with_load(self, release, chat_path=GENERAL_CHAT):
         for host in self.hosts:
             host.start(release.source())
         alice = User(f"http://{ADDRESSES[0]}:{self.ports['lb']}", "alice", timeout_s=PATIENCE_S)
         retry(partial(alice.sign_up, PASSWORD))
         alice.timeout_s = ATTEMPT_S
-        load = SpreadLoad(alice, self.ports)
+        load = SpreadLoad(alice, self.ports, chat_path)
         self.addCleanup(load.stop)
         self.check_each_machine(load)
         return alice, load
@@ -226,17 +226,18 @@ class UpgradeWithPostgresTests(ClusterUpgradeTests):
 class StoppedClusterTests(ClusterCase):
     """A cluster skips releases if all its machines are stopped first. That upgrade is final at once."""
 
-    def upgrade_from(self, name):
-        alice, load = self.start_with_load(RELEASES[name])
+    def upgrade_from(self, name, chat_path=GENERAL_CHAT):
+        alice, load = self.start_with_load(RELEASES[name], chat_path)
         for host in self.hosts:
             host.stop()
+        load.chat_path = GENERAL_CHAT
         for host in self.hosts:
             host.start(ROOT)
         self.check_each_machine(load)
         self.check_converted_data(alice, load)
 
     def test_from_0_3_whose_data_has_no_version(self):
-        self.upgrade_from("0.3")
+        self.upgrade_from("0.3", chat_path="/chat/messages")
 
     def test_from_0_6(self):
         self.upgrade_from("0.6")

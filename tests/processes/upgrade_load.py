@@ -11,7 +11,7 @@ from functools import partial
 from threading import Event
 
 from tests.long import IS_LONG
-from tests.processes.user import RequestFailed, User
+from tests.processes.user import GENERAL_CHAT, RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "alice's password"
@@ -30,7 +30,10 @@ class Load:
     the names of the uploaded files. Requests are repeated until they succeed.
     """
 
-    def __init__(self, alice: User, mail_server: tuple[str, int]) -> None:
+    def __init__(
+        self, alice: User, mail_server: tuple[str, int], chat_path: str = GENERAL_CHAT
+    ) -> None:
+        self.chat_path = chat_path
         self.confirmed = 0
         self.files: list[str] = []
         self.last_error = ""
@@ -49,7 +52,7 @@ class Load:
         while not self._is_stopped.wait(PAUSE_S):
             text = str(self.confirmed)
             steps = (
-                partial(self._alice.post_chat, text, os.urandom(16).hex()),
+                partial(self._post_chat, text, os.urandom(16).hex()),
                 self._upload,
                 partial(self._send_mail, text),
             )
@@ -67,6 +70,9 @@ class Load:
             else:
                 return True
         return False
+
+    def _post_chat(self, text: str, message_id: str) -> None:
+        self._alice.post_chat(text, message_id, self.chat_path)
 
     def _upload(self) -> None:
         # Another name for each attempt, because a file may exist although its upload was not confirmed.

@@ -22,7 +22,7 @@ _LINK: Final = re.compile(r'href="(/mail/inbox/[^"]+)"')
 _SUBJECT: Final = re.compile(
     r'<span class="subject">(?:<span class="visually-hidden">[^<]*</span>)?([^<]*)<'
 )
-_CHAT: Final = "/chat/c/general/messages"
+GENERAL_CHAT: Final = "/chat/c/general/messages"
 _OLDER: Final = re.compile(r'<a rel="next" href="([^"]+)">Older</a>')
 _TOKEN: Final = re.compile(rb'<meta name="csrf" content="([^"]+)">')
 
@@ -123,7 +123,7 @@ class User:
 
     # -- chat ------------------------------------------------------------------------------------
 
-    def post_chat(self, text: str, message_id: str, path: str = _CHAT) -> None:
+    def post_chat(self, text: str, message_id: str, path: str = GENERAL_CHAT) -> None:
         """Post a chat message. A repeated request with the same id posts it only once."""
         body = msgspec.json.encode({"id": message_id, "text": text})
         answer = self.request("POST", path, [body], {"content-type": "application/json"})
@@ -135,7 +135,7 @@ class User:
         ids: list[str] = []
         query = ""
         while True:
-            page = msgspec.json.decode(self.get(_CHAT + query))
+            page = msgspec.json.decode(self.get(GENERAL_CHAT + query))
             ids[:0] = [message["id"] for message in page["messages"]]
             if not page["older"]:
                 return [self.chat_text(each) for each in ids]
@@ -143,7 +143,7 @@ class User:
 
     def chat_text(self, message_id: str) -> str:
         """Return the text of a chat message as it was typed."""
-        return msgspec.json.decode(self.get(f"{_CHAT}/{message_id}"))["text"]
+        return msgspec.json.decode(self.get(f"{GENERAL_CHAT}/{message_id}"))["text"]
 
     # -- requests --------------------------------------------------------------------------------
 
