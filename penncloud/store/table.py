@@ -65,6 +65,7 @@ from typing import ClassVar, Final, Protocol
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.store.damage import Damage, DamagedCell
 from penncloud.store.wire.fields import quote
 from penncloud.store.wire.limits import (
     MAX_COL_BYTES,
@@ -341,6 +342,10 @@ class Table(Protocol):
 
     async def poll_watches(self) -> None:
         """If this store polls for changes, poll now and notify the watches of changed rows. Never raises."""
+        ...
+
+    async def list_damage(self, after: DamagedCell | None = None) -> Damage:
+        """Return what is known to be unreadable, with the cells that follow `after`. See `damage`."""
         ...
 
 

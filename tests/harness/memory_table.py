@@ -9,10 +9,12 @@ from inspect import isawaitable
 from itertools import islice
 from typing import Any, Literal
 
+import google_crc32c
 from attrs import define, field
 from sortedcontainers import SortedDict
 
 from penncloud.store.client.reads import ReadMethods
+from penncloud.store.damage import DAMAGED, Damage, DamagedCell, DamagedRange, first_cells
 from penncloud.store.table import (
     AddToCell,
     AppendCell,
@@ -26,6 +28,7 @@ from penncloud.store.table import (
     MutationResult,
     Page,
     PutCell,
+    StorageFailed,
     SubOperation,
     Unavailable,
     appended_column,
@@ -120,6 +123,40 @@ class MemoryTable(ReadMethods):
     _changed_at: dict[bytes, int] = field(factory=dict, init=False)
     _before: list[Hook] = field(factory=list, init=False)
     _after: list[Hook] = field(factory=list, init=False)
+    _damaged: dict[tuple[bytes, bytes], DamagedCell] = field(factory=dict, init=False)
+    # Tests add what `list_damage` should report. Reads are not affected.
+    damaged_ranges: list[DamagedRange] = field(factory=list, init=False)
+
+    def damage(self, row: bytes, col: bytes) -> DamagedCell:
+        """Make the value of a cell unreadable until it is overwritten, deleted, or `repair` is called."""
+        version, value = self._rows[row][col]
+        cell = DamagedCell(row, col, version, len(value), google_crc32c.value(value))
+        self._damaged[row, col] = cell
+        return cell
+
+    def repair(self, row: bytes, col: bytes) -> None:
+        """Make a damaged value readable again, as an intact replica would."""
+        del self._damaged[row, col]
+
+    def damaged_cell(self, row: bytes, col: bytes) -> DamagedCell | None:
+        return self._damaged.get((row, col))
+
+    async def list_damage(self, after: DamagedCell | None = None) -> Damage:
+        self._check_available()
+        cells, more = first_cells(list(self._damaged.values()), after)
+        return Damage(cells, tuple(self.damaged_ranges), more)
+
+    def _check_readable(self, row: bytes, col: bytes) -> None:
+        if (row, col) in self._damaged:
+            raise StorageFailed(DAMAGED, "the checksum of a value does not match")
+
+    def _readable(self, row: bytes, page: Page, max_value: int | None) -> Page:
+        """End a page before its first damaged cell. Raises StorageFailed if it begins with one."""
+        for index, cell in enumerate(page.cells if self._damaged and max_value != 0 else ()):
+            if index and (row, cell.col) in self._damaged:
+                return Page(page.cells[:index], True)
+            self._check_readable(row, cell.col)
+        return page
 
     def start(self) -> None: ...
 
@@ -156,6 +193,7 @@ class MemoryTable(ReadMethods):
         await _run(self._before, sent := Request("get", row, col))
         self._check_available()
         check_cell_name(row, col)
+        self._check_readable(row, col)
         found = self._rows.get(row, {}).get(col)
         cell = None if found is None else Cell(col, found[0], found[1], len(found[1]))
         await _run(self._after, sent, cell)
@@ -169,6 +207,7 @@ class MemoryTable(ReadMethods):
         for each in request.ranges:
             cols += islice(cells.irange(each.start, each.stop or None, (True, False)), each.limit)
         page = _page(cells, cols, len(cols), request.max_value)
+        page = self._readable(request.row, page, request.max_value)
         await _run(self._after, sent, page)
         return page
 
@@ -225,6 +264,8 @@ class MemoryTable(ReadMethods):
             _check_declared(row)
         cells = self._rows.get(row, {})
         for operation in operations:
+            if self._damaged and _needs_value(operation, cells):
+                self._check_readable(row, operation.col)
             _check_condition(operation, cells)
         version = self._next_version(row)
         changes, sums = _execute(operations, cells, version)
@@ -246,6 +287,7 @@ class MemoryTable(ReadMethods):
             self._rows[row] = SortedDict()
         cells = self._rows[row]
         for col, new_value in changes.items():
+            self._damaged.pop((row, col), None)
             if new_value is None:
                 cells.pop(col, None)
             else:
@@ -267,7 +309,7 @@ class MemoryTable(ReadMethods):
         check_scan(row, limit)
         cells = self._rows.get(row, _NO_CELLS)
         cols = cells.irange(start, stop or None, (True, False), reverse)
-        page = _page(cells, cols, limit, max_value)
+        page = self._readable(row, _page(cells, cols, limit, max_value), max_value)
         await _run(self._after, sent, page)
         return page
 
@@ -306,6 +348,12 @@ def _page(cells, cols, limit: int, max_value: int | None) -> Page:
         found.append(Cell(col, version, shown, len(value)))
         held += len(shown)
     return Page(tuple(found), False)
+
+
+def _needs_value(operation: SubOperation, cells: dict[bytes, tuple[int, bytes]]) -> bool:
+    if isinstance(operation, IfVersion):  # A conflict has the value.
+        return cells.get(operation.col, (0, None))[0] != operation.version
+    return isinstance(operation, IfValue | AddToCell)
 
 
 def _check_condition(operation: SubOperation, cells: dict[bytes, tuple[int, bytes]]) -> None:

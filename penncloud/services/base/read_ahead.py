@@ -21,6 +21,7 @@ from typing import Any, Final, TypeVar
 from attrs import define, field
 
 from penncloud.services.base.records import Column, Records, Row, Slot, Span, current_reading
+from penncloud.store.damage import Damage, DamagedCell
 from penncloud.store.table import (
     Cell,
     MutationResult,
@@ -242,6 +243,9 @@ class ReadAhead:
 
     async def poll_watches(self) -> None:
         await self._table.poll_watches()
+
+    async def list_damage(self, after: DamagedCell | None = None) -> Damage:
+        return await self._table.list_damage(after)
 
     async def _change(self, change: Awaitable[_T]) -> _T:
         try:

@@ -32,12 +32,14 @@ from penncloud.platform.monitoring import tracing
 from penncloud.rpc.backoff import Backoff
 from penncloud.rpc.errors import Disconnected, RpcBusy
 from penncloud.store.client.connection import ServerConnection
+from penncloud.store.client.damage import list_damage
 from penncloud.store.client.locator import TabletLocator
 from penncloud.store.client.mutations import MutationMethods
 from penncloud.store.client.reads import ReadMethods
 from penncloud.store.client.replies import expect_page, unexpected
 from penncloud.store.client.request_ids import SessionPool
 from penncloud.store.client.watches import Watches
+from penncloud.store.damage import Damage, DamagedCell
 from penncloud.store.neighbour import StorageNeighbour
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.store.table import (
@@ -111,6 +113,7 @@ class ClusterTable(ReadMethods, MutationMethods):
 
     def __init__(self, environment: Environment, cluster: Cluster) -> None:
         self._environment = environment
+        self._cluster = cluster
         self._reactor = environment.reactor
         self._locator = TabletLocator(environment, cluster.coordinators)
         self._sessions = SessionPool(environment.entropy(12).hex().encode())
@@ -233,6 +236,10 @@ class ClusterTable(ReadMethods, MutationMethods):
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
         return self._watches.watch(row, callback)
+
+    async def list_damage(self, after: DamagedCell | None = None) -> Damage:
+        coordinators = self._locator.coordinators
+        return await list_damage(self._environment, self._cluster, coordinators, after)
 
     # -- cells by tablet -------------------------------------------------------------------------
 

@@ -53,6 +53,10 @@ class TabletLocator:
                 self._coordinators[address] = connection
 
     @property
+    def coordinators(self) -> list[str]:
+        return list(self._coordinators)
+
+    @property
     def has_several_hosts(self) -> bool:
         return len({address.rpartition(":")[0] for address in self._coordinators}) > 1
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 
+from penncloud.store.damage import Damage, DamagedCell
 from penncloud.store.table import Cell, Page, Range, check_cell_name, check_scan
 from penncloud.store.wire.limits import MAX_GET_CELLS, MAX_GET_RANGES, MAX_SCAN_CELLS
 from penncloud.store.wire.messages import GetMany
@@ -15,6 +16,10 @@ class ReadMethods(ABC):
 
     async def poll_watches(self) -> None:  # noqa: B027 - only PostgreSQL has to be asked
         """Do nothing. This is the default for stores that push their changes."""
+
+    async def list_damage(self, after: DamagedCell | None = None) -> Damage:
+        """Return no damage. This is the default for stores that repair their data themselves."""
+        return Damage()
 
     async def row_stamps(
         self, rows: Sequence[bytes], *, deadline_s: float | None = None

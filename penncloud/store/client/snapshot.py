@@ -24,6 +24,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import Disconnected, RpcError
+from penncloud.store.damage import DAMAGED, DamagedCell
 from penncloud.store.lsm.cleared import Cleared
 from penncloud.store.lsm.history import History
 from penncloud.store.placement.tablets import HASH_SPACE, TabletMap
@@ -41,7 +42,7 @@ from penncloud.store.server.backup_messages import (
     SnapshotsTaken,
     TakeSnapshots,
 )
-from penncloud.store.table import PAGE_CELLS, Unavailable, after
+from penncloud.store.table import PAGE_CELLS, StorageFailed, Unavailable, after
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
 HOLD_S: Final = 1.0
@@ -70,6 +71,14 @@ class CellDeleted(PennCloudError):
     """The cell has been deleted since the snapshot was taken."""
 
 
+class CellDamaged(StorageFailed):
+    """No replica can read the value of `cell`. The rest of the snapshot can be read."""
+
+    def __init__(self, cell: DamagedCell) -> None:
+        super().__init__(DAMAGED, f"the value of a cell in row {cell.row!r} cannot be read")
+        self.cell = cell
+
+
 class _Incomplete(PennCloudError):
     """The snapshot is incomplete: a tablet has no primary, or its primary has just changed."""
 
@@ -92,7 +101,10 @@ class TabletSnapshot:
 
 
 class Snapshot(Protocol):
-    """A consistent snapshot of the whole store. Reading it raises SnapshotLost."""
+    """A consistent snapshot of the whole store. Reading it raises SnapshotLost.
+
+    Pages have a cell whose value no replica can read as `SnapshotCell.damaged`, with an empty value.
+    """
 
     tablets: list[TabletSnapshot]
 
@@ -126,7 +138,7 @@ class Snapshot(Protocol):
         raise NotImplementedError
 
     def value(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> Coroutine[Any, Any, bytes]:
-        """Return the complete value of a cell. Raises CellDeleted."""
+        """Return the complete value of a cell. Raises CellDeleted, CellDamaged."""
         ...
 
     async def close(self) -> None: ...

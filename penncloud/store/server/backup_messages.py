@@ -14,6 +14,7 @@ from typing import Final, TypeAlias
 
 import msgspec
 
+from penncloud.store.damage import DamagedCell
 from penncloud.store.lsm.cleared import Cleared
 from penncloud.store.lsm.entry import CELL_OVERHEAD_BYTES, DeleteEffect, PutEffect
 from penncloud.store.lsm.history import History
@@ -86,6 +87,8 @@ class ReadSnapshot(msgspec.Struct, tag="read-snapshot", frozen=True):
     cells with greater versions, and deletion marks at least for the cells that existed then. Cells up to the
     version `known` come without their values. With `wants_cleared`, the answer has no cells, but the ranges
     that stand for the marks which the `cleared_floor` lacks.
+
+    With `reports_damage`, a value that no replica can read does not fail the call, see `SnapshotCell`.
     """
 
     snapshot: int
@@ -97,16 +100,28 @@ class ReadSnapshot(msgspec.Struct, tag="read-snapshot", frozen=True):
     floor: int | None = None
     known: int = 0
     wants_cleared: bool = False
+    reports_damage: bool = False
 
 
-class SnapshotCell(msgspec.Struct, array_like=True, frozen=True, gc=False):
-    """A cell of a snapshot. Its value may be truncated; `size` is the size of the complete value."""
+class SnapshotCell(msgspec.Struct, array_like=True, frozen=True, gc=False, omit_defaults=True):
+    """A cell of a snapshot. Its value may be truncated; `size` is the size of the complete value.
+
+    If the value is damaged, `value` is empty, and `lost_crc32c` is the checksum that it had.
+    """
 
     row: bytes
     col: bytes
     version: int
     size: int
     value: bytes
+    lost_crc32c: int | None = None
+
+    @property
+    def damaged(self) -> DamagedCell | None:
+        """The cell as damage, or None if its value was read, or not asked for."""
+        if self.lost_crc32c is None:
+            return None
+        return DamagedCell(self.row, self.col, self.version, self.size, self.lost_crc32c)
 
 
 class SnapshotPage(msgspec.Struct, tag="snapshot-page", frozen=True):
@@ -124,6 +139,7 @@ class ReadCell(msgspec.Struct, tag="read-cell", frozen=True):
     tablet: int
     row: bytes
     col: bytes
+    reports_damage: bool = False  # see `ReadSnapshot`
 
 
 class CloseSnapshots(msgspec.Struct, tag="close-snapshots", frozen=True):
