@@ -28,6 +28,7 @@ from penncloud.deploy.agent_client import AgentUnreachable
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.platform import container
+from penncloud.platform.children.causes import report_cause
 from penncloud.platform.disks.disk_problems import (
     explained,
     remedy_for,
@@ -182,7 +183,7 @@ def _run_parser(
     return code
 
 
-def _explain_unavailable(error: Exception, arguments: argparse.Namespace) -> object:
+def _explain_unavailable(error: Exception, arguments: argparse.Namespace) -> Exception | str:
     """Return `error`, with a hint if the command has used a local cluster that is stopped."""
     options = vars(arguments)
     if not options.get("data") or options.get("coordinators") or options.get("config"):
@@ -203,12 +204,13 @@ def _explain_unavailable(error: Exception, arguments: argparse.Namespace) -> obj
     )
 
 
-def _fail(error: object, code: int) -> int:
+def _fail(error: Exception | str, code: int) -> int:
     if isinstance(error, Exception):
         error = error.text if isinstance(error, CallFailed) else explained(error)
     print(f"penncloud: {error}", file=sys.stderr)
     if container.is_inside() and str(error).endswith(os.strerror(errno.ENOENT)):
         print(container.HOW_TO_COPY, file=sys.stderr)
+    report_cause(error)
     return code
 
 

@@ -10,6 +10,7 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.platform.tls import Roles
 from penncloud.rpc.backoff import LONGEST_S, Backoff
 from penncloud.rpc.endpoints import SERVERS, address_text, connect, internal_endpoint
@@ -120,7 +121,13 @@ class RpcClient:
 
     def _wait_timed_out(self, value: Any, waited_s: float) -> Any:
         if isinstance(value, Failure) and value.check(CancelledError):
-            raise Disconnected(f"no connection to {self.address} within {waited_s:g} s")
+            raise Disconnected(
+                tr(
+                    "no connection to {address} within {seconds} s",
+                    address=self.address,
+                    seconds=f"{waited_s:g}",
+                )
+            )
         return value
 
     # -- connecting ------------------------------------------------------------------------------

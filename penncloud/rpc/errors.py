@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import prefixed
 
 
 class RpcError(PennCloudError):
@@ -40,6 +41,6 @@ class CallFailed(RpcError):
     """
 
     def __init__(self, code: str, text: str) -> None:
-        super().__init__(f"{code}: {text}")
+        super().__init__(prefixed(code, text))
         self.code = code
         self.text = text

@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
+from penncloud.platform.i18n.encoding import Wordings
 from penncloud.platform.text.msgspec_texts import plain_text
 from penncloud.rpc.errors import MessageTooLarge
 
@@ -41,15 +42,17 @@ class Call(_Envelope, tag="call", frozen=True):
     body: msgspec.Raw
 
 
-class Answer(_Envelope, tag="answer", frozen=True):
+class Answer(_Envelope, tag="answer", frozen=True, omit_defaults=True):
     id: int
     body: msgspec.Raw
+    wordings: Any = None  # of the translatable messages in the body; see `i18n.encoding`
 
 
-class Failed(_Envelope, tag="failed", frozen=True):
+class Failed(_Envelope, tag="failed", frozen=True, omit_defaults=True):
     id: int
     code: str
     text: str
+    wordings: Any = None
 
 
 class Notification(_Envelope, tag="note", frozen=True):
@@ -72,6 +75,17 @@ class BadFrame(ValueError):
 
 def encode_body(message: msgspec.Struct) -> msgspec.Raw:
     return msgspec.Raw(_ENCODER.encode(message))
+
+
+def answer_of(call_id: int, result: msgspec.Struct) -> Answer:
+    wordings = Wordings()
+    body = msgspec.msgpack.encode(result, enc_hook=wordings.collect)
+    return Answer(call_id, msgspec.Raw(body), wordings or None)
+
+
+def failure_of(call_id: int, code: str, text: str) -> Failed:
+    wordings = Wordings()
+    return Failed(call_id, code, wordings.collect(text), wordings or None)
 
 
 def encode_frame(envelope: Envelope) -> bytes:

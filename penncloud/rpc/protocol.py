@@ -34,6 +34,8 @@ from zope.interface import implementer
 
 from penncloud.platform.addresses import url_host
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of
+from penncloud.platform.i18n.encoding import with_messages
 from penncloud.platform.stored import decode_msgpack
 from penncloud.platform.tls import ANY_ROLE, PROTOCOL_VERSION, PeerName, Roles, peer_of
 from penncloud.rpc.errors import (
@@ -56,10 +58,12 @@ from penncloud.rpc.frames import (
     Heartbeat,
     Hello,
     Notification,
+    answer_of,
     decode_envelope,
     encode_body,
     encode_frame,
     encode_notification,
+    failure_of,
 )
 
 VERSION: Final = PROTOCOL_VERSION
@@ -413,13 +417,13 @@ class RpcProtocol(Protocol):
             result = handler(self, message)
             if isawaitable(result):
                 result = await result
-            answer = Answer(call_id, encode_body(result))
+            answer = answer_of(call_id, result)
         except CallFailed as error:
-            answer = Failed(call_id, error.code, error.text)
+            answer = failure_of(call_id, error.code, error.text)
         except RpcBusy as error:
-            answer = Failed(call_id, "BUSY", str(error))
+            answer = failure_of(call_id, "BUSY", message_of(error))
         except PennCloudError as error:
-            answer = Failed(call_id, "FAILED", str(error))
+            answer = failure_of(call_id, "FAILED", message_of(error))
         except Exception:  # noqa: BLE001 (a bug in the handler)
             kind = type(message).__name__
             self.log.failure("{kind} from {peer} failed", Failure(), kind=kind, peer=self.peer)
@@ -457,14 +461,13 @@ class RpcProtocol(Protocol):
         if call is None:
             return  # The call has timed out.
         if isinstance(answer, Failed):
+            text = with_messages(answer.text, answer.wordings)
             is_busy = answer.code == "BUSY"
-            call.result.errback(
-                RpcBusy(answer.text) if is_busy else CallFailed(answer.code, answer.text)
-            )
+            call.result.errback(RpcBusy(text) if is_busy else CallFailed(answer.code, text))
             return
         try:
             result = decode_msgpack(answer.body, call.answer)
         except msgspec.MsgspecError as error:
             call.result.errback(RpcError(f"unexpected answer from {self.peer}: {error}"))
         else:
-            call.result.callback(result)
+            call.result.callback(with_messages(result, answer.wordings))

@@ -22,6 +22,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.platform.tls.removed_machines import Removals
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.coordinators import CoordinatorConnections
@@ -413,7 +414,7 @@ class Registration:
 
     def readiness_error(self) -> str:
         """Return why the cluster does not know this process, or ""."""
-        return "" if self.coordinators.connections else "no coordinator is connected"
+        return "" if self.coordinators.connections else tr("no coordinator is connected")
 
     # -- registration ----------------------------------------------------------------------------
 

@@ -23,6 +23,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.exposure import is_loopback_only, is_private
 from penncloud.platform.http.outside_http import Outside
+from penncloud.platform.i18n import tr
 from penncloud.platform.monitoring.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
 from penncloud.services.cloud import Cloud
@@ -121,7 +122,7 @@ class HttpNode:
 
     def readiness_error(self) -> str:
         if self._registration is None:
-            return "not started"
+            return tr("not started")
         return self._server.readiness_error() or self._registration.readiness_error()
 
     def reload(self, role: Role) -> frozenset[str]:

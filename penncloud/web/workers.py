@@ -47,6 +47,7 @@ from penncloud.platform.connections.listening import descriptor_of, hold_port, p
 from penncloud.platform.environment import LocalServers
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.http.direct_http import FrontendWorkers
+from penncloud.platform.i18n import tr
 from penncloud.platform.monitoring import tracing
 from penncloud.platform.monitoring.metrics import Family
 from penncloud.platform.monitoring.saturation import FAILING_WORKERS_METRIC
@@ -313,7 +314,7 @@ class WorkerPool(FrontendWorkers):
 
     def readiness_error(self) -> str:
         is_ready = any(worker.state == "serving" for worker in self.workers)
-        return "" if is_ready else "no worker is running"
+        return "" if is_ready else tr("no worker is running")
 
     async def start(self) -> None:
         """Open the port and start the workers. Return when the first one serves requests.

@@ -78,7 +78,9 @@ class FrameTests(SynchronousTestCase):
 
     def test_appended_field(self) -> None:
         """An unknown field at the end is ignored. A missing field is an error."""
-        decoded = decode_envelope(msgspec.msgpack.encode(["failed", 1, "CODE", "text", "new"]))
+        decoded = decode_envelope(
+            msgspec.msgpack.encode(["failed", 1, "CODE", "text", None, "new"])
+        )
         self.assertEqual(decoded, Failed(1, "CODE", "text"))
         with self.assertRaises(BadFrame):
             decode_envelope(msgspec.msgpack.encode(["call", 1]))

@@ -28,6 +28,7 @@ from penncloud.platform.disks.disk_problems import mount_advice
 from penncloud.platform.disks.plain_files import as_owner_of, replace_file
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.platform.tls.authority import is_grown
 from penncloud.services.backups.plan.confirmations import Confirmations
 from penncloud.services.backups.plan.permission import NotConfirmed, Permission, endpoint_of
@@ -74,7 +75,7 @@ class BackupHost:
         target = parse_target(permission.stored.plan.target)
         if not (is_bucket(target) or permission.is_target_confirmed) and self._is_own_place(target):
             raise NotConfirmed(
-                "the directory is among the cloud's own files, so it needs a confirmation"
+                tr("the directory is among the cloud's own files, so it needs a confirmation")
             )
 
     def create_directory(self, target: str) -> None:
@@ -237,7 +238,9 @@ class _FileRecords:
         except FileNotFoundError:
             return {}
         except OSError as error:
-            raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error
+            raise ConfigurationError(
+                tr("cannot read {path}: {reason}", path=path, reason=error.strerror)
+            ) from error
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
         try:

@@ -14,7 +14,7 @@ from typing import Final
 from penncloud.platform import container
 from penncloud.platform.disks.plain_files import NO_SPACE
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import message_of, tr, with_advice
 
 # In the units of `penncloud install`: the mount point at which it has found the data.
 DISK_VARIABLE: Final = "PENNCLOUD_DATA_DISK"
@@ -63,11 +63,11 @@ def require_access(directory: Path) -> None:
 
 def explained(error: BaseException) -> str:
     """Return the text of an error, with a remedy if a disk or a file has caused it."""
-    text = str(error)
+    text = message_of(error)
     if isinstance(error, OSError) and error.filename:
         text = f"{error.filename}: {error.strerror}"
     remedy = remedy_for(error)
-    return f"{text}; {remedy}" if remedy else text
+    return with_advice(text, remedy) if remedy else text
 
 
 def remedy_for(error: BaseException | None) -> str:

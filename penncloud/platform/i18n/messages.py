@@ -138,7 +138,7 @@ class Message(str):
     """An English string that remembers its template and values, so that it can be translated later.
 
     They are its `Wording`, which string operations drop.
-    Cells and calls get only that text, too. Elsewhere msgspec refuses it.
+    Most cells get only that text, too; see `encoding` for the others. Elsewhere msgspec refuses it.
     """
 
     wording: Wording
@@ -184,6 +184,35 @@ def message_of(error: BaseException) -> str:
 
 def wording_of(text: str) -> Wording | None:
     return text.wording if isinstance(text, Message) else None
+
+
+def prefixed(subject: object, problem: object) -> Message:
+    """Return "subject: problem" as one message. An f-string would not be translated."""
+    return Listed.of((subject, problem), ": ")
+
+
+def with_advice(problem: object, advice: str) -> Message:
+    """Return "problem; advice" as one message, which `split_advice` can take apart."""
+    return Listed.of((problem, advice), "; ")
+
+
+def split_advice(text: str) -> tuple[str, str]:
+    """Return the two parts of a result of `with_advice`. Any other text has no advice."""
+    match wording_of(text):
+        case Wording(values={"items": Listed((Wording() as problem, Wording() as advice), "; ")}):
+            return problem.message(), advice.message()
+    return text, ""
+
+
+def shortened_cause(text: str, max_chars: int) -> str:
+    """Return the cause of a failure, fit for storing: valid Unicode, and at most `max_chars` long.
+
+    It stays translatable if it is enough to shorten its values.
+    """
+    if len(text) > max_chars and isinstance(text, Message):
+        text = text.wording.clipped(max_chars // 2).message()
+    plain = text[:max_chars].encode(errors="replace").decode()
+    return text if plain == text else plain
 
 
 def as_sentence(text: str) -> str:

@@ -20,7 +20,7 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, with_advice
 from penncloud.platform.stored import Stored, decode_json
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_ROLES, DATA_VERSION
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -76,8 +76,14 @@ def decode_version(value: bytes) -> DataVersion:
         return decode_json(value, DataVersion)
     except msgspec.MsgspecError as error:
         raise DataTooNew(
-            f"the version of the data cannot be read ({error}): it is damaged, or from a later release of"
-            " PennCloud; install that release, or restore a backup"
+            with_advice(
+                tr(
+                    "the version of the data cannot be read ({reason}): it is damaged, or from a later"
+                    " release of PennCloud",
+                    reason=error,
+                ),
+                tr("install that release, or restore a backup"),
+            )
         ) from error
 
 
@@ -176,9 +182,18 @@ class Migrations:
         version = await self.version(deadline_s)
         if version.begun > self.latest:
             raise DataTooNew(
-                f"the data has version {version.begun}, but this release of PennCloud knows only versions up"
-                f" to {self.latest}; install the release that has converted it, or restore a backup from"
-                " before the upgrade"
+                with_advice(
+                    tr(
+                        "the data has version {version}, but this release of PennCloud knows only"
+                        " versions up to {latest}",
+                        version=version.begun,
+                        latest=self.latest,
+                    ),
+                    tr(
+                        "install the release that has converted it, or restore a backup"
+                        " from before the upgrade"
+                    ),
+                )
             )
         return version
 

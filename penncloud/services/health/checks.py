@@ -23,7 +23,7 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http, Smtp, parse_address
 from penncloud.platform.dns.lookups import DnsClient, configured_resolver
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, message_of, tr, trc
+from penncloud.platform.i18n import Listed, message_of, split_advice, tr, trc
 from penncloud.platform.releases import Release
 from penncloud.platform.resources import version
 from penncloud.services.base.concurrency import both, gather
@@ -198,7 +198,7 @@ class Checks:
         try:
             return await self._common.directory.view()
         except Unavailable as error:
-            raise _NoView(str(error)) from error
+            raise _NoView(message_of(error)) from error
 
     async def _read_reports(self) -> tuple[Sequence[NodeInfo], Mapping[str, ServerReport]]:
         nodes = (await self.view()).nodes
@@ -215,14 +215,14 @@ class Checks:
         others = [each for each in failed if not isinstance(each[1], _NoView | DataTooNew)]
         for _, error in failed:
             if isinstance(error, DataTooNew):
-                text, _, advice = str(error).partition("; ")
+                text, advice = split_advice(message_of(error))
                 found["data"] = Finding(
                     "bad", trc("what is checked", "data"), text, advice, "too-new"
                 )
             elif isinstance(error, _NoView) and cluster.store.url:
                 advice = tr("check that PostgreSQL is running")
                 found["view"] = Finding(
-                    "bad", trc("what is checked", "database"), str(error), advice
+                    "bad", trc("what is checked", "database"), message_of(error), advice
                 )
             elif isinstance(error, _NoView):
                 addresses = ", ".join(cluster.coordinators)
@@ -237,7 +237,11 @@ class Checks:
                         advice=advice,
                     )
                 found["view"] = Finding(
-                    "bad", trc("what is checked", "coordinators"), str(error), advice, "unreachable"
+                    "bad",
+                    trc("what is checked", "coordinators"),
+                    message_of(error),
+                    advice,
+                    "unreachable",
                 )
         if others:
             error = others[0][1]

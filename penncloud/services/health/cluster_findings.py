@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import Listed, Number, tr, trc, trn
 from penncloud.services.base.findings import Finding, Level
+from penncloud.services.health.container_advice import UP, or_in_container
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import Machine, by_machine, survival
 
@@ -156,7 +157,10 @@ def _check_nodes(view: ClusterView, stopped: Collection[str]) -> Iterable[Findin
     nodes = view.nodes
     missing = [node for node in nodes if node.state in ("dead", "suspected")]
     if len(missing) == len(nodes):
-        advice = tr("run `penncloud up`, or with systemd `systemctl start penncloud.target`")
+        advice = or_in_container(
+            tr("run `penncloud up`, or with systemd `systemctl start penncloud.target`"),
+            tr("run `{command}` on the host", command=UP),
+        )
         yield Finding("bad", _SERVERS, tr("none is running"), advice)
         return
     available = {node.role for node in nodes if node not in missing}
@@ -179,11 +183,20 @@ def _check_nodes(view: ClusterView, stopped: Collection[str]) -> Iterable[Findin
         if view.coordinators:
             rest = replace(view, nodes=[node for node in nodes if node.state != "dead"])
             text = Listed.of((text, survival(rest).sentence), ". ")
-        advice = tr(
-            "check the power and the network of {host}, and start its service or `penncloud up` "
-            "there; replace it if it is broken, and run `penncloud node remove {name}`",
-            host=machine.host,
-            name=machine.name,
+        advice = or_in_container(
+            tr(
+                "check the power and the network of {host}, and start its service or `penncloud up` "
+                "there; replace it if it is broken, and run `penncloud node remove {name}`",
+                host=machine.host,
+                name=machine.name,
+            ),
+            tr(
+                "check the power and the network of {host}, and run `{command}` there; replace it if "
+                "it is broken, and run `penncloud node remove {name}`",
+                host=machine.host,
+                command=UP,
+                name=machine.name,
+            ),
         )
         yield Finding(
             level=level,

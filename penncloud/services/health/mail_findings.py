@@ -11,6 +11,7 @@ from penncloud.platform.config import Cluster, Smtp, parse_address
 from penncloud.platform.i18n import Listed, tr, trc, trn
 from penncloud.rpc.endpoints import can_connect
 from penncloud.services.base.findings import Finding
+from penncloud.services.health.container_advice import UP, or_in_container
 from penncloud.services.health.reports import ServerReport
 from penncloud.services.mail.authentication.dns_records import RecordChecker
 from penncloud.services.mail.queue.items import Item
@@ -100,10 +101,18 @@ def check_trust(reports: Sequence[ServerReport], now: float) -> list[Finding]:
         "but not SPF",
         addresses=clients,
     )
-    advice = tr(
-        "let the NAT or the container's network pass on the addresses of clients; if it is "
-        "your own device, or a mail server that checks senders, add it to `trusted_networks` "
-        "in [smtp]"
+    advice = or_in_container(
+        tr(
+            "let the NAT or the container's network pass on the addresses of clients; if it is "
+            "your own device, or a mail server that checks senders, add it to `trusted_networks` "
+            "in [smtp]"
+        ),
+        tr(
+            "write `PENNCLOUD_NETWORK=host` into .env and run `{command}`, and let a NAT pass on the "
+            "addresses of clients; if it is your own device, or a mail server that checks senders, "
+            "add it to `trusted_networks` in [smtp]",
+            command=UP,
+        ),
     )
     return [Finding("warn", INCOMING, text, advice, "hidden-addresses")]
 

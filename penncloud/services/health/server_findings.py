@@ -7,10 +7,11 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from penncloud.platform.i18n import Listed, Number, tr, trc, trn
+from penncloud.platform.i18n import Listed, Number, Wording, tr, trc, trn
 from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.base.findings import LEVELS, Finding, Level
 from penncloud.services.cluster.history import DiskUse
+from penncloud.services.health.container_advice import BUILD, or_in_container
 from penncloud.services.health.reports import ServerReport
 from penncloud.store.client.compatibility import below_floor
 from penncloud.store.client.directory import NodeInfo
@@ -57,7 +58,8 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
                 Finding("bad", report.id, report.error, UNREACHABLE_ADVICE, "unreachable")
             )
         elif report.not_ready:
-            text = tr("not ready: {reason}", reason=report.not_ready)
+            # /readyz sends a message without values, so its text is its catalogue key.
+            text = tr("not ready: {reason}", reason=Wording(report.not_ready))
             findings.append(Finding("warn", report.id, text, tr("check its log"), "not-ready"))
         if space_level := report.highest("penncloud_storage_space_level"):
             text = (
@@ -98,7 +100,11 @@ def _check_clocks(reports: Sequence[ServerReport]) -> Finding:
     level: Level = "bad" if offset_s >= _CLOCK_BAD_S else "warn"
     seconds = Listed.of(("+" if worst.clock_offset_s > 0 else "-", Number(offset_s, 1)), "")
     text = tr("{server} differs from this host by {seconds} s", server=worst.id, seconds=seconds)
-    return Finding(level, _CLOCKS, text, tr("run an NTP client on every host (apt install chrony)"))
+    advice = or_in_container(
+        tr("run an NTP client on every host (apt install chrony)"),
+        tr("run an NTP client such as chrony on every host, outside the container"),
+    )
+    return Finding(level, _CLOCKS, text, advice)
 
 
 def _check_versions(reports: Sequence[ServerReport], own_version: str) -> Finding:
@@ -132,10 +138,16 @@ def _names_by_server(reports: Sequence[ServerReport], metric: str) -> str:
 
 def _check_confinement(reports: Sequence[ServerReport]) -> Iterable[Finding]:
     if text := _names_by_server(reports, "penncloud_http_missing_confinement"):
-        advice = tr(
-            "Landlock needs Linux 5.13 with `landlock` in /sys/kernel/security/lsm, and seccomp "
-            "the package libseccomp2. With systemd, run `penncloud install` again, so that the "
-            "units allow both"
+        advice = or_in_container(
+            tr(
+                "Landlock needs Linux 5.13 with `landlock` in /sys/kernel/security/lsm, and seccomp "
+                "the package libseccomp2. With systemd, run `penncloud install` again, so that the "
+                "units allow both"
+            ),
+            tr(
+                "the host needs Linux 5.13 with `landlock` in /sys/kernel/security/lsm, and a Docker "
+                "whose seccomp profile allows Landlock"
+            ),
         )
         yield Finding(
             "warn",
@@ -149,20 +161,31 @@ def _check_libreoffice(reports: Sequence[ServerReport]) -> Iterable[Finding]:
     """Report missing LibreOffice components. LibreOffice is optional, so this is no warning or alert."""
     metric = "penncloud_http_missing_office_components"
     if servers := ", ".join(report.id for report in reports if report.highest(metric)):
-        text = tr(
-            "shown only as text on {servers}. For their pages, install LibreOffice there: `apt "
-            "install --no-install-recommends libreoffice-writer-nogui libreoffice-calc-nogui "
-            "libreoffice-impress-nogui libreoffice-draw-nogui`",
-            servers=servers,
+        text = or_in_container(
+            tr(
+                "shown only as text on {servers}. For their pages, install LibreOffice there: `apt "
+                "install --no-install-recommends libreoffice-writer-nogui libreoffice-calc-nogui "
+                "libreoffice-impress-nogui libreoffice-draw-nogui`",
+                servers=servers,
+            ),
+            tr(
+                "shown only as text on {servers}. For their pages, write `PENNCLOUD_OFFICE=yes` into "
+                ".env there, and run `{command}`",
+                servers=servers,
+                command=BUILD,
+            ),
         )
         yield Finding("ok", tr("office files"), text)
 
 
 def _check_libraries(reports: Sequence[ServerReport]) -> Iterable[Finding]:
     if text := _names_by_server(reports, "penncloud_outdated_libraries"):
-        advice = tr(
-            "update them on these machines with `pip install -c penncloud/constraints.txt "
-            "LIBRARY...` in PennCloud's checkout and environment, and restart the servers"
+        advice = or_in_container(
+            tr(
+                "update them on these machines with `pip install -c penncloud/constraints.txt "
+                "LIBRARY...` in PennCloud's checkout and environment, and restart the servers"
+            ),
+            tr("run `{command}` on the host", command=BUILD),
         )
         yield Finding(
             "warn",
@@ -179,7 +202,11 @@ def _check_open_files(reports: Sequence[ServerReport]) -> Iterable[Finding]:
             text = tr(
                 "{used} of {most} file descriptors in use", used=Number(used), most=Number(most)
             )
-            yield Finding("warn", report.id, text, tr("increase the limit (LimitNOFILE)"), "files")
+            advice = or_in_container(
+                tr("increase the limit (LimitNOFILE)"),
+                tr("increase `nofile` under `ulimits` in compose.override.yaml"),
+            )
+            yield Finding("warn", report.id, text, advice, "files")
 
 
 # -- disks -------------------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Wording, tr
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather
@@ -225,7 +225,7 @@ def _info(kind: JobKind, key: str, job: Job) -> JobInfo:
     return JobInfo(
         kind=kind.name,
         key=key,
-        purpose=kind.purpose,
+        purpose=Wording(kind.purpose).message(),
         state=state,
         due=due,
         failures=job.failures,

@@ -22,6 +22,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of, shortened_cause, tr
 from penncloud.platform.scheduling.wall_clock import ClockWatch, is_ahead
 from penncloud.services.base.jobs.migrator import SWEEP
 from penncloud.services.base.jobs.queue import JOB_ROWS, DueJob, Job, JobKind, Jobs, Lease
@@ -301,7 +302,9 @@ class JobRunner:
             return await work
         except CancelledError:
             if is_lost:
-                raise Unavailable("the run was interrupted because its lease has ended") from None
+                raise Unavailable(
+                    tr("the run was interrupted because its lease has ended")
+                ) from None
             raise
 
     async def _keep(self, kind: JobKind, key: str, lease: Lease, valid_until: float) -> None:
@@ -343,7 +346,7 @@ class JobRunner:
         left_s: float = since + LEASE_S - self._clock.seconds()
         if left_s > 0:
             return left_s
-        error = f"{lease.server} has stopped or lost the store during the run"
+        error = tr("{server} has stopped or lost the store during the run", server=lease.server)
         await self._jobs.change(
             kind, key, lambda job: self._failed(job, error) if job.lease == lease else job
         )
@@ -360,5 +363,6 @@ def _after_run(job: Job, again: float | None, failures: int = 0, error: str = ""
 
 
 def _error_text(error: Exception) -> str:
-    text = str(error) if isinstance(error, PennCloudError) else f"{type(error).__name__}: {error}"
-    return text[:MAX_ERROR_CHARACTERS].encode(errors="replace").decode() or type(error).__name__
+    name = type(error).__name__
+    text = message_of(error) if isinstance(error, PennCloudError) else f"{name}: {error}"
+    return shortened_cause(text, MAX_ERROR_CHARACTERS) or name
