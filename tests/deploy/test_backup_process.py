@@ -1,7 +1,12 @@
 """The agent's process for automatic backups."""
 
+import os
+from argparse import ArgumentParser
+from contextlib import redirect_stderr
+from io import StringIO
 from signal import SIGKILL
 from types import SimpleNamespace
+from unittest.mock import patch
 
 from twisted.internet.defer import Deferred
 from twisted.internet.error import ProcessDone, ProcessTerminated
@@ -9,7 +14,10 @@ from twisted.internet.task import Clock
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.cli._main import run_parser
 from penncloud.deploy.agents.backup_process import MAX_RUN_S, BackupProcess
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
 from tests.harness.environment import environment
 
@@ -23,7 +31,7 @@ class Reactor(Clock):
 
     def spawnProcess(self, protocol, program, command, **options):
         self.commands.append(command)
-        self.child = protocol
+        self.child, self.variables = protocol, options["env"]
         stdin = {"write": len, "closeStdin": lambda: None}
         protocol.makeConnection(SimpleNamespace(pid=1, signalProcess=self.signals.append, **stdin))
 
@@ -46,11 +54,26 @@ class BackupProcessTests(SynchronousTestCase):
         self.assertEqual([self.successResultOf(each) for each in calls], [BackupRun(False)] * 2)
         self.assertEqual((len(self.reactor.commands), self.reactor.getDelayedCalls()), (1, []))
 
-    def test_failure_has_the_message_of_the_command(self):
+    def test_failure_has_the_translatable_message_of_the_command(self):
+        cause = tr("{path}: not writable: {reason}", path="/backup", reason="Permission denied")
+
+        def fail(arguments):
+            raise ConfigurationError(cause)
+
+        call, command = self.call(), ArgumentParser()
+        command.set_defaults(run=fail)
+        with patch.dict(os.environ, self.reactor.variables), redirect_stderr(StringIO()) as stderr:
+            code = run_parser(command, [])
+        self.reactor.child.errReceived(f"a warning\n{stderr.getvalue()}another\n".encode())
+        self.reactor.child.processEnded(Failure(ProcessTerminated(code)))
+        error = self.successResultOf(call).error
+        self.assertEqual((error, error.wording), (cause, cause.wording))
+
+    def test_crash_is_reported(self):
         call = self.call()
-        self.reactor.child.errReceived(b"a warning\npenncloud: /backup: not writable\n")
-        self.reactor.child.processEnded(Failure(ProcessTerminated(2)))
-        self.assertEqual(self.successResultOf(call).error, "/backup: not writable")
+        self.reactor.child.errReceived(b'Traceback\n{"a": 1}\n')
+        self.reactor.child.processEnded(Failure(ProcessTerminated(1)))
+        self.assertIn("has died", self.successResultOf(call).error)
 
     def test_process_that_hangs_is_killed(self):
         self.call()

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from typing import Final
 
 from twisted.logger import Logger
 
+from penncloud.platform.children.causes import WANTS_CAUSE, split_cause
 from penncloud.platform.children.child import Child
 from penncloud.platform.children.commands import python_command
 from penncloud.platform.children.supervisor import ProcessExit
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.services.backups.plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
 
@@ -39,7 +42,7 @@ class BackupProcess:
             *python_command("penncloud.cli", "backup-plan", "run"),
             *(f"--parent={environment.pid}", *options),
         ]
-        self._run = BackupRun(False, "the agent was restarted during the backup")
+        self._run = BackupRun(False, tr("the agent was restarted during the backup"))
 
     def serve(self, calls: Calls) -> None:
         calls.on_call(RunBackupPlan, self._wait)
@@ -47,7 +50,7 @@ class BackupProcess:
     async def _wait(self, connection: RpcProtocol, call: RunBackupPlan) -> BackupRun:
         if call.may_start and not self._run.is_running:
             self._child = _Command(self._reactor, self._ended)
-            self._child.spawn(self._command)
+            self._child.spawn(self._command, {**os.environ, WANTS_CAUSE: "1"})
             self._child.kill_after(MAX_RUN_S)
             self._run = BackupRun(True)
         if self._run.is_running:
@@ -58,11 +61,10 @@ class BackupProcess:
     def _ended(self, status: ProcessExit) -> None:
         error = ""
         if status.exit_code != 0:
-            output = status.output.strip()
+            output, error = split_cause(status.output)
             if self._child.has_timed_out:
-                output = f"penncloud: the backup was ended after {MAX_RUN_S // 3600} hours"
-            _log.warn("the backup has failed: {output}", output=output or str(status))
-            _, is_explained, error = output.rpartition("penncloud: ")
-            if not is_explained:
-                error = "the process of the backup has died; see the agent's log"
+                error = tr("the backup was ended after {limit} hours", limit=MAX_RUN_S // 3600)
+                output = error
+            _log.warn("the backup has failed: {output}", output=output or error or str(status))
+            error = error or tr("the process of the backup has died; see the agent's log")
         self._run = BackupRun(False, error)

@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Sequence
 from typing import Final
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Listed, tr
 from penncloud.platform.stored import known_fields
 from penncloud.services.backups.plan.edits import PlanRemoved, edited_values
 from penncloud.services.backups.plan.plan import (
@@ -18,7 +18,6 @@ from penncloud.services.backups.plan.plan import (
 )
 from penncloud.services.backups.plan.plans import DeletesBackups, NoPlan
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
-from penncloud.services.backups.plan.state import advice_message, unconfirmed_message
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
@@ -85,8 +84,8 @@ class BackupPages(AdminPages):
             "backups",
             problem,
             status=status,
-            advice=advice_message(status.advice),
-            unconfirmed=unconfirmed_message(status.unconfirmed),
+            advice=Listed.of(status.advice, " "),
+            unconfirmed=Listed.of(status.unconfirmed),
             values=values,
             base=base or Base.of(edited_values(status.plan, status.access_key_id)),
             schedule=SCHEDULE_FIELDS,

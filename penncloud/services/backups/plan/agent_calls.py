@@ -13,6 +13,7 @@ import msgspec
 from penncloud.platform.config import parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import RpcError
 
@@ -49,7 +50,13 @@ async def run_at_agent(environment: Environment, agent: str) -> None:
         while run.is_running:
             run = await connection.call(RunBackupPlan(may_start=False), BackupRun, 2 * WAIT_S)
     except RpcError as error:
-        raise BackupFailed(f"the agent at {agent}, which makes the backups: {error}") from error
+        raise BackupFailed(
+            tr(
+                "the agent at {address}, which makes the backups: {reason}",
+                address=agent,
+                reason=error,
+            )
+        ) from error
     finally:
         await client.stop()
     if run.error:

@@ -145,7 +145,11 @@ class BackupPlanFeature(Feature):
                 return node.agent
         if plan.machine:
             raise BackupFailed(
-                f"{plan.machine}, which has the directory {plan.target}, is not running;"
-                " start it, or choose another machine"
+                tr(
+                    "{machine}, which has the directory {path}, is not running; start it, or choose"
+                    " another machine",
+                    machine=plan.machine,
+                    path=plan.target,
+                )
             )
-        raise BackupFailed("no machine of this cloud has an agent, which makes the backups")
+        raise BackupFailed(tr("no machine of this cloud has an agent, which makes the backups"))

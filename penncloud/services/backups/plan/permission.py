@@ -16,13 +16,12 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.key_folders import key_folder
 from penncloud.services.backups.plan.plan import is_bucket, names_to_remove, parse_target
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.state import (
     HOW_TO_CONFIRM,
-    KEPT_AS_BEFORE,
-    LACKING,
     StoredPlan,
 )
 from penncloud.store.client.bucket_url import BucketUrl
@@ -103,7 +102,7 @@ class Permission:
     def key(self) -> RecoveryKey:
         """Return the recovery key that encrypts the backups. Raises NotConfirmed."""
         if not self.with_secrets.has_key:
-            raise NotConfirmed("the cloud does not have the recovery key")
+            raise NotConfirmed(tr("the cloud does not have the recovery key"))
         return self.with_secrets.key
 
     def credentials(self, blobs: str) -> tuple[str, str] | None:
@@ -118,12 +117,14 @@ class Permission:
         credentials = self.with_secrets.credentials
         if credentials and not all(credentials):
             raise ConfigurationError(
-                "the cloud does not have the secret access key: save it in the plan again"
+                tr("the cloud does not have the secret access key: save it in the plan again")
             )
         confirmed_target = self.confirmed.plan.target if self.confirmed else ""
         trusted = {"", *(endpoint_of(each) for each in (blobs, confirmed_target) if each)}
         if endpoint_of(self.stored.plan.target) not in trusted:
-            raise NotConfirmed("this endpoint needs an access key of its own, or a confirmation")
+            raise NotConfirmed(
+                tr("this endpoint needs an access key of its own, or a confirmation")
+            )
         return credentials
 
     def names_to_remove(self, names: Sequence[str]) -> list[str]:
@@ -140,12 +141,12 @@ class Permission:
         """
         texts = []
         if withheld and not self.may_save_secrets:
-            texts.append(LACKING + ", ".join(withheld))
+            texts.append(tr("the backups lack {secrets}", secrets=", ".join(withheld)))
         if self.confirmed and self.is_key_confirmed:
             stored, confirmed = self.stored.plan, self.confirmed.plan
             counts = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly")
             if any(getattr(stored, each) < getattr(confirmed, each) for each in counts):
-                texts.append(str(KEPT_AS_BEFORE))
+                texts.append(tr("as many backups are kept as before"))
         return tuple(texts)
 
 

@@ -133,7 +133,7 @@ class BackupPlans(BackupSetup):
         is_due = state.wants_check or (due is not None and due <= self._now())
         problem = job.error if job.failures and is_due else ""
         regular = last_regular(stored.plan if stored else None, state)
-        about_disk = [str(SHARES_DISK)] if regular and regular.shares_disk else []
+        about_disk = [SHARES_DISK] if regular and regular.shares_disk else []
         return BackupStatus(
             plan=stored.plan if stored else None,
             key_id=key_id(stored.fingerprint) if stored else "",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
 from msgspec import UNSET, UnsetType
@@ -12,7 +11,7 @@ from penncloud.platform.stored import Stored
 from penncloud.services.backups.plan.plan import HOURS, Plan, next_time
 from penncloud.services.backups.plan.recovery_key import FINGERPRINT_BYTES, RecoveryKey
 from penncloud.services.base.findings import Finding, Level
-from penncloud.services.base.records import BYTES, MARK, TEXT, Row, RowKind, json_of
+from penncloud.services.base.records import BYTES, MARK, TEXT, Row, RowKind, json_of, worded_json_of
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
 from penncloud.store.table import BACKUP_PLAN
 
@@ -23,9 +22,6 @@ _GRACE_S: Final = 3600
 HOW_TO_CONFIRM: Final = tr(
     "run `penncloud backup-plan set TARGET --key-file -` on a machine of the cloud"
 )
-# The texts in `State.unconfirmed`. Names follow the first.
-LACKING: Final = "the backups lack "
-KEPT_AS_BEFORE: Final = tr("as many backups are kept as before")
 # The texts in `State.advice`.
 KEEPS_VERSIONS: Final = tr(
     "The bucket keeps versions, so removing backups frees no space without a lifecycle "
@@ -151,7 +147,9 @@ PLAN: Final = BACKUPS_ROW.column(
 HOLDERS: Final = BACKUPS_ROW.columns(
     "holder/SERVER", BYTES, "with PostgreSQL: a hash of the keys that its machine has in a file"
 )
-STATE: Final = BACKUPS_ROW.column("state", json_of(State), "the latest backups, and their check")
+STATE: Final = BACKUPS_ROW.column(
+    "state", worded_json_of(State), "the latest backups, and their check"
+)
 UNFINISHED: Final = BACKUPS_ROW.column(
     "unfinished-restore", TEXT, "when a restore began that has not ended; its journal is complete"
 )
@@ -255,40 +253,17 @@ def findings(plan: Plan | None, state: State, now: float) -> list[Finding]:
         )
         add("ok", "others", text, "")
     if state.unconfirmed:
-        text = tr(
-            "until the plan is confirmed, {effects}", effects=unconfirmed_message(state.unconfirmed)
-        )
+        text = tr("until the plan is confirmed, {effects}", effects=Listed.of(state.unconfirmed))
         add("warn", "unconfirmed", text, HOW_TO_CONFIRM)
     if EXPIRES_OBJECTS in state.advice:
         add("warn", "expiry", tr("the bucket will delete them"), EXPIRES_OBJECTS)
     elif state.advice:
         # Without the right to read the bucket's rules, a warning about versions could never end.
         level: Level = "ok" if KEEPS_VERSIONS in state.advice else "warn"
-        add(level, "target", tr("advice: {advice}", advice=advice_message(state.advice)), "")
+        add(level, "target", tr("advice: {advice}", advice=Listed.of(state.advice, " ")), "")
     if plan is not None and plan.paused:
         add("warn", "paused", tr("automatic backups are paused"), "`penncloud backup-plan resume`")
     return found
-
-
-def advice_message(stored: Sequence[str]) -> str:
-    """Return the stored recommendations for the backup target (`State.advice`) as a translatable message."""
-    return Listed.of(map(_recognized, stored), " ")
-
-
-def unconfirmed_message(stored: Sequence[str]) -> str:
-    """Return a translatable message that lists what awaits confirmation in the backup plan.
-
-    `stored` is `State.unconfirmed`.
-    """
-    return Listed.of(map(_recognized, stored))
-
-
-def _recognized(text: str) -> str:
-    """Map a status string, which agents of all releases report in English, to a translatable message."""
-    if text.startswith(LACKING):
-        return tr("the backups lack {secrets}", secrets=text.removeprefix(LACKING))
-    known = KEPT_AS_BEFORE, KEEPS_VERSIONS, EXPIRES_OBJECTS, ENDS_WITH_CONTAINER, SHARES_DISK
-    return next((x for x in known if x == text), text)
 
 
 def machine_is_gone(plan: Plan) -> Finding:

@@ -30,6 +30,7 @@ from botocore.session import Session
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
+from penncloud.platform.i18n import prefixed, tr, with_advice
 from penncloud.services.backups.plan.state import EXPIRES_OBJECTS, KEEPS_VERSIONS
 from penncloud.services.backups.storage.files import LOCK, NewFile, read_blocks
 from penncloud.store.client.bucket_url import BucketUrl
@@ -127,20 +128,21 @@ class BucketFiles:
         now = times.pop(self._lock, None)
         if now is None:
             raise BucketFailed(
-                f"{self.label}: the server does not list an object that it has stored"
+                prefixed(self.label, tr("the server does not list an object that it has stored"))
             )
         if any(now - at < LOCK_EXPIRY_S for at in times.values()):
-            raise DirectoryLocked(
-                f"{self.label}: another process is writing a backup; if it has died, try again in"
-                f" {LOCK_EXPIRY_S / 60:g} minutes"
+            busy = prefixed(self.label, tr("another process is writing a backup"))
+            advice = tr(
+                "if it has died, try again in {limit} minutes", limit=f"{LOCK_EXPIRY_S / 60:g}"
             )
+            raise DirectoryLocked(with_advice(busy, advice))
         for name in times:
             self.delete(name)
 
     def advice(self) -> list[str]:
-        texts = [str(EXPIRES_OBJECTS)] if self._expires_objects else []
+        texts: list[str] = [EXPIRES_OBJECTS] if self._expires_objects else []
         if self._has_versions and not _expires_versions(self._rules(), self._prefix):
-            texts.append(str(KEEPS_VERSIONS))
+            texts.append(KEEPS_VERSIONS)
         return texts
 
     def close(self) -> None:
@@ -188,7 +190,7 @@ class BucketFiles:
 
     def _before_change(self, name: str) -> None:
         if not self._has_lock():
-            raise BucketFailed(f"{self.label}: the lock could not be renewed in time")
+            raise BucketFailed(prefixed(self.label, tr("the lock could not be renewed in time")))
         self._blocks.clear()
         self._kept.forget(name)
 
@@ -212,7 +214,9 @@ class BucketFiles:
             if response is None:
                 break
             if start and "ContentRange" not in response:
-                raise BucketFailed(f"{self.label}: the server cannot send parts of objects")
+                raise BucketFailed(
+                    prefixed(self.label, tr("the server cannot send parts of objects"))
+                )
             try:
                 return bytes(response["Body"].read()[:_BLOCK_BYTES])
             except BotoCoreError as error:
@@ -246,10 +250,10 @@ class BucketFiles:
     def _failure(self, error: Any) -> BucketFailed:
         reason = " ".join(str(error).split())
         if isinstance(error, NoCredentialsError):
-            reason = "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+            reason = tr("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
         elif isinstance(error, ClientError):
             reason = str(_error_in(error.response))
-        return BucketFailed(f"{self.label}: {reason}")
+        return BucketFailed(prefixed(self.label, reason))
 
 
 def _has_versions(put_response: Mapping[str, Any], endpoint: str) -> bool:

@@ -17,6 +17,7 @@ from cryptography.cobblestone import Cobblestone128Decryptor, Cobblestone128Encr
 from cryptography.exceptions import InvalidTag
 
 from penncloud.platform.cache import ENTRY_BYTES, Cache
+from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.storage.files import BackupDamaged, Files, NewFile, read_blocks
 
@@ -100,10 +101,10 @@ class EncryptedFiles:
         try:
             plain = decryptor.update(stored[:_STORED_SEGMENT_BYTES]) + decryptor.finalize()
         except InvalidTag:
-            raise BackupDamaged.of(self, name, "changed, cut off or replaced") from None
+            raise BackupDamaged.of(self, name, tr("changed, cut off or replaced")) from None
         size = int.from_bytes(plain[:_LENGTH_BYTES], "big")
         if (size == SEGMENT_BYTES) != (len(stored) > _STORED_SEGMENT_BYTES):
-            raise BackupDamaged.of(self, name, "cut off or extended")
+            raise BackupDamaged.of(self, name, tr("cut off or extended"))
         segment = plain[_LENGTH_BYTES : _LENGTH_BYTES + size]
         self._segments.put((name, number), segment, size_bytes=len(segment))
         return segment

@@ -17,6 +17,7 @@ from penncloud.platform.disks.file_owners import give_all_to_owner
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
+from penncloud.platform.i18n import Listed, prefixed, tr
 from penncloud.services.backups.plan.plan import WRITABLE_PLACES
 from penncloud.services.backups.plan.state import ENDS_WITH_CONTAINER
 
@@ -33,7 +34,7 @@ class BackupDamaged(PennCloudError):
 
     @classmethod
     def of(cls, files: Files, name: str, problem: str) -> BackupDamaged:
-        return cls(f"{files.label}/{name}: {problem}")
+        return cls(prefixed(f"{files.label}/{name}", problem))
 
 
 class NewFile(Protocol):
@@ -184,34 +185,43 @@ class Directory:
         service = _own_service()
         if service and _is_below(self._root, _HIDDEN_PLACES):
             raise ConfigurationError(
-                f"{self._root}: systemd hides home directories from the service, and deletes its temporary"
-                f" ones. Choose a directory below {' or '.join(WRITABLE_PLACES)}"
+                prefixed(
+                    self._root,
+                    tr(
+                        "systemd hides home directories from the service, and deletes its temporary ones."
+                        " Choose a directory below {paths}",
+                        paths=" or ".join(WRITABLE_PLACES),
+                    ),
+                )
             )
         try:
             self._lock = DirectoryLock(str(self._root))
         except DirectoryLocked:
-            raise DirectoryLocked(f"{self._root}: another process is writing a backup") from None
+            raise DirectoryLocked(
+                prefixed(self._root, tr("another process is writing a backup"))
+            ) from None
         except ConfigurationError as error:
             cause = error.__cause__
             assert isinstance(cause, OSError)
             if advice := mount_advice(self._root):
-                raise ConfigurationError(f"{self._root}: {advice}") from None
+                raise ConfigurationError(prefixed(self._root, advice)) from None
             # Commands add a general remedy to an error that has a cause.
             is_lock_foreign = (
                 cause.errno == errno.EACCES
                 and os.access(self._root, os.W_OK)
                 and os.path.exists(self._root / LOCK)
             )
-            hint = "" if is_lock_foreign else _how_to_allow(self._root, cause.errno, service)
-            raise ConfigurationError(f"{self._root}: not writable: {cause.strerror}{hint}") from (
-                None if hint else error
+            problem = tr("{path}: not writable: {reason}", path=self._root, reason=cause.strerror)
+            advised = (
+                "" if is_lock_foreign else _how_to_allow(problem, self._root, cause.errno, service)
             )
+            raise ConfigurationError(advised or problem) from (None if advised else error)
 
     def advice(self) -> list[str]:
         if container.is_inside() and mount_point(self._root) == Path("/"):
             return [ENDS_WITH_CONTAINER]
         advice = mount_advice(self._root)
-        return [f"{self._root}: {advice}"] if advice else []
+        return [prefixed(self._root, advice)] if advice else []
 
     def close(self) -> None:
         if self._lock is not None:
@@ -236,22 +246,29 @@ def _is_below(path: Path, places: tuple[str, ...]) -> bool:
     return any(Path(os.path.realpath(path)).is_relative_to(each) for each in places)
 
 
-def _how_to_allow(directory: Path, error_number: int | None, service: str) -> str:
-    """Return the advice appended to the error message about a directory that is not writable."""
+def _how_to_allow(problem: str, directory: Path, error_number: int | None, service: str) -> str:
+    """Return the `problem` of a directory that is not writable with its remedy, or "" if none is known."""
     if error_number in (errno.EACCES, errno.EPERM):
         if container.is_inside():
-            return (
-                ". In a container, use /mnt/backup. Name the host's directory in PENNCLOUD_BACKUPS in"
-                f" .env, and run `chown {os.geteuid()} DIRECTORY` on the host"
+            return tr(
+                "{reason}. In a container, use /mnt/backup. Name the host's directory in PENNCLOUD_BACKUPS in"
+                " .env, and run `chown {number} DIRECTORY` on the host",
+                reason=problem,
+                number=os.geteuid(),
             )
-        owner = f"-o {os.geteuid()} -g {os.getegid()}"
-        return f". As root, run `install -d -m 700 {owner} {shlex.quote(str(directory))}`"
+        arguments = f"-o {os.geteuid()} -g {os.getegid()} {shlex.quote(str(directory))}"
+        return tr(
+            "{reason}. As root, run `install -d -m 700 {problem}`",
+            reason=problem,
+            problem=arguments,
+        )
     if error_number == errno.EROFS and service and not _is_below(directory, WRITABLE_PLACES):
-        return (
-            f". Choose a directory below {' or '.join(WRITABLE_PLACES)}. Or create this one, run"
+        advice = (
+            f"Choose a directory below {' or '.join(WRITABLE_PLACES)}. Or create this one, run"
             f" `systemctl edit {service}`, add the lines `[Service]` and"
             f" `ReadWritePaths={shlex.quote(f'-{directory}')}`, and run `systemctl restart {service}`"
         )
+        return Listed.of((problem, advice), ". ")
     return ""
 
 

@@ -30,6 +30,7 @@ import zstandard
 from attrs import evolve, frozen
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.services.backups.storage.files import BackupDamaged, Files, NewFile, read_part
 from penncloud.store.lsm.cleared import Cleared
@@ -74,7 +75,7 @@ def read_frames(
             if len(header) < _FRAME_HEADER_BYTES or len(payload) != size:
                 raise BackupDamaged.of(files, name, "incomplete frame")
             if checksum(payload) != header[4:]:
-                raise BackupDamaged.of(files, name, "wrong checksum")
+                raise BackupDamaged.of(files, name, tr("wrong checksum"))
             if skip:
                 skip -= 1
             else:

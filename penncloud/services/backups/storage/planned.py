@@ -16,6 +16,7 @@ from attrs import field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import message_of, shortened_cause, tr
 from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.plan.permission import Permission
 from penncloud.services.backups.plan.plan import is_bucket
@@ -115,14 +116,16 @@ class PlannedRun:
         due = next_backup(self.stored.plan, state, self.environment.now())
         if backup or (not check and due is not None and due <= self.environment.now()):
             manifest = await self.back_up(state.is_damaged)
-            if (waiting := self._permission.waiting(self.withheld)) != state.unconfirmed:
+            waiting = self._permission.waiting(self.withheld)
+            if waiting or state.unconfirmed:
                 await self.plans.record_unconfirmed(self.stored, waiting)
             for text in waiting:
                 self.report(f"Until the plan is confirmed, {text}: {HOW_TO_CONFIRM}")
             shares_disk = await self.shares_disk() if self.shares_disk else None
             made = made_of(self.repository, manifest, shares_disk)
             await self.plans.record_backup(made, self.stored)
-            if (advice := tuple(self.repository.advice())) != state.advice:
+            advice = tuple(self.repository.advice())
+            if advice or state.advice:
                 await self.plans.record_advice(self.stored, advice)
             for text in advice:
                 self.report(text)
@@ -140,8 +143,11 @@ class PlannedRun:
             await self.plans.record_emptiness(self.stored, is_empty=is_empty)
         if is_empty:
             raise ConfigurationError(
-                f"the backups in {self.repository.label} are gone. Is their disk mounted?"
-                " If it is a new disk, run `penncloud backup-plan start-over`"
+                tr(
+                    "the backups in {target} are gone. Is their disk mounted? If it is a new disk, run"
+                    " `penncloud backup-plan start-over`",
+                    target=self.repository.label,
+                )
             )
 
     async def _state(self) -> State:
@@ -164,11 +170,13 @@ class PlannedRun:
                     return ""
                 gaps = verify_backup(self.repository, manifest, self.features, self.progress)
             except (BackupDamaged, NoSuchBackup) as error:
-                return str(error)
+                return message_of(error)
             return describe_gaps(gaps) if gaps and not manifest.missing else ""
 
         # In a thread, so that the connections to the store stay alive.
-        problem = (await self.environment.run_in_thread(find_problem))[:_MAX_PROBLEM_CHARACTERS]
+        problem = shortened_cause(
+            await self.environment.run_in_thread(find_problem), _MAX_PROBLEM_CHARACTERS
+        )
         await self.plans.record_check(self.stored, Check(name, now, problem))
         if not problem:
             self.report(f"{name}: ok")

@@ -37,6 +37,7 @@ import msgspec
 import zstandard
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.i18n import Listed, prefixed, tr
 from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.platform.stored import decode_json
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
@@ -302,7 +303,10 @@ class Repository:
         """
         if not self.exists() and self._plain.has_other_files():
             raise ConfigurationError(
-                f"{self.label} contains other files than PennCloud backups; choose an empty directory"
+                tr(
+                    "{target} contains other files than PennCloud backups; choose an empty directory",
+                    target=self.label,
+                )
             )
         self._files.lock()
         try:
@@ -311,7 +315,9 @@ class Repository:
             self.check()
             self.remove_incomplete()
         except OSError as error:
-            raise ConfigurationError(f"{self.label}: not writable: {error.strerror}") from error
+            raise ConfigurationError(
+                tr("{path}: not writable: {reason}", path=self.label, reason=error.strerror)
+            ) from error
 
     def advice(self) -> list[str]:
         """Return recommendations for the target's settings. See `Files.advice`."""
@@ -332,21 +338,31 @@ class Repository:
         if found == _FORMAT:
             # Otherwise, whoever can write to the target could make a restore accept any data.
             raise ConfigurationError(
-                f"the backups in {self.label} are not encrypted: use them without a key, and choose"
-                " another target for encrypted ones"
+                tr(
+                    "the backups in {target} are not encrypted: use them without a key, and choose"
+                    " another target for encrypted ones",
+                    target=self.label,
+                )
             )
         encrypted = re.fullmatch(_ENCRYPTED_FORMAT % b"([0-9a-f]+)", found)
         if encrypted is None:
-            reason = ": its file FORMAT is damaged, or of a later release" if found else ""
-            raise ConfigurationError(f"{self.label} does not contain PennCloud backups{reason}")
+            reasons = [tr("{target} does not contain PennCloud backups", target=self.label)]
+            if found:
+                reasons.append(tr("its file FORMAT is damaged, or of a later release"))
+            raise ConfigurationError(Listed.of(reasons, ": "))
         if self.key is None:
             raise ConfigurationError(
                 f"the backups in {self.label} are encrypted: give their recovery key with --key-file."
                 " If it is lost, run `penncloud backup-plan show-key` on the cloud that made them"
             )
         raise WrongKey(
-            f"wrong recovery key: the backups in {self.label} need the key with the id"
-            f" {encrypted[1].decode()}, but this one has {self.key.id}"
+            tr(
+                "wrong recovery key: the backups in {target} need the key with the id {needed}, but"
+                " this one has {given}",
+                target=self.label,
+                needed=encrypted[1].decode(),
+                given=self.key.id,
+            )
         )
 
     def has_other_key(self) -> bool:
@@ -363,7 +379,9 @@ class Repository:
             with contextlib.suppress(BackupDamaged):
                 if not names or read_file(self._files, path) is not None:
                     return
-        raise WrongKey(f"the recovery key opens none of the backups in {self.label}")
+        raise WrongKey(
+            tr("the recovery key opens none of the backups in {target}", target=self.label)
+        )
 
     def remove_incomplete(self) -> None:
         """Delete incomplete backups, and packs and layers that no backup uses."""
@@ -389,7 +407,9 @@ class Repository:
         """Delete backups. Call `open_to_write` before. Raises NoSuchBackup."""
         present = self.names()
         for name in set(names) - set(present):
-            raise NoSuchBackup(f"{self.label} contains no complete backup {name}")
+            raise NoSuchBackup(
+                tr("{target} contains no complete backup {name}", target=self.label, name=name)
+            )
         if present and present[-1] in names:
             self._record_latest(max(set(present) - set(names), default=""))
         for name in names:
@@ -417,7 +437,9 @@ class Repository:
             return
         recorded, names = read_file(self._files, _LATEST), self.names()
         if recorded is None and names:
-            raise BackupDamaged.of(self._files, _LATEST, "missing, so later backups may be lost")
+            raise BackupDamaged.of(
+                self._files, _LATEST, tr("missing, so later backups may be lost")
+            )
         if recorded and recorded.decode() > max(names, default=""):
             raise BackupDamaged.of(self._files, _manifest_path(recorded.decode()), "missing")
 
@@ -450,7 +472,9 @@ class Repository:
             raise NoSuchBackup(f"{name!r} is not the name of a backup")
         text = read_file(self._files, _manifest_path(name))
         if text is None:
-            raise NoSuchBackup(f"{self.label} contains no complete backup {name}")
+            raise NoSuchBackup(
+                tr("{target} contains no complete backup {name}", target=self.label, name=name)
+            )
         try:
             file = decode_json(text, _ManifestFile)
             manifest = file.layered or decode_json(text, Manifest)
@@ -518,7 +542,9 @@ class Repository:
             with contextlib.suppress(zstandard.ZstdError):
                 if zstandard.frame_content_size(value) == cell.size:
                     return self._decompressor.decompress(value)
-        raise BackupDamaged.of(self._files, path, f"the value at offset {offset} is damaged")
+        raise BackupDamaged.of(
+            self._files, path, tr("the value at offset {offset} is damaged", offset=offset)
+        )
 
     def verify(
         self,
@@ -559,7 +585,7 @@ class Repository:
         sizes = self._files.sizes("packs")
         for name, (_, size) in totals.pack_uses.items():
             if sizes.get(_pack_path(name), 0) < size:
-                raise BackupDamaged.of(self._files, _pack_path(name), "missing or truncated")
+                raise BackupDamaged.of(self._files, _pack_path(name), tr("missing or truncated"))
 
     async def check_sample(self, manifest: Manifest, random: Random, pace: Pace) -> None:
         """Spot-check an indexed backup: its file sizes and a sample of frames. Raises BackupDamaged."""
@@ -579,7 +605,9 @@ class Repository:
     def _check_digest(self, manifest: Manifest, digest: Digest) -> None:
         if digest.hex() != manifest.digest:
             raise BackupDamaged(
-                f"{self.label}: the contents of backup {manifest.name} have changed"
+                prefixed(
+                    self.label, tr("the contents of backup {name} have changed", name=manifest.name)
+                )
             )
 
     def create(self, name: str) -> BackupWriter:

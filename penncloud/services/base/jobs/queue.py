@@ -26,8 +26,9 @@ from twisted.logger import Logger
 from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n.encoding import decode_worded
 from penncloud.platform.scheduling.wall_clock import is_ahead, is_pending
-from penncloud.platform.stored import Stored, decode_json
+from penncloud.platform.stored import Stored
 from penncloud.services.base.jobs.retention import ClockRecord, Retention
 from penncloud.services.base.records import (
     TEXT,
@@ -38,6 +39,7 @@ from penncloud.services.base.records import (
     Slot,
     hex_digits,
     json_of,
+    worded_json_of,
 )
 from penncloud.store.table import (
     Conflict,
@@ -122,7 +124,7 @@ class Job(Stored, frozen=True, omit_defaults=True):
 
 def _decode(value: bytes) -> Job:
     try:
-        return decode_json(value, Job)
+        return decode_worded(value, Job)
     except msgspec.MsgspecError as error:
         # A run is always allowed, and replaces the cell.
         return Job(again=0.0, failures=1, error=f"the state of the job is damaged: {error}")
@@ -131,7 +133,7 @@ def _decode(value: bytes) -> Job:
 # Orders the jobs of a kind: the time of the next run in milliseconds, or 0 during a run, and the key.
 Position = tuple[int, str]
 
-_STATE: Final = evolve(json_of(Job), decode=_decode)
+_STATE: Final = evolve(worded_json_of(Job), decode=_decode)
 _POSITION: Final = hex_digits(12), TEXT
 _JOBS: Final = JOB_ROWS.columns(
     "job/KEY", _STATE, "the times of the next runs, the last error, and the lease"

@@ -28,6 +28,7 @@ from penncloud.services.base.records._codecs import (
     hex_digits,
     json_of,
     msgpack_of,
+    worded_json_of,
 )
 from penncloud.services.base.records._columns import Column, Columns, Record, Slot, Span
 from penncloud.services.base.records._identities import (
@@ -86,4 +87,5 @@ __all__ = [
     "name_of",
     "valid_until",
     "with_digest",
+    "worded_json_of",
 ]

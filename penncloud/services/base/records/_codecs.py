@@ -11,10 +11,12 @@ from typing import Final, Generic, Literal, TypeVar
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.i18n.encoding import decode_worded, encode_worded
 from penncloud.platform.stored import decode_json, decode_msgpack
 from penncloud.platform.text.msgspec_texts import plain_text
 
 _T = TypeVar("_T")
+_S = TypeVar("_S", bound=msgspec.Struct)
 
 
 @frozen
@@ -39,6 +41,11 @@ def json_of(kind: type[_T], *, stored: Callable[[_T], _T] | None = None) -> Code
         partial(decode_json, kind=kind),
         msgspec.json.Decoder(kind).decode,
     )
+
+
+def worded_json_of(kind: type[_S]) -> Codec[_S]:
+    """Like `json_of`, for a struct whose messages are to stay translatable."""
+    return Codec(f"`{_name(kind)}` as JSON", encode_worded, partial(decode_worded, kind=kind))
 
 
 def msgpack_of(kind: type[_T]) -> Codec[_T]:
