@@ -44,6 +44,16 @@ class Fault(enum.Enum):
     FLIP = "one bit of what is written is flipped"
 
 
+class Decay(enum.Enum):
+    """Damage to data that is already on the disk."""
+
+    FLIP = "a bit is flipped"
+    ZERO = "a sector is zeroed"
+    UNREADABLE = "a sector cannot be read"
+    TRUNCATE = "the file is truncated"
+    REMOVE = "the file is removed"
+
+
 @define(eq=False)
 class _Inode:
     data: bytearray = field(factory=bytearray)
@@ -55,6 +65,8 @@ class _Inode:
     old: bytes = b""
     # Bytes in holes.
     freed: int = 0
+    # Ranges [start, end) of bad sectors.
+    unreadable: list[tuple[int, int]] = field(factory=list)
 
     def content(self) -> bytes:
         return (bytes(self.data) + self.old[len(self.data) :]).ljust(self.reserved, b"\0")
@@ -74,7 +86,9 @@ class _Inode:
         kept = rng.choice((0, len(tail), rng.randint(0, len(tail))))
         data += tail[:kept]
         reserved = self.reserved if rng.random() < 0.8 else 0
-        return _Inode(data, reserved=reserved, old=self.old, freed=self.freed)
+        return _Inode(
+            data, reserved=reserved, old=self.old, freed=self.freed, unreadable=self.unreadable
+        )
 
 
 @define
@@ -189,6 +203,8 @@ class _MemoryReadFile:
     def pread(self, offset: int, size: int) -> bytes:
         if self._disk.begin(f"read {self._path}") is Fault.FAIL:
             raise DiskError(f"{self._path}: cannot be read: {Fault.FAIL.value}")
+        if any(offset < end and start < offset + size for start, end in self._inode.unreadable):
+            raise DiskError(f"{self._path}: cannot be read: {Fault.FAIL.value}")
         if offset + size <= len(self._inode.data):
             return bytes(self._inode.data[offset : offset + size])
         return self._inode.content()[offset : offset + size]
@@ -282,6 +298,30 @@ class MemoryDisk:
         assert inode is not None
         if bit // 8 < len(inode.data):
             inode.data[bit // 8] ^= 1 << bit % 8
+
+    def written_bytes(self, path: str) -> int:
+        """Return the size of a file's durable data, without preallocated space."""
+        return len(self._file(path).data)
+
+    def damage(self, path: str, how: Decay, offset: int) -> None:
+        """Damage the durable data of a file at `offset`. This is no operation of the disk."""
+        inode = self._file(path)
+        start = offset - offset % _SECTOR_BYTES
+        end = start + _SECTOR_BYTES
+        if how is Decay.FLIP:
+            self.flip_bit(path, 8 * offset)
+        elif how is Decay.ZERO:
+            inode.data[start:end] = bytes(len(inode.data[start:end]))
+        elif how is Decay.UNREADABLE:
+            inode.unreadable.append((start, end))
+        elif how is Decay.TRUNCATE:
+            del inode.data[offset:]
+            inode.old, inode.reserved = b"", 0
+        else:
+            del self._names[path]
+            self._durable.pop(path, None)
+            for change in self._changes:
+                change.added.pop(path, None)
 
     def flip(self, data: bytearray) -> None:
         if data:
@@ -377,6 +417,7 @@ class MemoryDisk:
         self._change(f"open_overwrite {path}", _Name(_directory(path), {path: inode}))
         if not self.dead:
             inode.old, inode.data = inode.content(), bytearray()
+            inode.unreadable = []  # Disks replace bad sectors when they are written.
         return _MemoryAppendFile(path, self, inode)
 
     def open_read(self, path: str) -> _MemoryReadFile:

@@ -140,7 +140,7 @@ class Table:
             raise TableDamaged(self.path, max(0, start), "not a table, or incomplete")
         if google_crc32c.value(data[: FOOTER.size]) != FOOTER_CRC.unpack_from(data, FOOTER.size)[0]:
             raise TableDamaged(self.path, start, "the checksum does not match")
-        _magic, version, self._salt, *places = FOOTER.unpack_from(data)
+        _magic, version, self.salt, *places = FOOTER.unpack_from(data)
         if version > FORMAT_VERSION:
             raise NewerFormat(
                 f"{self.path}: unsupported format version {version} "
@@ -161,7 +161,7 @@ class Table:
             raise TableDamaged(self.path, offset, str(error)) from error
 
     def read_part(self, offset: int, size: int) -> bytes:
-        return decode_part(self.read_bytes(offset, size), self._salt, offset, self.path)
+        return decode_part(self.read_bytes(offset, size), self.salt, offset, self.path)
 
     def _root(self) -> Page:
         root: Page | None = self._cached.get(_ROOT)
@@ -371,7 +371,7 @@ class Table:
 
     def check_block(self, place: Place) -> None:
         """Verify the checksum of a data block in the file. Bypasses the cache."""
-        verify_part(self.read_bytes(*place), self._salt, place[0], self.path)
+        verify_part(self.read_bytes(*place), self.salt, place[0], self.path)
 
     async def check_in_slices(self, pacer: Pacer) -> None:
         """Verify only the checksums, with pauses. Needs a fifth of the time of `verify`."""

@@ -20,7 +20,6 @@ from penncloud.store.lsm.errors import NewerFormat, StoreDamaged, TableDamaged, 
 from penncloud.store.lsm.keys import HASH_SPACE, hash_key, hash_of, pack, unpack
 from penncloud.store.lsm.manifest import Manifest, TableRef, decode_manifest
 from penncloud.store.lsm.memtable import Memtable, Slot, Tombstone
-from penncloud.store.lsm.record import DiskRecord
 from penncloud.store.lsm.recovery import Replay, TabletTail
 from penncloud.store.lsm.store import (
     LOG,
@@ -107,15 +106,12 @@ def _read_log(disk: Disk, manifest: Manifest) -> _Log:
     reader.open()
     survey = reader.survey(manifest.log_from)
     replay, records = Replay(manifest.tablets), 0
-    for number in survey.segments:
-        for item in reader.items(number):
-            if not isinstance(item, DiskRecord) or item.position >= survey.end:
-                continue
-            if item.payload[:1] == b"D":
-                replay.read_record(item.position, item.payload[1:])
-                records += 1
-            elif item.payload[:1] in (b"M", b"S") and len(item.payload) > 1:
-                replay.read_note(item.position, item.payload[1:])
+    for position, is_note, content in reader.records(survey):
+        if is_note:
+            replay.read_note(position, content)
+        else:
+            replay.read_record(position, content)
+            records += 1
     replay.finish(survey.damages)
     return _Log(survey, replay, records)
 

@@ -42,7 +42,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.disks.disk import AppendFile, Disk
 from penncloud.platform.errors import DiskError, DiskFailed
-from penncloud.store.lsm.record import DiskRecord, encode
+from penncloud.store.lsm.record import encode
 from penncloud.store.lsm.wal_reader import (
     FORMAT_VERSION,
     HEADER,
@@ -117,19 +117,13 @@ class WriteAheadLog:
         reader.open()
         survey = reader.survey(first)
         unsynced: list[bytes] = []
-        for number in survey.segments:
-            for item in reader.items(number):
-                if not isinstance(item, DiskRecord) or item.payload[:1] == b"H":
-                    continue
-                if item.position >= survey.end:
-                    break
-                if item.payload[:1] != b"D":
-                    if len(item.payload) > 1:
-                        visit_note(item.position, item.payload[1:])
-                    continue
-                visit(item.position, item.payload[1:])
-                if item.position >= survey.synced:
-                    unsynced.append(item.payload)
+        for position, is_note, content in reader.records(survey):
+            if is_note:
+                visit_note(position, content)
+                continue
+            visit(position, content)
+            if position >= survey.synced:
+                unsynced.append(b"D" + content)
         await self._start_new_segment(reader, survey, unsynced)
         return survey.damages
 

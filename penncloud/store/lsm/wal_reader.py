@@ -91,15 +91,27 @@ class LogReader:
     def path(self, number: int) -> str:
         return f"{self._directory}/{number:08x}.log"
 
+    def read(self, number: int) -> bytes:
+        return self._disk.read(self.path(number))
+
     def items(self, number: int) -> Iterator[DiskRecord | BadRange]:
         """Return the records and invalid ranges of a segment, up to its end if that is known."""
-        data = self._disk.read(self.path(number))
+        data = self.read(number)
         if number in self.ends:
             data = data[: self.ends[number][0]]
         for item in read_records(data, number << 32):
             yield item
             if isinstance(item, DiskRecord) and item.payload[:1] == b"S":
                 return
+
+    def records(self, survey: Survey) -> Iterator[tuple[int, bool, bytes]]:
+        """Yield the data records and notes: their position, whether they are notes, and their content."""
+        for number in survey.segments:
+            for item in self.items(number):
+                if isinstance(item, DiskRecord) and item.position < survey.end:
+                    kind, content = item.payload[:1], item.payload[1:]
+                    if kind == b"D" or (kind != b"H" and content):
+                        yield item.position, kind != b"D", content
 
     def survey(self, first: int) -> Survey:
         """Read all segments from `first` on (0: the oldest one) and find the end of the log.

@@ -1,0 +1,346 @@
+"""Reads what is still readable in the directory of a stopped storage server. Nothing is written.
+
+The result is the latest readable state of each cell, and the *losses*: the key ranges in which a table or the
+log had changes that cannot be read. In such a range, cells may be missing, outdated, or deleted in reality.
+A cell that a newer table or log entry has written is certain nevertheless.
+
+Without the manifest, all table files and the whole log are merged by version. Tables that a split had shared
+can then bring back deleted cells, so only the cells of the log are certain.
+
+The log's entries are in memory, and a list of the blocks of each damaged table.
+"""
+
+from __future__ import annotations
+
+import heapq
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from operator import attrgetter, itemgetter
+from typing import Final, Literal, NamedTuple
+
+from attrs import frozen
+
+from penncloud.platform.disks.disk import Disk, ReadFile
+from penncloud.platform.errors import ConfigurationError, DiskError
+from penncloud.store.lsm.block import Block, decode_part
+from penncloud.store.lsm.cache import BlockCache
+from penncloud.store.lsm.entry import size_of
+from penncloud.store.lsm.errors import StoreDamaged, TableDamaged
+from penncloud.store.lsm.keys import ABOVE_ALL, HASH_SPACE, hash_key, row_interval, unpack
+from penncloud.store.lsm.manifest import Manifest, TabletState, decode_manifest
+from penncloud.store.lsm.memtable import LargeCell, Memtable, Slot, StoredCell
+from penncloud.store.lsm.salvage_log import read_log
+from penncloud.store.lsm.store import LOG, MANIFEST, TABLES, VALUES, table_path
+from penncloud.store.lsm.table import Table
+from penncloud.store.lsm.table_scan import FoundBlock, find_blocks, find_salt
+from penncloud.store.lsm.values import ValueReader
+
+_CACHE_BYTES: Final = 32 * 1024 * 1024
+# Stands for all tablets if the manifest is lost.
+UNKNOWN_TABLET: Final = 0
+
+
+@frozen
+class Loss:
+    """Unreadable changes of the keys first <= key < last (see `keys`) of a tablet. `reason` names the file.
+
+    Their versions are above `after`, and at most `until`, which is None if it is unknown.
+    """
+
+    kind: Literal["table", "log", "manifest"]
+    reason: str
+    tablet: int
+    first: bytes
+    last: bytes
+    after: int = 0
+    until: int | None = None
+
+    def overlaps(self, first: bytes, last: bytes) -> bool:
+        return self.first < last and first < self.last
+
+
+class SalvagedSlot(NamedTuple):
+    """The latest readable state of a key. Unless `is_certain`, a loss may have changed it afterwards."""
+
+    key: bytes
+    slot: Slot
+    is_certain: bool
+
+
+@frozen
+class SalvagedCell:
+    """A cell. `value` is None if it is unreadable, and `damage` then says why."""
+
+    row: bytes
+    col: bytes
+    version: int
+    value: bytes | None
+    size_bytes: int
+    is_certain: bool
+    damage: str = ""
+
+
+class _SalvagedTable:
+    """A table file. After the first error, it is read by a list of its intact blocks."""
+
+    def __init__(self, disk: Disk, number: int, cells: int | None, cache: BlockCache) -> None:
+        self.path = table_path(number)
+        # Why the table cannot be read as usual, and the key ranges that are lost.
+        self.damage = ""
+        self.lost: list[tuple[bytes, bytes]] = []
+        self._disk = disk
+        self._cells = cells
+        self._file: ReadFile | None = None
+        self._salt = 0
+        self._blocks: list[FoundBlock] = []
+        self.table: Table | None = None
+        try:
+            self.table = Table(disk, self.path, number, cache)
+            self._cells = self.table.properties.cells
+        except TableDamaged as error:
+            self._find_blocks(error)
+
+    def _find_blocks(self, error: TableDamaged) -> None:
+        self.damage = str(error)
+        try:
+            self._file = self._file or self._disk.open_read(self.path)
+            salt = self.table.salt if self.table else find_salt(self._file)
+        except (FileNotFoundError, DiskError):
+            salt = None
+        if self._file is not None and salt is not None:
+            self._salt, self._blocks = salt, list(find_blocks(self._file, salt))
+        if sum(block.cells for block in self._blocks) == self._cells:
+            return
+        low, end = b"", ABOVE_ALL
+        if self.table is not None:
+            low, end = self.table.properties.first_key, self.table.properties.last_key + b"\0"
+        for block in self._blocks:
+            if block.follows_damage:
+                self.lost.append((low, block.first_key))
+            low = block.last_key + b"\0"
+        if low < end:
+            self.lost.append((low, end))
+
+    def check(self) -> None:
+        """Verify all checksums, so that `damage` and `lost` are complete."""
+        if self.table is not None and not self.damage:
+            try:
+                for place in self.table.places():
+                    self.table.check_block(place)
+            except TableDamaged as error:
+                self._find_blocks(error)
+
+    def slots(self, first: bytes, last: bytes, reverse: bool) -> Iterator[tuple[bytes, Slot]]:
+        if self.table is not None and not self.damage:
+            try:
+                for run in self.table.runs(first, last, reverse):
+                    yield from run
+                    first, last = (first, run[-1][0]) if reverse else (run[-1][0] + b"\0", last)
+                return
+            except TableDamaged as error:
+                if not self.damage:
+                    self._find_blocks(error)
+        start = bisect_left(self._blocks, first, key=attrgetter("last_key"))
+        numbers = range(start, bisect_left(self._blocks, last, key=attrgetter("first_key")))
+        for number in reversed(numbers) if reverse else numbers:
+            cells = self._read(self._blocks[number], first, last)
+            yield from reversed(cells) if reverse else cells
+
+    def _read(self, found: FoundBlock, first: bytes, last: bytes) -> list[tuple[bytes, Slot]]:
+        assert self._file is not None
+        try:
+            data = self._file.pread(*found.place)
+            block = Block(decode_part(data, self._salt, found.place[0], self.path))
+        except (DiskError, TableDamaged):  # A failing disk can lose more while it is read.
+            if (lost := (found.first_key, found.last_key + b"\0")) not in self.lost:
+                self.lost.append(lost)
+            return []
+        return [cell for cell in block.forward(0, last, len(block)) if cell[0] >= first]
+
+    def close(self) -> None:
+        if self.table is not None:
+            self.table.release()
+        if self._file is not None:
+            self._file.close()
+
+
+@frozen
+class SalvagedTablet:
+    """The sources of a tablet's cells. `tables` are ordered like those of `state`, newest first."""
+
+    number: int
+    state: TabletState
+    memtable: Memtable
+    tables: Sequence[_SalvagedTable]
+    # Losses of the log and the manifest.
+    known_losses: Sequence[Loss]
+
+    @property
+    def bounds(self) -> tuple[bytes, bytes]:
+        return hash_key(self.state.lo), hash_key(self.state.hi)
+
+    def losses(self) -> Iterator[Loss]:
+        yield from self.known_losses
+        low, high = self.bounds
+        for index, table in enumerate(self.tables):
+            for first, last in table.lost:
+                if first < high and low < last:
+                    keys = max(first, low), min(last, high)
+                    yield Loss("table", table.damage, self.number, *keys, *self._versions(index))
+
+    def _versions(self, index: int) -> tuple[int, int | None]:
+        """Return bounds of the versions of a table's changes."""
+        if self.number == UNKNOWN_TABLET:
+            return 0, None
+        refs = self.state.tables
+        if index == len(refs) - 1:
+            # A merge can remove cells from the oldest table, and keep older cells in the next one.
+            is_plain = index > 0 and not refs[index].until
+            return 0, (is_plain and refs[index - 1].after) or self.state.version
+        return refs[index].after, (index > 0 and refs[index - 1].after) or self.state.version
+
+    def slots(self, first: bytes, last: bytes, reverse: bool) -> Iterator[SalvagedSlot]:
+        logged = (cell for run in self.memtable.runs(first, last, reverse) for cell in run)
+        sources = [logged, *(table.slots(first, last, reverse) for table in self.tables)]
+        ranked = [_with_rank(source, rank) for rank, source in enumerate(sources)]
+        merged = heapq.merge(*ranked, key=itemgetter(0), reverse=reverse)
+        for key, found in groupby(merged, itemgetter(0)):
+            if self.number == UNKNOWN_TABLET:
+                _, rank, slot = max(found, key=lambda each: (each[2].version, -each[1]))
+            else:
+                _, rank, slot = min(found, key=itemgetter(1))
+            yield SalvagedSlot(key, slot, self._is_certain(key, rank, slot.version))
+
+    def _is_certain(self, key: bytes, rank: int, version: int) -> bool:
+        for loss in self.known_losses:
+            is_older = loss.until is None or version <= loss.until
+            if is_older and (loss.kind == "log" or rank > 0):
+                return False
+        newer = self.tables[: max(0, rank - 1)]
+        return not any(first <= key < last for table in newer for first, last in table.lost)
+
+
+def _with_rank(cells: Iterator[tuple[bytes, Slot]], rank: int) -> Iterator[tuple[bytes, int, Slot]]:
+    return ((key, rank, slot) for key, slot in cells)
+
+
+class Salvage:
+    """The readable cells of a storage server's directory. It must be closed.
+
+    The constructor raises ConfigurationError if the directory is not a storage server's, and NewerFormat.
+    Damage raises no exception.
+    """
+
+    def __init__(self, disk: Disk) -> None:
+        self._disk = disk
+        self._cache = BlockCache(_CACHE_BYTES)
+        self._tables: dict[int, _SalvagedTable] = {}
+        self.values = ValueReader(disk, VALUES)
+        # None if it is lost.
+        self.manifest: Manifest | None = None
+        try:
+            self.manifest = decode_manifest(disk.read(MANIFEST), MANIFEST)
+        except FileNotFoundError:
+            if not (disk.listdir(LOG) or disk.listdir(TABLES)):
+                raise ConfigurationError("not the data directory of a storage server") from None
+            reason = f"{MANIFEST}: missing"
+        except (StoreDamaged, DiskError) as error:
+            reason = str(error)
+        manifest = self.manifest or Manifest()
+        self.log = read_log(disk, LOG, manifest.log_from, manifest.tablets)
+        if self.manifest is None:
+            self.tablets = [self._open_all_files(reason)]
+        else:
+            self.tablets = [self._open(number, x) for number, x in manifest.tablets.items()]
+            self.tablets.sort(key=lambda tablet: tablet.state.lo)
+
+    def _open(self, number: int, state: TabletState) -> SalvagedTablet:
+        assert self.manifest is not None
+        logged, keys = self.log.tablets[number], (hash_key(state.lo), hash_key(state.hi))
+        memtable = Memtable(0)
+        memtable.apply(logged.in_order(state.version))
+        losses = []
+        if state.damaged and state.log_position < self.manifest.log_from << 32:
+            # The server has not kept the log for this tablet.
+            losses.append(Loss("log", state.damaged, number, *keys, state.version))
+        elif logged.damaged:
+            versions = logged.lost_versions(state.version, self.log.damages)
+            losses.append(Loss("log", logged.damaged, number, *keys, *versions))
+        tables = [self._table(ref.file, ref.cells) for ref in state.tables]
+        return SalvagedTablet(number, state, memtable, tables, losses)
+
+    def _open_all_files(self, reason: str) -> SalvagedTablet:
+        names = [name.partition(".") for name in self._disk.listdir(TABLES)]
+        numbers = [int(stem, 16) for stem, _, suffix in names if suffix == "table"]
+        entries = [entry for logged in self.log.tablets.values() for entry in logged.in_order()]
+        memtable = Memtable(0)
+        # After a split, versions continue. So they order the changes of a key, whichever tablet made them.
+        memtable.apply(sorted(entries, key=attrgetter("version")))
+        losses = [Loss("manifest", reason, UNKNOWN_TABLET, b"", ABOVE_ALL)]
+        losses += [Loss("log", x.reason, UNKNOWN_TABLET, b"", ABOVE_ALL) for x in self.log.damages]
+        state = TabletState(0, HASH_SPACE, 0, 0, 0, 0)
+        tables = [self._table(number, None) for number in numbers]
+        return SalvagedTablet(UNKNOWN_TABLET, state, memtable, tables, losses)
+
+    def _table(self, number: int, cells: int | None) -> _SalvagedTable:
+        if number not in self._tables:
+            self._tables[number] = _SalvagedTable(self._disk, number, cells, self._cache)
+        return self._tables[number]
+
+    def check(self) -> None:
+        """Read all tables, so that `losses` is complete. Large values are not read."""
+        for table in self._tables.values():
+            table.check()
+
+    def losses(self, first: bytes = b"", last: bytes = ABOVE_ALL) -> list[Loss]:
+        """Return the known losses in a key range. They are complete for the keys that have been read."""
+        found = (loss for tablet in self.tablets for loss in tablet.losses())
+        return [loss for loss in found if loss.overlaps(first, last)]
+
+    def slots(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[SalvagedSlot]:
+        """Yield the cells and tombstones with first <= key < last, without reading large values."""
+        for tablet in reversed(self.tablets) if reverse else self.tablets:
+            low, high = tablet.bounds
+            if first < high and low < last:
+                yield from tablet.slots(max(first, low), min(last, high), reverse)
+
+    def cells(
+        self,
+        first: bytes = b"",
+        last: bytes = ABOVE_ALL,
+        reverse: bool = False,
+        max_value: int | None = None,
+    ) -> Iterator[SalvagedCell]:
+        """Yield the cells with first <= key < last. Large values above `max_value` bytes are left empty."""
+        for key, slot, is_certain in self.slots(first, last, reverse):
+            if isinstance(slot, StoredCell):
+                size = len(slot.value)
+                yield SalvagedCell(*unpack(key), slot.version, slot.value, size, is_certain)
+            elif isinstance(slot, LargeCell):
+                size, value, damage = size_of(slot.reference), None, ""
+                try:
+                    is_wanted = max_value is None or size <= max_value
+                    value = self.values.read(slot.reference) if is_wanted else b""
+                except TableDamaged as error:
+                    damage = str(error)
+                yield SalvagedCell(*unpack(key), slot.version, value, size, is_certain, damage)
+
+    def scan(
+        self,
+        row: bytes,
+        start: bytes = b"",
+        stop: bytes = b"",
+        reverse: bool = False,
+        max_value: int | None = None,
+    ) -> Iterator[SalvagedCell]:
+        """Yield the cells of a row with start <= column < stop (empty: to the end), like `cells`."""
+        return self.cells(*row_interval(row, start, stop), reverse, max_value)
+
+    def get(self, row: bytes, col: bytes) -> SalvagedCell | None:
+        return next(self.scan(row, col, col + b"\0"), None)
+
+    def close(self) -> None:
+        self.values.close()
+        for table in self._tables.values():
+            table.close()

@@ -1,0 +1,129 @@
+"""The salvage reader, against a dictionary of what was written, with each kind of damage in each file."""
+
+from __future__ import annotations
+
+import random
+from contextlib import closing
+
+from attrs import evolve
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.platform.errors import ConfigurationError
+from penncloud.store.lsm.keys import HASH_SPACE, pack
+from penncloud.store.lsm.salvage import Salvage
+from penncloud.store.lsm.store import LOG, MANIFEST, TABLES, VALUES
+from penncloud.store.lsm.table import FOOTER_BYTES
+from tests.harness.memory_disk import Decay, MemoryDisk
+from tests.store.lsm.machine import SMALL, Machine, delete, put
+
+
+def stopped_server(seed: int, rows: int = 12) -> tuple[MemoryDisk, dict[bytes, bytes]]:
+    """Return a disk with several tables, large values and log segments, and its cells by key."""
+    machine = Machine(seed, evolve(SMALL, compression="zstd" if seed % 2 else "none"))
+    rng = random.Random(seed)
+    machine.open()
+    machine.run(machine.engine.create_tablet(1, 0, HASH_SPACE))
+    machine.engine.set_meta(1, lambda: b"meta")
+    cells = {}
+    for version in range(1, 25 * rows):
+        row, col = f"row{rng.randrange(rows)}", f"col{rng.randrange(20)}"
+        key = pack(row.encode(), col.encode())
+        if rng.random() < 0.2:
+            cells.pop(key, None)
+            machine.write(1, version, delete(row, col))
+        else:
+            cells[key] = rng.randbytes(8) * rng.choice((1, 10, 30, 200))
+            machine.write(1, version, put(row, col, cells[key]))
+    machine.run(machine.engine.close())
+    machine.settle()
+    return machine.disk, cells
+
+
+def paths_in(disk: MemoryDisk, directory: str, suffix: str = "") -> list[str]:
+    return [f"{directory}/{name}" for name in disk.listdir(directory) if name.endswith(suffix)]
+
+
+class SalvageTests(SynchronousTestCase):
+    def check(self, disk: MemoryDisk, written: dict[bytes, bytes], what: object = "") -> set[bytes]:
+        """Check that each cell is right or reported. Return the keys of those that are not right."""
+        with closing(Salvage(disk)) as salvage:
+            cells = list(salvage.cells())
+            self.assertEqual(list(salvage.cells(reverse=True)), cells[::-1], what)
+            found = {pack(cell.row, cell.col): cell for cell in cells}
+            wrong = set()
+            for key in {*found, *written}:
+                cell = found.get(key)
+                if cell is not None and key in written and cell.value == written[key]:
+                    continue
+                wrong.add(key)
+                if cell is None or not cell.damage:
+                    self.assertTrue(salvage.losses(key, key + b"\0"), (what, key))
+                    self.assertFalse(cell and cell.is_certain, (what, cell))
+            return wrong
+
+    def test_intact_directory(self) -> None:
+        disk, written = stopped_server(0)
+        before = len(disk.trace)
+        self.assertEqual(self.check(disk, written), set())
+        with closing(Salvage(disk)) as salvage:
+            salvage.check()
+            self.assertEqual(salvage.losses(), [])
+            cells = list(salvage.scan(b"row3"))
+            self.assertEqual(cells, [x for x in salvage.cells() if x.row == b"row3"])
+            self.assertEqual(salvage.get(b"row3", cells[1].col), cells[1])
+            self.assertIsNone(salvage.get(b"row3", b"col"))
+        self.assertEqual({what.split()[0] for what in disk.trace[before:]}, {"read"})
+
+    def test_every_difference_is_reported(self) -> None:
+        for seed in (0, 1):
+            intact, written = stopped_server(seed)
+            rng = random.Random(seed)
+            paths = [MANIFEST, *(x for d in (LOG, TABLES, VALUES) for x in paths_in(intact, d))]
+            # The loss of the log's very end looks like a crash.
+            paths.remove(paths_in(intact, LOG, ".log")[-1])
+            for path in paths:
+                for how in Decay:
+                    disk, offset = intact.crash(), rng.randrange(intact.written_bytes(path))
+                    disk.damage(path, how, offset)
+                    self.check(disk, written, (seed, path, how, offset))
+
+    def test_a_damaged_block_costs_only_its_cells(self) -> None:
+        for seed in (0, 1):
+            disk, written = stopped_server(seed)
+            disk.damage(paths_in(disk, TABLES, ".table")[-1], Decay.FLIP, 100)
+            self.assertIn(len(self.check(disk, written)), range(1, 10))
+
+    def test_index_and_footer_are_not_needed(self) -> None:
+        """That holds for a flat index, and for a tree."""
+        for seed, rows in (0, 12), (1, 12), (2, 60), (3, 60):
+            intact, written = stopped_server(seed, rows)
+            path = max(paths_in(intact, TABLES, ".table"), key=intact.size_bytes)
+            size = intact.size_bytes(path)
+            for how, from_end in (
+                (Decay.FLIP, 58),
+                (Decay.TRUNCATE, 90),
+                (Decay.FLIP, 3 * FOOTER_BYTES),
+            ):
+                disk = intact.crash()
+                disk.damage(path, how, size - from_end)
+                self.assertEqual(self.check(disk, written), set())
+                with closing(Salvage(disk)) as salvage:
+                    salvage.check()
+                    self.assertEqual(salvage.losses(), [])
+
+    def test_entries_after_damage_in_the_log_are_read(self) -> None:
+        disk, written = stopped_server(0)
+        path = paths_in(disk, LOG, ".log")[-1]
+        disk.damage(path, Decay.FLIP, disk.written_bytes(path) - 600)
+        self.assertLessEqual(len(self.check(disk, written)), 1)
+        with closing(Salvage(disk)) as salvage:
+            [loss] = salvage.losses()
+            self.assertEqual((loss.kind, loss.until), ("log", loss.after + 1))
+
+    def test_without_the_manifest_all_files_are_merged(self) -> None:
+        disk, written = stopped_server(0)
+        disk.damage(MANIFEST, Decay.REMOVE, 0)
+        self.assertEqual(self.check(disk, written), set())
+
+    def test_other_directories_are_refused(self) -> None:
+        self.assertRaises(ConfigurationError, Salvage, Machine().disk)
