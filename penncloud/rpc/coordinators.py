@@ -12,6 +12,7 @@ from twisted.python.failure import Failure
 from penncloud.platform.addresses import require_loopback
 from penncloud.platform.config import Cluster, parse_address
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import CallFailed, Disconnected, RpcError
 from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
@@ -101,7 +102,9 @@ class CoordinatorConnections:
         error if all fail. The call may have been executed then.
         """
         reasons = {f"{client.address}: {client.error}" for client in self.clients if client.error}
-        error: RpcError = Disconnected("; ".join(sorted(reasons)) or "no coordinator is connected")
+        error: RpcError = Disconnected(
+            "; ".join(sorted(reasons)) or tr("no coordinator is connected")
+        )
         for client in list(self.clients):
             remaining_s = deadline - self._environment.reactor.seconds()
             if client.connection is None or remaining_s <= 0:

@@ -86,18 +86,6 @@ def _calls():
                     yield path.relative_to(ROOT).as_posix(), call
 
 
-def _add_causes(template):
-    """Add the texts of causes.txt, and yield a fault for each one that its module does not have."""
-    for section in Path(__file__).with_name("causes.txt").read_text().split("\n\n")[1:]:
-        path, *texts = section.splitlines()
-        parts = ast.walk(ast.parse((ROOT / path).read_text()))
-        strings = "\n".join(str(each.value) for each in parts if isinstance(each, ast.Constant))
-        for text in texts:
-            template.add(text, locations=[(path, None)])
-            if not all(words in strings for words in VALUE.split(text)[::2]):
-                yield f"causes.txt: {path} does not have {text!r}"
-
-
 def _fault(path, call):
     if not all(isinstance(each, str) and each for each in call.texts):
         return "the text is no literal"
@@ -125,7 +113,6 @@ def extract():
             faults.append(f"{path}:{call.line}: {fault}")
         else:
             template.add(key, locations=[(path, None)], context=context)
-    faults += _add_causes(template)
     return template, faults
 
 

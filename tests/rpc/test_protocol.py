@@ -10,6 +10,7 @@ from twisted.internet.testing import StringTransport
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Locale, message_of, speaking, tr, translate
 from penncloud.rpc import protocol as subject
 from penncloud.rpc.errors import (
     CallFailed,
@@ -125,6 +126,27 @@ class CallTests(SynchronousTestCase):
         result = pair.client.call(Add(1, 1), Sum, 1.0)
         pair.pump.flush()
         self.assertEqual(self.failureResultOf(result, CallFailed).value.text, "the disk is full")
+
+    def test_messages_stay_translatable(self) -> None:
+        """Errors and responses bring the wordings of their messages."""
+        cause = tr("cannot read {path}: {reason}", path="/a", reason=tr("wrong checksum"))
+
+        def serve(connection: RpcProtocol, add: Add) -> Text:
+            if add.a:
+                raise (PennCloudError(cause), RpcBusy(cause), CallFailed("STALE", cause))[add.a - 1]
+            return Text(cause)
+
+        calls = Calls()
+        calls.on_call(Add, serve)
+        pair = Pair(server_calls=calls)
+        results = [pair.client.call(Add(each, 0), Text, 1.0) for each in range(4)]
+        pair.pump.flush()
+        texts = [self.successResultOf(results[0]).text]
+        texts += [message_of(self.failureResultOf(each).value) for each in results[1:]]
+        with speaking(Locale("de")):
+            for text in texts:
+                self.assertIn(translate(cause), translate(text))
+            self.assertNotEqual(translate(cause), cause)
 
     def test_unknown_call(self) -> None:
         """An unknown call fails and does not affect the connection."""

@@ -63,6 +63,7 @@ from penncloud.platform.config import Agent, Cluster
 from penncloud.platform.connections.listening import listen_internal, port_of
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import message_of
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
@@ -388,7 +389,7 @@ class SupervisingAgent:
         try:
             server = await self.add_server(call.role)
         except ConfigurationError as error:
-            raise CallFailed("NOT_POSSIBLE", str(error)) from error
+            raise CallFailed("NOT_POSSIBLE", message_of(error)) from error
         self.log.info("{id}: added by {peer}", id=server.id, peer=connection.peer)
         return Servers([await self._servers[server.id].describe()])
 
@@ -415,7 +416,7 @@ class SupervisingAgent:
         try:
             await self.remove_server(call.id)
         except ConfigurationError as error:
-            raise CallFailed("NOT_POSSIBLE", str(error)) from error
+            raise CallFailed("NOT_POSSIBLE", message_of(error)) from error
         return Servers([server])
 
     async def remove_server(self, node_id: str) -> None:

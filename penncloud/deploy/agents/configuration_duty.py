@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
-import msgspec
 from attrs import evolve
 from msgspec.structs import replace
 from twisted.internet.defer import CancelledError, Deferred
@@ -29,6 +28,8 @@ from penncloud.platform.addresses import ALL_ADDRESSES, default_route_addresses,
 from penncloud.platform.config import read_sections
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.i18n import message_of, shortened_cause, tr
+from penncloud.platform.i18n.encoding import encode_worded
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.cluster import configuration as reports
 from penncloud.services.cluster.configuration import ConfigurationReport, decode_report
@@ -232,7 +233,7 @@ class ConfigurationDuty:
             report = decode_report(data)
             if report.restarting in running - {self._machine}:
                 return data
-            return msgspec.json.encode(replace(report, restarting=self._machine))
+            return encode_worded(replace(report, restarting=self._machine))
 
         report = decode_report(await update_record(self._cloud, reports.RECORD, take))
         return report.restarting == self._machine
@@ -274,7 +275,7 @@ class ConfigurationDuty:
                 others = replace(others, values=values, revision=configuration.revision)
             revisions = others.revisions | {self._machine: configuration.revision}
             errors = others.errors | ({self._machine: error} if error else {})
-            return msgspec.json.encode(
+            return encode_worded(
                 replace(others, revisions=revisions, errors=errors), order="sorted"
             )
 
@@ -306,7 +307,7 @@ class ConfigurationDuty:
             for node_id in restarted[-1:] + restarted[:-1]:
                 with suppress(ConfigurationError):  # The supervisor repeats the start.
                     await self._restart(node_id)
-            return str(error)[:MAX_ERROR_CHARACTERS]
+            return shortened_cause(message_of(error), MAX_ERROR_CHARACTERS)
         shared.agree(self._layout, values)
         return ""
 
@@ -347,7 +348,13 @@ class ConfigurationDuty:
             return bool(view.nodes) and _weak_tablets(view) <= _weak_tablets(before)
 
         if not await self._until(is_back):
-            raise ConfigurationError(f"{node_id} is not ready after {START_TIMEOUT_S:g} s")
+            raise ConfigurationError(
+                tr(
+                    "{server} is not ready after {seconds} s",
+                    server=node_id,
+                    seconds=f"{START_TIMEOUT_S:g}",
+                )
+            )
         await self._until(has_copies)
 
     async def _until_serving(self, restarted: list[str]) -> None:
@@ -359,13 +366,19 @@ class ConfigurationDuty:
             return is_stopped or await self._serves()
 
         if not await self._until(serves):
-            raise ConfigurationError("the login page does not load")
+            raise ConfigurationError(tr("the login page does not load"))
 
     def _require_running(self, node_ids: list[str]) -> None:
         for node_id in node_ids:
             process = self._agent.processes.get(node_id)
             if process is not None and process.state != "down" and process.deaths:
-                raise ConfigurationError(f"{node_id} does not start: {process.last_exit}")
+                raise ConfigurationError(
+                    tr(
+                        "{server} does not start: {reason}",
+                        server=node_id,
+                        reason=process.last_exit,
+                    )
+                )
 
     async def _until(self, is_done: Callable[[], Awaitable[bool]]) -> bool:
         deadline = self._clock.seconds() + START_TIMEOUT_S

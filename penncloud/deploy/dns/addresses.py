@@ -8,6 +8,7 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored, keep_unknown
 
 # Longer than a server restart or an election.
@@ -87,9 +88,15 @@ def _standing(before: Standing | None, seen: Observation, now: float) -> Standin
     if not seen.problem:
         if before.is_in or seen.for_s >= before.back_after_s:
             return Standing(True, "", recent)
-        text = f"it returns when it has served for {before.back_after_s:g} s"
+        text = tr(
+            "it returns when it has served for {seconds} s", seconds=f"{before.back_after_s:g}"
+        )
         if len(recent) > _TOLERATED_FAILURES:
-            text += f", because it has failed {len(recent)} times within an hour"
+            text = tr(
+                "{problem}, because it has failed {number} times within an hour",
+                problem=text,
+                number=len(recent),
+            )
         return replace(before, problem=text)
     if seen.is_withdrawn or not before.is_in:
         return Standing(False, seen.problem, recent, seen.is_withdrawn)

@@ -27,6 +27,7 @@ from penncloud.deploy.dns.zones import ProviderFailed
 from penncloud.platform.addresses import is_loopback, normal_host
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.i18n import prefixed, tr
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
@@ -56,7 +57,7 @@ _POLL_S: Final = 0.25
 
 class NotConnected(PennCloudError):
     def __init__(self) -> None:
-        super().__init__("no provider of DNS is connected: see `penncloud dns connect`")
+        super().__init__(tr("no provider of DNS is connected: see `penncloud dns connect`"))
 
 
 class DnsAdmin:
@@ -111,7 +112,13 @@ class DnsAdmin:
         """Set the public addresses of a machine. An empty list restores the default. Raises EditConflict."""
         known, compared = agent_hosts(await self._cloud.view()), await read_state(self._cloud)
         if machine not in known and machine not in compared.addresses:
-            raise PennCloudError(f"there is no {machine}; the cloud has {', '.join(known)}")
+            raise PennCloudError(
+                tr(
+                    "there is no {machine}; the cloud has {machines}",
+                    machine=machine,
+                    machines=", ".join(known),
+                )
+            )
         _check_reachable(addresses, known.get(machine, ""))
         target = f"{machine}: {', '.join(addresses) or 'its own'}"
         floating = await read_floating(self._cloud)
@@ -165,7 +172,7 @@ class DnsAdmin:
                 return state
             times = [each for each in state.challenges.changed_at if self._now() - each < 3600]
             if wanted and len(times) >= MAX_CHALLENGE_CHANGES_PER_HOUR:
-                raise PennCloudError("too many challenges within an hour")
+                raise PennCloudError(tr("too many challenges within an hour"))
             challenges = structs.replace(
                 state.challenges, texts=wanted, changed_at=(*times, self._now())
             )
@@ -176,10 +183,16 @@ class DnsAdmin:
         entries = {each.name: each for each in report.entries}
         for name in map(challenge_name, wanted):
             if report.error or name not in entries:
-                raise ProviderFailed(report.error or f"the provider has no zone for {name}")
+                raise ProviderFailed(
+                    report.error or tr("the provider has no zone for {name}", name=name)
+                )
             if (entry := entries[name]).state != "ok":
                 raise ProviderFailed(
-                    f"cannot set {name}: {entry.reason or ', '.join(entry.foreign)}"
+                    tr(
+                        "cannot set {name}: {reason}",
+                        name=name,
+                        reason=entry.reason or ", ".join(entry.foreign),
+                    )
                 )
 
     async def applied(self, timeout_s: float = APPLY_TIMEOUT_S) -> DnsReport:
@@ -193,9 +206,13 @@ class DnsAdmin:
             if report is not None and report.revision >= state.revision:
                 return report
             if clock.seconds() >= deadline:
-                why = report.error if report and report.error else "see `penncloud dns status`"
+                why = report.error if report and report.error else tr("see `penncloud dns status`")
                 raise Unavailable(
-                    f"the change is stored, but not in DNS after {timeout_s:g} s: {why}"
+                    tr(
+                        "the change is stored, but not in DNS after {seconds} s: {reason}",
+                        seconds=f"{timeout_s:g}",
+                        reason=why,
+                    )
                 )
             await deferLater(clock, _POLL_S)
 
@@ -222,7 +239,9 @@ class DnsAdmin:
         machine = self._machine
         site, zones = machine.site(), machine.zones(state.connection.provider)
         if "." not in site.domains[0]:
-            raise ConfigurationError(f"the cloud's domain, {site.domains[0]}, is not a name in DNS")
+            raise ConfigurationError(
+                tr("the cloud's domain, {domain}, is not a name in DNS", domain=site.domains[0])
+            )
         view = await self._cloud.view()
         facts = Facts(
             site,
@@ -262,18 +281,24 @@ def check_connection(connection: Connection) -> None:
     if kind is None:
         raise ConfigurationError(f"the provider must be one of {', '.join(PROVIDERS)}")
     if not provider.key.strip() or len(provider.key) > MAX_KEY_CHARS:
-        raise ConfigurationError(f"the key must be {kind.key_help}")
+        raise ConfigurationError(tr("the key must be {problem}", problem=kind.key_help))
     if kind.needs_server and not provider.server:
-        raise ConfigurationError(f"the server is missing: {kind.server_help}")
+        raise ConfigurationError(prefixed(tr("the server is missing"), kind.server_help))
     if provider.server and not kind.server_help:
-        raise ConfigurationError(f"{kind.title} takes no server")
+        raise ConfigurationError(tr("{provider} takes no server", provider=kind.title))
     if not 1 <= connection.ttl_s <= MAX_TTL_S:
-        raise ConfigurationError(f"the TTL must be between 1 and {MAX_TTL_S} seconds")
+        raise ConfigurationError(
+            tr("the TTL must be between 1 and {limit} seconds", limit=MAX_TTL_S)
+        )
     for each in connection.spf_includes:
         if not _DOMAIN.fullmatch(each):
-            raise ConfigurationError(f"“{each}” is not a domain for SPF, such as _spf.example.net")
+            raise ConfigurationError(
+                tr("“{text}” is not a domain for SPF, such as _spf.example.net", text=each)
+            )
     if len(connection.spf_includes) > MAX_SPF_INCLUDES:
-        raise ConfigurationError(f"SPF can include up to {MAX_SPF_INCLUDES} domains")
+        raise ConfigurationError(
+            tr("SPF can include up to {limit} domains", limit=MAX_SPF_INCLUDES)
+        )
 
 
 def _with_addresses(
@@ -296,7 +321,9 @@ def parse_addresses(texts: Sequence[str]) -> list[str]:
         {_parse_address(x) for text in texts for x in text.replace(",", " ").split() or [text]}
     )
     if len(addresses) > MAX_ADDRESSES:
-        raise ConfigurationError(f"a machine can have up to {MAX_ADDRESSES} addresses")
+        raise ConfigurationError(
+            tr("a machine can have up to {limit} addresses", limit=MAX_ADDRESSES)
+        )
     return addresses
 
 
@@ -304,16 +331,16 @@ def _check_reachable(texts: Sequence[str], host: str) -> None:
     """Raise ConfigurationError for a loopback address, unless this is a test cloud on a loopback `host`."""
     for each in parse_addresses(texts):
         if is_loopback(each) and not is_loopback(host):
-            raise ConfigurationError(f"users cannot reach a machine at {each}")
+            raise ConfigurationError(tr("users cannot reach a machine at {address}", address=each))
 
 
 def _parse_address(text: str) -> str:
     try:
         address = ip_interface(normal_host(text).strip("[]")).ip
     except ValueError:
-        raise ConfigurationError(f"“{text}” is not an IP address") from None
+        raise ConfigurationError(tr("“{text}” is not an IP address", text=text)) from None
     if address.is_unspecified or address.is_multicast or address.is_link_local or "%" in text:
-        raise ConfigurationError(f"users cannot reach a machine at {address}")
+        raise ConfigurationError(tr("users cannot reach a machine at {address}", address=address))
     return str(address)
 
 
@@ -326,7 +353,11 @@ def _consent(survey: Survey, state: DnsState, ids: Sequence[str]) -> Callable[[D
     except KeyError as error:
         others = ", ".join(each.id for each in plan.entries if each.needs_consent) or "none"
         raise ConfigurationError(
-            f"there is no record {error}; these need consent: {others}"
+            tr(
+                "there is no record {record}; these need consent: {records}",
+                record=error,
+                records=others,
+            )
         ) from None
     given: dict[str, Owned] = {x.record.key: x for each in chosen for x in plan.foreign[each]}
     _check_mail_arrives(survey, state, chosen, given)
@@ -345,6 +376,10 @@ def _check_mail_arrives(
     for entry in survey.plan(structs.replace(state, owned=state.owned | addresses)).entries:
         if entry.id in chosen and entry.id.startswith("MX:") and entry.foreign and entry.reason:
             raise ConfigurationError(
-                f"{entry.id} is not replaced, because {entry.reason}. Replace that too, give the machine"
-                " that address, or choose another hostname in [smtp]"
+                tr(
+                    "{record} is not replaced, because {reason}. Replace that too, give the machine that"
+                    " address, or choose another hostname in [smtp]",
+                    record=entry.id,
+                    reason=entry.reason,
+                )
             )

@@ -16,6 +16,7 @@ from penncloud.deploy.dns.admin import DnsAdmin, NotConnected
 from penncloud.deploy.dns.state import Connection
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.rpc.errors import CallFailed, RpcBusy
 from penncloud.services.base.edits import Base, EditConflict
 from penncloud.services.cluster import agent_calls as calls
@@ -54,7 +55,7 @@ class DnsCalls:
     async def answer(self, call: calls.DnsCall) -> DnsAnswer:
         """Handle a DNS call, checking its password if it needs one. Raises PennCloudError."""
         if self._running >= _MAX_RUNNING:
-            raise RpcBusy("other changes of DNS are running; try again later")
+            raise RpcBusy(tr("other changes of DNS are running; try again later"))
         self._running += 1
         try:
             if isinstance(call, calls.GuardedCall):
@@ -96,11 +97,11 @@ class DnsCalls:
     async def _connect(self, dns: DnsAdmin, call: calls.ConnectDns) -> None:
         seen, now_s = self._previews.pop(call.ticket, None), self._environment.reactor.seconds()
         if seen is None or seen.actor != call.actor or now_s >= seen.expires_s:
-            raise CallFailed(calls.NO_TICKET, "this list of changes was used or has expired")
+            raise CallFailed(calls.NO_TICKET, tr("this list of changes was used or has expired"))
         if call.replace:
             present = await dns.preview(seen.connection)
             if _foreign(present, call.replace) - _foreign(seen.report, call.replace):
-                raise PennCloudError("the records to replace have changed; look at them again")
+                raise PennCloudError(tr("the records to replace have changed; look at them again"))
         await dns.connect(call.actor, seen.connection, replace=call.replace)
 
 

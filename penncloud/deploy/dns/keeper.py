@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
@@ -19,6 +18,8 @@ from penncloud.deploy.dns.state import Connection, DnsState, update_state
 from penncloud.deploy.dns.survey import Facts, Survey
 from penncloud.deploy.dns.zones import Change, ProviderFailed
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of, shortened_cause, tr
+from penncloud.platform.i18n.encoding import encode_worded
 from penncloud.services.cluster.dns_report import PROVIDERS, RECORD, DnsReport, decode_dns_report
 from penncloud.store.coordinator.cluster_records import update_record
 
@@ -98,7 +99,7 @@ class Keeper:
         if tried:
             await survey.read(state)
             for each in survey.plan(state, refused).changes:
-                refused[each.id] = "the provider has not made the change, or keeps another TTL"
+                refused[each.id] = tr("the provider has not made the change, or keeps another TTL")
             plan = survey.plan(state, refused)
         state = await self._store_owned(state, survey, plan)
         report = survey.report(state, plan)
@@ -118,7 +119,7 @@ class Keeper:
 
         def checked(state: DnsState) -> DnsState:
             if (state.revision, state.owned) != (planned.revision, planned.owned):
-                raise Superseded("the plan is outdated")
+                raise Superseded(tr("the plan is outdated"))
             return change(state)
 
         await self._lease.confirm()
@@ -130,12 +131,13 @@ class Keeper:
         self._known_zones = {}
         pause_s = min(MAX_PAUSE_S, FIRST_PAUSE_S * 2.0 ** min(state.failures, 10))
         pause_s = min(MAX_RETRY_AFTER_S, max(pause_s, error.retry_after_s))
-        text, retry_at = str(error)[:_MAX_ERROR_CHARS], self._now() + pause_s
+        text = shortened_cause(message_of(error), _MAX_ERROR_CHARS)
+        retry_at = self._now() + pause_s
         self.log.warn("DNS: {why}; trying again in {pause_s:g} s", why=text, pause_s=pause_s)
 
         def paused(present: DnsState) -> DnsState:
             if present.connection != self._connection:
-                raise Superseded("the provider was changed")
+                raise Superseded(tr("the provider was changed"))
             return replace(present, failures=state.failures + 1, retry_at=retry_at)
 
         await self._lease.confirm()
@@ -147,7 +149,7 @@ class Keeper:
         await update_record(
             self._machine.cloud,
             RECORD,
-            lambda data: msgspec.json.encode(change(decode_dns_report(data) or empty)),
+            lambda data: encode_worded(change(decode_dns_report(data) or empty)),
         )
 
     async def _audit(self, changes: Sequence[Change]) -> None:

@@ -16,6 +16,7 @@ from penncloud.deploy.dns.state import Connection, DnsState, read_state, update_
 from penncloud.deploy.dns.survey import Facts
 from penncloud.deploy.loop import Loop
 from penncloud.platform.dns.dns_record import DnsRecord
+from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cluster import dns_report
 from penncloud.store.client.directory import ClusterView
@@ -182,7 +183,7 @@ class _Leader:
         if name in state.withdrawn and silent_s < MAX_PLANNED_SILENCE_S:
             return Observation(state.withdrawn[name], is_withdrawn=True)
         if silent_s >= OUT_AFTER_S:
-            return Observation("it is down or cut off", silent_s)
+            return Observation(tr("it is down or cut off"), silent_s)
         began = self._clock.seconds()
         problem = await self._machine.probe(name, view)
         return Observation(problem, silent_s + self._clock.seconds() - began if problem else 0.0)

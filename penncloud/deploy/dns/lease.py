@@ -10,6 +10,7 @@ from typing import Final
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.coordinator.cluster_records import ClusterRecords, read_record, update_record
 
@@ -64,7 +65,7 @@ class Lease:
 
         def renew(value: bytes) -> bytes:
             if not value.startswith(self._prefix):
-                raise Superseded("another machine keeps the records")
+                raise Superseded(tr("another machine keeps the records"))
             return self._new_value()
 
         await update_record(self._records, _RECORD, renew)

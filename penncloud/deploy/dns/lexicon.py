@@ -19,7 +19,8 @@ from penncloud.deploy.dns.zones import Change, Listing, ProviderFailed
 from penncloud.platform.children.child import Child
 from penncloud.platform.children.commands import python_command
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.stored import decode_json
+from penncloud.platform.i18n import prefixed, tr
+from penncloud.platform.i18n.encoding import decode_worded
 from penncloud.services.cluster.dns_report import PROVIDERS, Provider
 
 TIMEOUT_S: Final = 30.0
@@ -37,7 +38,7 @@ class LexiconZones:
     def __init__(self, reactor: Any, provider: Provider) -> None:
         if provider.server and not _URL.fullmatch(provider.server):
             raise ConfigurationError(
-                "the server must be a URL, such as https://ns.example.org:8081"
+                tr("the server must be a URL, such as https://ns.example.org:8081")
             )
         self._reactor = reactor
         self._provider = provider
@@ -66,12 +67,20 @@ class LexiconZones:
         try:
             await child.run(command, self._variables(), timeout_s)
             if child.has_timed_out:
-                raise ProviderFailed(f"{title} does not answer within {timeout_s:g} s")
-            answer = decode_json(bytes(child.output), Answer)
+                raise ProviderFailed(
+                    tr(
+                        "{provider} does not answer within {seconds} s",
+                        provider=title,
+                        seconds=f"{timeout_s:g}",
+                    )
+                )
+            answer = decode_worded(bytes(child.output), Answer)
         except (OSError, msgspec.DecodeError) as error:
-            raise ProviderFailed(f"the process that asks {title} has failed") from error
+            raise ProviderFailed(
+                tr("the process that asks {provider} has failed", provider=title)
+            ) from error
         if answer.error:
-            raise ProviderFailed(f"{title}: {answer.error}", answer.retry_after_s)
+            raise ProviderFailed(prefixed(title, answer.error), answer.retry_after_s)
         return answer
 
     def _variables(self) -> dict[str, str]:
@@ -108,4 +117,6 @@ def _options(provider: Provider) -> dict[str, str]:
             }
     elif key.isascii() and key.isprintable():
         return {"auth_token": key, "pdns_server": provider.server, "api_protocol": "rest"}
-    raise ConfigurationError(f"the key must be {PROVIDERS[provider.name].key_help}")
+    raise ConfigurationError(
+        tr("the key must be {problem}", problem=PROVIDERS[provider.name].key_help)
+    )

@@ -31,6 +31,7 @@ from penncloud.deploy.dns.zones import (
 )
 from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 
 _PER_PAGE: Final = 100
 _GANDI_PER_PAGE: Final = 500
@@ -365,7 +366,7 @@ class _Route53(Zone):
 
 def _check_plain(items: Sequence[_Item], policy_field: str) -> None:
     if any(policy_field in each.source for each in items):
-        raise ChangeRefused("the records have a routing policy: remove it at the provider")
+        raise ChangeRefused(tr("the records have a routing policy: remove it at the provider"))
 
 
 class _PowerDns(Zone):

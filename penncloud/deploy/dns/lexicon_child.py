@@ -11,6 +11,8 @@ import msgspec
 from penncloud.deploy.dns.lexicon_apis import ChangeRefused, Zone, open_zone
 from penncloud.deploy.dns.zones import Change
 from penncloud.platform.dns.dns_record import DnsRecord
+from penncloud.platform.i18n import message_of, prefixed, tr
+from penncloud.platform.i18n.encoding import encode_worded
 from penncloud.platform.stored import decode_json
 
 # The backoff after "too many requests", unless the provider names one.
@@ -57,7 +59,9 @@ def answer(request: Request) -> Answer:
     except Exception as error:  # noqa: BLE001 - the library raises plain Exception
         status, pause_s = _status(error)
         if status == 429:
-            return Answer(error="too many requests", retry_after_s=pause_s or RATE_LIMIT_PAUSE_S)
+            return Answer(
+                error=tr("too many requests"), retry_after_s=pause_s or RATE_LIMIT_PAUSE_S
+            )
         return Answer(error=_text(request, error), retry_after_s=pause_s)
 
 
@@ -70,7 +74,9 @@ def _find_zone(request: Request) -> Answer:
             status, _ = _status(error)
             if status == 403 and (permission := _LISTING_PERMISSIONS.get(request.provider)):
                 reason = _text(request, error)
-                return Answer(error=f"listing zones, which needs {permission}, failed: {reason}")
+                return Answer(
+                    error=prefixed(f"listing zones, which needs {permission}, failed", reason)
+                )
             # The library also raises this if the zone is not in the account's list.
             is_unlisted = not status and type(error).__name__ == "AuthenticationError"
             if not (is_unlisted or status in _REFUSALS):
@@ -117,9 +123,11 @@ def _status(error: Exception) -> tuple[int, float]:
 
 def _text(request: Request, error: Exception) -> str:
     if _status(error)[0] == 401:
-        return "the key is not accepted"
+        return tr("the key is not accepted")
     if type(error).__name__.endswith("ConnectionError"):
-        return "cannot connect"
+        return tr("cannot connect")
+    if isinstance(error, ChangeRefused):
+        return message_of(error)
     # The text of such an error is mostly its URL, which would leave no room for the provider's reason.
     text = f"{_status(error)[0]} {body}" if (body := _body(error)) else str(error)
     for name, secret in request.options.items():
@@ -131,4 +139,4 @@ def _text(request: Request, error: Exception) -> str:
 if __name__ == "__main__":
     signal.alarm(_MAX_RUN_S)
     asked = decode_json(sys.stdin.buffer.read(), Request)
-    sys.stdout.buffer.write(msgspec.json.encode(answer(asked)))
+    sys.stdout.buffer.write(encode_worded(answer(asked)))

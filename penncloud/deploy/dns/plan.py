@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from penncloud.deploy.dns.wanted import Slot, WantedRecordInputs
 from penncloud.deploy.dns.zones import ALIAS, DELEGATION, PROXY, Change, Listing
 from penncloud.platform.dns.dns_record import ADDRESS_TYPES, DnsRecord
+from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored, keep_unknown
 from penncloud.services.cluster.dns_report import Entry, EntryState
 from penncloud.services.mail.authentication.dkim_keys import Revoked
@@ -123,9 +124,9 @@ class Plan:
             self._shared.add(slot.id)
         self._own(slot.kind, [*ours, *add])
         if slot.name in self._wishes.machine_names and not keys:
-            reason = "it is the name of one machine"
+            reason = tr("it is the name of one machine")
         elif not keys:
-            reason = "no machine has a known address"
+            reason = tr("no machine has a known address")
         self._add_entry(slot, add=add, remove=remove, foreign=foreign, reason=reason)
 
     def _is_alias_of_host(self, slot: Slot, rivals: Sequence[DnsRecord]) -> bool:
@@ -152,7 +153,10 @@ class Plan:
 
     def _reason_to_wait(self, slot: Slot, *, is_published: bool) -> str:
         if slot.kind == "MTA-STS" and (servers := self._servers_against_policy(slot)):
-            return f"the policy would forbid mail to {servers}: see mta_sts_mx in [cluster]"
+            return tr(
+                "the policy would forbid mail to {servers}: see mta_sts_mx in [cluster]",
+                servers=servers,
+            )
         if slot.id in self._consents:
             return ""
         for need in slot.needs:
@@ -160,7 +164,7 @@ class Plan:
             if is_published and not (need.startswith("MX:") and need in self._lost):
                 continue
             if need in self._lost | self._shared:
-                return f"it could do harm until the cloud has {need}"
+                return tr("it could do harm until the cloud has {record}", record=need)
         return ""
 
     def _servers_against_policy(self, slot: Slot) -> str:

@@ -32,6 +32,7 @@ from penncloud.deploy.dns.zones import Change, Listing, ProviderFailed, delegati
 from penncloud.platform.config import parse_address
 from penncloud.platform.dns.dns_record import DnsRecord
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import prefixed, tr
 from penncloud.platform.text.typed_text import first_lookalike
 from penncloud.rpc.endpoints import address_text, client_endpoint, connect
 
@@ -54,10 +55,13 @@ def parse_key(text: str) -> dns.tsig.Key:
     except (KeyError, ValueError, dns.exception.DNSException):
         if lookalike := first_lookalike(text.replace("\r", "")):
             raise ConfigurationError(
-                f"the key is not as tsig-keygen writes it: it has {lookalike}"
+                tr("the key is not as tsig-keygen writes it: it has {problem}", problem=lookalike)
             ) from None
         raise ConfigurationError(
-            'expected a key as tsig-keygen writes it: key "NAME" { algorithm hmac-sha256; secret "..."; };'
+            prefixed(
+                tr("expected a key as tsig-keygen writes it"),
+                'key "NAME" { algorithm hmac-sha256; secret "..."; };',
+            )
         ) from None
 
 
@@ -119,16 +123,27 @@ class Rfc2136Zones:
             finally:
                 connection.transport.abortConnection()
         except DNSLookupError as error:
-            raise ProviderFailed(f"the name {self._address[0]} has no address") from error
+            raise ProviderFailed(
+                tr("the name {name} has no address", name=self._address[0])
+            ) from error
         except (ConnectError, ConnectingCancelledError, DeferredTimeout) as error:
-            raise ProviderFailed(f"{self._server} does not answer over TCP") from error
+            raise ProviderFailed(
+                tr("{server} does not answer over TCP", server=self._server)
+            ) from error
         except (dns.tsig.BadTime, dns.tsig.PeerBadTime) as error:
-            raise ProviderFailed(f"the clock of {self._server} differs from ours") from error
+            raise ProviderFailed(
+                tr("the clock of {server} differs from ours", server=self._server)
+            ) from error
         except (dns.tsig.PeerError, dns.tsig.BadSignature) as error:
-            raise ProviderFailed(f"{self._server} does not accept the key") from error
+            raise ProviderFailed(
+                tr("{server} does not accept the key", server=self._server)
+            ) from error
         except dns.exception.FormError as error:
             raise ProviderFailed(
-                f"{self._server} gives no valid signed answer. Is it the primary name server of the zone?"
+                tr(
+                    "{server} gives no valid signed answer. Is it the primary name server of the zone?",
+                    server=self._server,
+                )
             ) from error
         except (dns.exception.DNSException, ValueError) as error:
             raise ProviderFailed(f"{self._server}: {error}") from error

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-import msgspec
-
 from penncloud.deploy.dns import STATE_RECORD
 from penncloud.deploy.dns.addresses import Rotation
 from penncloud.deploy.dns.plan import Owned
-from penncloud.platform.stored import Stored, decode_json
+from penncloud.platform.i18n.encoding import decode_worded, encode_worded
+from penncloud.platform.stored import Stored
 from penncloud.services.cluster.dns_report import DEFAULT_TTL_S, PROVIDERS, Provider
 from penncloud.store.coordinator.cluster_records import (
     ClusterRecords,
@@ -73,10 +72,10 @@ async def update_state(records: ClusterRecords, change: Callable[[DnsState], Dns
     """Apply `change` to the stored DNS state and return the new state. See `update_record`."""
 
     def changed(data: bytes) -> bytes:
-        return msgspec.json.encode(change(_decode(data)), order="sorted")
+        return encode_worded(change(_decode(data)), order="sorted")
 
     return _decode(await update_record(records, STATE_RECORD, changed))
 
 
 def _decode(data: bytes) -> DnsState:
-    return decode_json(data or b"{}", DnsState)
+    return decode_worded(data or b"{}", DnsState)

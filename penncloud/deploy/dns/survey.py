@@ -14,6 +14,7 @@ from penncloud.deploy.dns.state import DnsState
 from penncloud.deploy.dns.wanted import Site, Slot, WantedRecordInputs, wanted_slots
 from penncloud.deploy.dns.zones import PROXY, Change, Listing, ProviderFailed, Zones, is_within
 from penncloud.platform.dns.dns_record import ADDRESS_TYPES, DnsRecord
+from penncloud.platform.i18n import tr
 from penncloud.services.cluster.dns_report import DnsReport, MachineEntry
 
 CHALLENGES_KEPT_S: Final = 1800.0
@@ -92,7 +93,10 @@ class Survey:
         self._zone_by_name = {x: zone for x in sorted(names) if (zone := await self._zone_of(x))}
         if not (self._zone_by_name or self._only_addresses):
             raise ProviderFailed(
-                f"the provider has no zone for {site.domains[0]}, or the key may not read it"
+                tr(
+                    "the provider has no zone for {name}, or the key may not read it",
+                    name=site.domains[0],
+                )
             )
         self._slots = [each for each in slots if each.name in self._zone_by_name]
         self._present = {}
@@ -143,7 +147,7 @@ class Survey:
         proxied = {f"A:{name}" for name in self._proxied_mail_hosts(plan)}
         # Not "failed": commands would end with an error, and the proxy is the administrator's choice.
         entries = [
-            replace(each, state="waiting", reason="Cloudflare's proxy passes no mail")
+            replace(each, state="waiting", reason=tr("Cloudflare's proxy passes no mail"))
             if each.id in proxied and each.state == "ok"
             else each
             for each in plan.entries
@@ -165,7 +169,10 @@ class Survey:
         standing = state.rotation.machines.get(name)
         problem = standing.problem if standing else ""
         if not (addresses or self._facts.floating):
-            problem = f"its public address is unknown: use `penncloud dns address {name} ADDRESS`"
+            problem = tr(
+                "its public address is unknown: use `penncloud dns address {name} ADDRESS`",
+                name=name,
+            )
         is_planned = standing is not None and standing.is_planned
         return MachineEntry(addresses, not published.isdisjoint(addresses), problem, is_planned)
 
@@ -181,28 +188,41 @@ class Survey:
     def _notes(self, plan: Plan) -> list[str]:
         site = self._facts.site
         notes = [
-            f"the provider has no zone for {name}, so keep its records by hand"
+            tr("the provider has no zone for {name}, so keep its records by hand", name=name)
             for name in dict.fromkeys([*site.hosts, *site.domains])
             if name not in self._zone_by_name
         ]
         notes += [
-            f"{name} cannot follow the machines, because they reach one of them by this name:"
-            " give that one another `--advertise`"
+            tr(
+                "{name} cannot follow the machines, because they reach one of them by this name:"
+                " give that one another `--advertise`",
+                name=name,
+            )
             for name in site.hosts
             if name in self._facts.machine_names
         ]
         notes += [
-            f"mail cannot reach {name} through Cloudflare's proxy: set its records to “DNS only” there"
+            tr(
+                "mail cannot reach {name} through Cloudflare's proxy: set its records to “DNS only”"
+                " there",
+                name=name,
+            )
             for name in self._proxied_mail_hosts(plan)
         ]
         if not site.has_web_name:
             notes.append(
-                f"the pages do not accept the name {site.hosts[0]}: add it to acme_names in [cluster],"
-                " or to host_names in [http]"
+                tr(
+                    "the pages do not accept the name {name}: add it to acme_names in [cluster], or to"
+                    " host_names in [http]",
+                    name=site.hosts[0],
+                )
             )
         has_spf = any(each.kind == "SPF" for each in plan.owned.values())
         if site.smart_host and has_spf and not self._wishes.spf_includes:
             notes.append(
-                f"SPF does not name {site.smart_host}: repeat `penncloud dns connect` with --spf-include"
+                tr(
+                    "SPF does not name {server}: repeat `penncloud dns connect` with --spf-include",
+                    server=site.smart_host,
+                )
             )
         return notes

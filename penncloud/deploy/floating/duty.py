@@ -19,6 +19,8 @@ from penncloud.deploy.serving import probe, public_ports, withdrawal
 from penncloud.platform.addresses import is_loopback, local_address
 from penncloud.platform.connections.floating_ports import announce_floating
 from penncloud.platform.environment import Environment
+from penncloud.platform.i18n import tr, with_advice
+from penncloud.platform.i18n.encoding import encode_worded
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.protocol import RpcProtocol
@@ -47,7 +49,9 @@ _ORPHAN_ORDERS: Final = 10
 # If the holder answers so many calls while no VRRP arrives, a firewall is between us. This machine then
 # stands back, before its keepalived would take over.
 _UNHEARD_ANSWERS: Final = 3
-_ON_LOOPBACK: Final = "it listens on a loopback address; start it with `--host ADDRESS`"
+_ON_LOOPBACK: Final = with_advice(
+    tr("it listens on a loopback address"), tr("start it with `--host ADDRESS`")
+)
 _SUBJECT: Final = "floating address"
 
 _log = Logger()
@@ -223,7 +227,7 @@ class _Candidate:
             await update_record(
                 self._agent.cloud,
                 REPORT_RECORD + self._name,
-                lambda _: msgspec.json.encode(self._own),
+                lambda _: encode_worded(self._own),
             )
 
     async def _read_view(self) -> None:

@@ -16,6 +16,7 @@ from typing import Final
 
 from penncloud.deploy.floating.network import Interface, find_program
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import tr
 
 ADVERT_S: Final = 0.5
 # Another machine takes over when so many advertisements are missing, or at once if the holder resigns. This
@@ -165,7 +166,7 @@ class Keepalived:
         """Read from one of `descriptors` that is ready. Raises ConfigurationError if keepalived has ended."""
         data = os.read(descriptor, _READ_BYTES)
         if not data:
-            raise ConfigurationError(f"keepalived has ended: {self._last_line}")
+            raise ConfigurationError(tr("keepalived has ended: {reason}", reason=self._last_line))
         if descriptor == self._states:
             if states := [each for each in data.decode().split() if each in _STATES]:
                 self.state = states[-1]

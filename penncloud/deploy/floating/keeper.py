@@ -23,6 +23,8 @@ from penncloud.deploy.floating.keepalived import ADVERT_S, Keepalived
 from penncloud.deploy.floating.network import Interface, find_program
 from penncloud.deploy.floating.orders import HOLD_S, MAX_LINE_BYTES, Order, Status, parse_floating
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import message_of, tr, with_advice
+from penncloud.platform.i18n.encoding import encode_worded
 
 _RENEW_S: Final = 1.0
 _TICK_S: Final = 0.1
@@ -49,7 +51,12 @@ class _Keeper:
 
     def follow(self, order: Order) -> Status:
         if not self._interface.exists():  # keepalived would stay silent for ever.
-            raise ConfigurationError(f"{self._interface.name} was removed; check the network")
+            raise ConfigurationError(
+                with_advice(
+                    tr("{interface} was removed", interface=self._interface.name),
+                    tr("check the network"),
+                )
+            )
         self._order, self._ordered_at = order, _now()
         self.tick()
         if self._holds and order.orphans:
@@ -73,7 +80,10 @@ class _Keeper:
             self._worked_at = now
         elif now - self._worked_at > (_STUCK_S if keepalived.is_allowed else _SLOW_S):
             raise ConfigurationError(
-                f"keepalived cannot use {self._interface.name}; check its link"
+                with_advice(
+                    tr("keepalived cannot use {interface}", interface=self._interface.name),
+                    tr("check its link"),
+                )
             )
         if is_master and now - self._renewed_at >= _RENEW_S:
             self._holds, self._renewed_at = True, now
@@ -90,12 +100,19 @@ def _check(order: Order) -> None:
     find_program("keepalived", "keepalived")
     if order.check == "free" and (user := interface.find_user(_now)):
         raise ConfigurationError(
-            f"{interface.floating.ip} is in use by the device {user}; choose a free address"
+            with_advice(
+                tr(
+                    "{address} is in use by the device {device}",
+                    address=interface.floating.ip,
+                    device=user,
+                ),
+                tr("choose a free address"),
+            )
         )
 
 
 def _answer(status: Status) -> None:
-    sys.stdout.buffer.write(msgspec.json.encode(status) + b"\n")
+    sys.stdout.buffer.write(encode_worded(status) + b"\n")
     sys.stdout.buffer.flush()
 
 
@@ -136,9 +153,15 @@ def main() -> None:
         try:
             _serve(stack)
         except PermissionError:
-            _answer(Status("keepalived lacks rights; give it CAP_NET_ADMIN and CAP_NET_RAW"))
+            _answer(
+                Status(
+                    with_advice(
+                        tr("keepalived lacks rights"), tr("give it CAP_NET_ADMIN and CAP_NET_RAW")
+                    )
+                )
+            )
         except (ConfigurationError, OSError, msgspec.MsgspecError) as error:
-            _answer(Status(str(error)))
+            _answer(Status(message_of(error)))
 
 
 if __name__ == "__main__":

@@ -22,6 +22,8 @@ from penncloud.deploy.floating.orders import Order, Status
 from penncloud.deploy.systemd_units import KEEPER_SOCKET
 from penncloud.platform import container
 from penncloud.platform.children.commands import python_command
+from penncloud.platform.i18n import tr, with_advice
+from penncloud.platform.i18n.encoding import decode_worded
 from penncloud.rpc.endpoints import connect
 
 KEEPER_COMMAND: Final = tuple(python_command("penncloud.deploy.floating.keeper"))
@@ -29,11 +31,11 @@ KEEPER_COMMAND: Final = tuple(python_command("penncloud.deploy.floating.keeper")
 _START_TIMEOUT_S: Final = 90.0
 _ANSWER_TIMEOUT_S: Final = 15.0
 _END_TIMEOUT_S: Final = 5.0
-_NO_RIGHTS: Final = (
-    "only root can move an address; run PennCloud as root, or as a service with"
-    " `penncloud install --data DIR --now`"
+_NO_RIGHTS: Final = with_advice(
+    tr("only root can move an address"),
+    tr("run PennCloud as root, or as a service with `penncloud install --data DIR --now`"),
 )
-_NO_SERVICE: Final = (
+_NO_SERVICE: Final = tr(
     "write COMPOSE_PROFILES=address into .env, and run `docker compose up --build --detach`"
 )
 
@@ -64,7 +66,7 @@ class KeeperLink:
         try:
             status = await self._lines.answers.get().addTimeout(timeout_s, self._reactor)
         except DeferredTimeout:
-            status = Status("the process that runs keepalived does not answer")
+            status = Status(tr("the process that runs keepalived does not answer"))
         if status.defect:
             await self.close()
         return status
@@ -98,11 +100,11 @@ class _Lines(Protocol):
     def dataReceived(self, data: bytes) -> None:
         *lines, self._received = (self._received + data).split(b"\n")
         for line in lines:
-            self.answers.put(msgspec.json.decode(line, type=Status))
+            self.answers.put(decode_worded(line, Status))
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         self.ended.callback(None)
-        self.answers.put(Status("the process that runs keepalived has ended"))
+        self.answers.put(Status(tr("the process that runs keepalived has ended")))
 
 
 class _KeeperChild(ServerChild):

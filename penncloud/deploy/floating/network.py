@@ -16,6 +16,7 @@ from typing import Any, Final
 from penncloud.deploy.floating.orders import MAX_CONNECTIONS, Connection, IpInterface
 from penncloud.platform.addresses import normal_host, url_host
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import tr, with_advice
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _COMMAND_TIMEOUT_S: Final = 10.0
@@ -35,7 +36,12 @@ def find_program(name: str, package: str) -> str:
     """Return the path of a system program. Raises ConfigurationError, which names `package`."""
     path = shutil.which(name, path=_PATH)
     if path is None:
-        raise ConfigurationError(f"{name} is not installed; run `apt install {package}`")
+        raise ConfigurationError(
+            with_advice(
+                tr("{program} is not installed", program=name),
+                tr("run `apt install {package}`", package=package),
+            )
+        )
     return path
 
 
@@ -84,9 +90,19 @@ class Interface:
         ]
         routes = json.loads(_run("ip", "-json", f"-{floating.version}", "route") or "[]")
         if floating.ip in {each.ip for each, _ in own}:
-            raise ConfigurationError(f"{floating.ip} is the machine's own; choose a free address")
+            raise ConfigurationError(
+                with_advice(
+                    tr("{address} is the machine's own", address=floating.ip),
+                    tr("choose a free address"),
+                )
+            )
         if str(floating.ip) in {each.get("gateway") for each in routes}:
-            raise ConfigurationError(f"{floating.ip} is the router's; choose a free address")
+            raise ConfigurationError(
+                with_advice(
+                    tr("{address} is the router's", address=floating.ip),
+                    tr("choose a free address"),
+                )
+            )
         names = [
             name
             for each, name in own
@@ -96,8 +112,14 @@ class Interface:
         if not names:
             networks = ", ".join(sorted({str(each.network) for each, _ in own})) or "none"
             raise ConfigurationError(
-                f"{floating} is not in a network of the machine ({networks});"
-                " use an address and the prefix of the network that all machines share"
+                with_advice(
+                    tr(
+                        "{address} is not in a network of the machine ({networks})",
+                        address=floating,
+                        networks=networks,
+                    ),
+                    tr("use an address and the prefix of the network that all machines share"),
+                )
             )
         self.name: str = names[0]
         self.index = socket.if_nametoindex(self.name)

@@ -11,8 +11,6 @@ from typing import Final
 
 from attrs import field, frozen
 
-from penncloud.platform.i18n.legacy import with_former_keys
-
 DIRECTORY: Final = Path(__file__).resolve().parents[2] / "locales"
 TEMPLATE: Final = DIRECTORY / "penncloud.pot"
 ENGLISH: Final = "en"
@@ -72,7 +70,7 @@ def read_catalogue(path: Path) -> Catalogue:
             found[key := key_of(entry.context, english[0])] = forms
             if any(name.endswith(".js") for name, _ in entry.locations):
                 script_keys.append(key)
-    return Catalogue(with_former_keys(found), gettext.c2py(entries.plural_expr), script_keys)
+    return Catalogue(found, gettext.c2py(entries.plural_expr), script_keys)
 
 
 def as_forms(text: str | Sequence[str]) -> Sequence[str]:

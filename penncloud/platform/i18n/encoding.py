@@ -11,7 +11,7 @@ If an older release changes such a text and keeps the wordings, the new text sim
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Literal, TypeVar
 
 import msgspec
 
@@ -65,13 +65,13 @@ def _restored(value: Any, wordings: Mapping[str, Wording]) -> Any:
     return value
 
 
-def encode_worded(value: msgspec.Struct) -> bytes:
+def encode_worded(value: msgspec.Struct, order: Literal["sorted"] | None = None) -> bytes:
     """Encode a struct as a JSON object, with the wordings of its messages in one more field."""
     wordings = Wordings()
     document = msgspec.to_builtins(value, enc_hook=wordings.collect)
     if wordings:
         document[_FIELD] = wordings
-    return msgspec.json.encode(document)
+    return msgspec.json.encode(document, order=order)
 
 
 def decode_worded(data: bytes, kind: type[_T]) -> _T:

@@ -15,6 +15,7 @@ from twisted.internet.defer import CancelledError
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, prefixed, shortened_cause, tr
 from penncloud.services.cluster.acme_session import AcmeSession, is_undecided
 from penncloud.services.cluster.certificate_windows import certificate_id
 
@@ -22,7 +23,7 @@ from penncloud.services.cluster.certificate_windows import certificate_id
 MAX_VERIFICATION_S: Final = 300.0
 _MAX_FINALIZATIONS: Final = 3
 _MAX_ERROR_CHARACTERS: Final = 2000
-_TOO_LATE: Final = "the order was not completed in time"
+_TOO_LATE: Final = tr("the order was not completed in time")
 _CHALLENGES: Final = {"HTTP": challenges.HTTP01, "DNS": challenges.DNS01}
 # The library parses a status once it exists, and lacks this one of RFC 8555, 7.1.6.
 messages.Status("expired")
@@ -38,7 +39,7 @@ class OrderFailed(PennCloudError):
     """
 
     def __init__(self, text: str, error_type: str = "", retry_after_s: float = 0.0) -> None:
-        super().__init__(text[:_MAX_ERROR_CHARACTERS])
+        super().__init__(shortened_cause(text, _MAX_ERROR_CHARACTERS))
         self.error_type = error_type
         self.retry_after_s = retry_after_s
 
@@ -82,7 +83,7 @@ async def order_certificate(
         await _wait_for_names(session, await _answer_challenges(session, urls, publish, by_dns))
         chain = await _finalize(session, created, request)
         if x509.load_pem_x509_certificate(chain.encode()).public_key() != request.public_key():
-            raise OrderFailed(f"{authority}: the certificate is for another key")
+            raise OrderFailed(prefixed(authority, tr("the certificate is for another key")))
     except (PennCloudError, CancelledError):
         raise
     except Exception as error:  # The library fails in many ways if a response is unexpected.
@@ -150,7 +151,9 @@ async def _wait_for_names(session: AcmeSession, urls: Sequence[str]) -> None:
             break
     if failed:
         problems = [one.error for each in failed for one in each.challenges or () if one.error]
-        raise OrderFailed("; ".join(map(_describe, failed)), _type(problems[0]) if problems else "")
+        raise OrderFailed(
+            Listed.of(map(_describe, failed), "; "), _type(problems[0]) if problems else ""
+        )
 
 
 async def _finalize(
@@ -181,7 +184,7 @@ def _explain(authority: str, error: Exception) -> tuple[str, str]:
         details = [one.detail or str(one) for one in (error, *(error.subproblems or ()))]
         return f"{authority}: {'; '.join(details)}", _type(error)
     if isinstance(error, errors.TimeoutError):
-        return f"{authority}: {_TOO_LATE}", ""
+        return prefixed(authority, _TOO_LATE), ""
     return f"{authority}: {_root_cause(error)}", "unavailable"
 
 
@@ -201,7 +204,9 @@ def _challenge(authorization: messages.Authorization, kind: str) -> messages.Cha
         if isinstance(challenge.chall, _CHALLENGES[kind]):
             return challenge
     name = authorization.identifier.value
-    raise OrderFailed(f"{name}: the certificate authority does not offer {kind} challenges")
+    raise OrderFailed(
+        prefixed(name, tr("the certificate authority does not offer {kind} challenges", kind=kind))
+    )
 
 
 def _describe(authorization: messages.Authorization) -> str:
@@ -209,4 +214,4 @@ def _describe(authorization: messages.Authorization) -> str:
     problems = [each.error for each in authorization.challenges or () if each.error]
     reasons = "; ".join(each.detail or str(each) for each in problems)
     status = _TOO_LATE if is_undecided(authorization) else authorization.status.name
-    return f"{authorization.identifier.value}: {reasons or status}"
+    return prefixed(authorization.identifier.value, reasons or status)

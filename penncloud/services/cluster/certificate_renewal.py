@@ -20,6 +20,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.dns.lookups import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.cluster.agent_calls import DnsCallFailed
@@ -178,7 +179,7 @@ class CertificateRenewal:
                     next_at=next_at,
                     is_ordering=False,
                     failures=failures,
-                    error=str(error),
+                    error=message_of(error),
                     error_type=error_type,
                     app_hosts_at=before.app_hosts_at,
                     tried_dns=bool(by_dns),
@@ -234,18 +235,18 @@ class CertificateRenewal:
         try:
             return await self._order(present, optional, by_dns)
         except DnsCallFailed as error:
-            reason = str(error)
+            reason = message_of(error)
         except OrderFailed as error:
             if not _may_be_caused_by_name(error):
                 raise
-            reason = str(error)
+            reason = message_of(error)
         finally:
             await self._challenges.remove()
         self.log.warn("no certificate with DNS, trying HTTP: {reason}", reason=reason)
         try:
             return await self._order(present, optional)
         except OrderFailed as error:
-            text = f"with DNS: {reason}; with HTTP: {error}"
+            text = tr("with DNS: {dns}; with HTTP: {http}", dns=reason, http=error)
             raise OrderFailed(text, error.error_type, error.retry_after_s) from error
 
     async def _order(

@@ -24,7 +24,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
 from penncloud.platform.tls import ReplaceableCertificate, ServerCertificate
-from penncloud.services.base.records import TEXT, RowKind, json_of
+from penncloud.services.base.records import TEXT, RowKind, json_of, worded_json_of
 from penncloud.services.formats.addresses import ascii_domain
 from penncloud.store.table import Table
 
@@ -103,7 +103,7 @@ CURRENT: Final = CERTIFICATE_ROW.column(
     "current", json_of(PublicCertificate), "the certificate in use, with its key"
 )
 RENEWAL: Final = CERTIFICATE_ROW.column(
-    "renewal", json_of(RenewalState), "when the next one can be ordered, and the last error"
+    "renewal", worded_json_of(RenewalState), "when the next one can be ordered, and the last error"
 )
 CHALLENGES: Final = CERTIFICATE_ROW.column(
     "challenges", json_of(dict[str, str]), "responses to the challenges of the authority"

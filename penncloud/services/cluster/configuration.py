@@ -7,7 +7,8 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.stored import Stored, decode_json
+from penncloud.platform.i18n.encoding import decode_worded
+from penncloud.platform.stored import Stored
 from penncloud.services.base.findings import Finding
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.coordinator.cluster_records import PUBLIC, read_record
@@ -56,7 +57,7 @@ class ConfigurationReport(Stored, frozen=True):
 
 
 def decode_report(data: bytes) -> ConfigurationReport:
-    return decode_json(data or b"{}", ConfigurationReport)
+    return decode_worded(data or b"{}", ConfigurationReport)
 
 
 async def read_report(directory: ServerDirectory | None) -> ConfigurationReport | None:

@@ -8,7 +8,8 @@ from typing import Final, Literal
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Listed, tr
+from penncloud.platform.i18n.encoding import decode_worded
 from penncloud.platform.stored import Stored
 from penncloud.services.base.findings import Finding
 from penncloud.store.coordinator.cluster_records import PUBLIC, RecordReader, read_record
@@ -104,7 +105,7 @@ class Entry(msgspec.Struct, frozen=True):
         if self.state == "failed" or (self.reason and not lines):
             lines.append((self.state, self.reason))
         elif self.reason:
-            lines[-1] = ("waiting", f"{lines[-1][1]} ({self.reason})")
+            lines[-1] = ("waiting", Listed.of((lines[-1][1], " (", self.reason, ")"), ""))
         return lines
 
 
@@ -210,7 +211,7 @@ def challenge_name(host: str) -> str:
 
 
 def decode_dns_report(data: bytes) -> DnsReport | None:
-    return msgspec.json.decode(data, type=DnsReport) if data else None
+    return decode_worded(data, DnsReport) if data else None
 
 
 async def read_dns_report(records: RecordReader | None) -> DnsReport | None:

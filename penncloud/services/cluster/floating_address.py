@@ -12,7 +12,8 @@ from typing import Final, Protocol
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import Listed, tr
+from penncloud.platform.i18n import Listed, prefixed, split_advice, tr, with_advice
+from penncloud.platform.i18n.encoding import decode_worded
 from penncloud.services.base.findings import Finding
 from penncloud.store.coordinator.cluster_records import PUBLIC, RecordReader
 from penncloud.store.coordinator.machines import by_machine, machine_of
@@ -23,7 +24,9 @@ ADDRESS_RECORD: Final = _PREFIX + "address"
 # The name of the machine follows.
 REPORT_RECORD: Final = _PREFIX + "reports/"
 STARTING: Final = "it is starting"
-_DEAF: Final = "VRRP does not arrive from the holder; allow multicast with IP protocol 112"
+_DEAF: Final = with_advice(
+    tr("VRRP does not arrive from the holder"), tr("allow multicast with IP protocol 112")
+)
 
 
 class FloatingAddress(msgspec.Struct, frozen=True):
@@ -76,7 +79,7 @@ async def read_floating(records: RecordReader) -> Floating | None:
         return None
     setting = msgspec.json.decode(found[ADDRESS_RECORD].value, type=FloatingAddress)
     reports = {
-        name.removeprefix(REPORT_RECORD): msgspec.json.decode(record.value, type=MachineReport)
+        name.removeprefix(REPORT_RECORD): decode_worded(record.value, MachineReport)
         for name, record in found.items()
         if name.startswith(REPORT_RECORD)
     }
@@ -138,7 +141,7 @@ class Placement:
             return "down", ""
         report = self.reports[machine]
         if report is None:
-            return "unable", "it has not reported"
+            return "unable", tr("it has not reported")
         if report.holds:
             return "holder", report.problem
         if report.defect or report.problem:
@@ -161,12 +164,9 @@ class Placement:
             state, problem = self._state(name)
             is_passing = report and (report.fitness == Fitness.WITHDRAWN or problem == STARTING)
             if problem and not is_passing:
-                is_probed = report and problem == report.problem
-                text, _, advice = (problem, "", "") if is_probed else problem.partition("; ")
+                text, advice = split_advice(problem)
                 start = tr("{name} cannot take it", name=name) if state == "unable" else name
-                found.append(
-                    Finding("warn", subject, Listed.of((start, text), ": "), advice or show, name)
-                )
+                found.append(Finding("warn", subject, prefixed(start, text), advice or show, name))
         return found
 
 

@@ -33,7 +33,7 @@ async def check_clamd(scanner: VirusScanner, max_message_bytes: int) -> list[Fin
             "clamd does not answer at {address}, so incoming mail waits, and outsiders cannot "
             "upload files: {reason}",
             address=address,
-            reason=str(error),
+            reason=error,
         )
         advice = tr("start clamd, or correct `clamd` in [cluster]")
         return [Finding("bad", SUBJECT, text, advice, "unreachable")]

@@ -49,6 +49,7 @@ _MAX_CONVERSIONS: Final = 32
 _MAX_CONVERSIONS_PER_CLIENT: Final = 3
 _CONVERSION_TIMEOUT_S: Final = 100.0
 _MAX_EDITED_FILE_BYTES: Final = 64 * 1024 * 1024
+_OVER_LIMIT: Final = (TOO_LARGE, -signal.SIGXCPU, -signal.SIGXFSZ)
 _PROBLEMS: Final = {
     CANNOT_RENDER: tr("this file is damaged, or its format is not supported"),
     TOO_LARGE: tr("this file is too large for a preview, or damaged"),
@@ -82,6 +83,10 @@ class CannotRender(PennCloudError):
     def from_stored(cls, problem: str) -> CannotRender:
         """Rebuild the error from its stored English text, with a message that can be translated."""
         return cls(next((each for each in _PROBLEMS.values() if each == problem), problem))
+
+
+class _TooLarge(CannotRender):
+    """The file needs too much memory or time, or has a huge result."""
 
 
 class RenderingFailed(PennCloudError):
@@ -171,9 +176,9 @@ class Renderer:
                 pdf = await self._render(
                     "pdf", str(installation), content, _CONVERSION_TIMEOUT_S, Locale(region=region)
                 )
-            except CannotRender as error:
+            except _TooLarge as error:
                 # Other problems are found quickly, and a newer LibreOffice may not have them.
-                if stored and str(error) == _PROBLEMS[TOO_LARGE]:
+                if stored:
                     await stored.store(error)
                 raise
             if not pdf.startswith(b"%PDF-"):
@@ -224,8 +229,8 @@ class Renderer:
 
 def _result(child: Child, status: ProcessExit) -> bytes:
     code = -status.signal if status.signal else status.exit_code
-    if len(child.output) > child.max_output_bytes or code in (-signal.SIGXCPU, -signal.SIGXFSZ):
-        raise CannotRender(_PROBLEMS[TOO_LARGE])
+    if len(child.output) > child.max_output_bytes or code in _OVER_LIMIT:
+        raise _TooLarge(_PROBLEMS[TOO_LARGE])
     if code == 0:
         return bytes(child.output)
     # SIGKILL: by `kill`, or by the kernel because the machine has not enough memory.

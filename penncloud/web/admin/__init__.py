@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.applications.clients import NoSuchApplication
-from penncloud.services.base.causes import translate_cause
 from penncloud.services.cluster.admin import NotApplicable
 from penncloud.services.identity.accounts import AccountLeaving, ManagedByDirectory, NoSuchAccount
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount
@@ -62,7 +61,6 @@ _ERRORS: Final = {
 
 def mount(app: Application, context: WebContext) -> None:
     context.navigation.add(tr("Admin"), "/admin", icon="admin", admin_only=True)
-    context.templates.filters["cause"] = translate_cause
     context.templates.globals["console_sidebar"] = sidebar_groups(
         has_tablets=not context.cluster.store.url
     )

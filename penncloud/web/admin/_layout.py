@@ -8,9 +8,8 @@ from typing import Any, ClassVar, Final
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, as_sentence, message_of, tr, trc
+from penncloud.platform.i18n import Listed, as_sentence, message_of, tr, translate, trc
 from penncloud.services.applications.feature import ApplicationsFeature
-from penncloud.services.base.causes import translate_cause
 from penncloud.services.base.consequences import Action
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import sentence
@@ -53,7 +52,7 @@ class _Entry:
 def without_backticks(error: Exception) -> str:
     """Format an error as a translated sentence, without the backticks around command names."""
     cause = Listed.of([message_of(error)])
-    return translate_cause(as_sentence(cause)).replace("`", "")
+    return translate(as_sentence(cause)).replace("`", "")
 
 
 def sidebar_groups(*, has_tablets: bool) -> dict[str, list[_Entry]]:

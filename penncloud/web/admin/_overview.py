@@ -6,8 +6,7 @@ import re
 from functools import partial
 from typing import Any, ClassVar, Final
 
-from penncloud.platform.i18n import Listed, as_sentence, tr
-from penncloud.services.base.causes import translate_cause
+from penncloud.platform.i18n import Listed, as_sentence, tr, translate
 from penncloud.services.base.concurrency import both
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.status import Health, NoSuchWarning
@@ -28,9 +27,9 @@ _NAME: Final = re.compile(r"\S*[\d_/]")  # begins a server's name, a key or a UR
 
 def _sentence(text: str) -> str:
     """Translate a health finding and format it as a sentence. A leading name is not capitalized."""
-    sentence = translate_cause(as_sentence(Listed.of([text])))
+    sentence = translate(as_sentence(Listed.of([text])))
     if _NAME.match(sentence):
-        return translate_cause(text)[:1] + sentence[1:]
+        return translate(text)[:1] + sentence[1:]
     return sentence
 
 

@@ -3,7 +3,6 @@
 from ipaddress import IPv4Interface
 from types import SimpleNamespace
 
-import msgspec
 from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
@@ -14,6 +13,8 @@ from penncloud.deploy.floating.orders import Status
 from penncloud.deploy.machines.hand_over import hand_over
 from penncloud.deploy.serving import withdrawal
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import tr, with_advice
+from penncloud.platform.i18n.encoding import encode_worded
 from penncloud.services.cluster import dns_report
 from penncloud.services.cluster.floating_address import (
     REPORT_RECORD,
@@ -58,7 +59,7 @@ class CloudCase(SynchronousTestCase):
         self.cloud.set(*(NodeInfo("agent", x, x, 1, 1, states[x], machine=x) for x in states))
 
     def write(self, name, value):
-        self.cloud.records[name] = ClusterRecord(msgspec.json.encode(value), 1)
+        self.cloud.records[name] = ClusterRecord(encode_worded(value), 1)
 
     def report(self, machine, **fields):
         self.write(REPORT_RECORD + machine, MachineReport(ADDRESS, **fields))
@@ -101,7 +102,7 @@ class AdminTests(CloudCase):
     def test_findings(self):
         self.set(holds=True)
         self.assertEqual(self.problems(), [("warn", "b", "see `penncloud address show`")])
-        self.report("b", defect="keepalived is missing; install it")
+        self.report("b", defect=with_advice(tr("keepalived is missing"), tr("install it")))
         self.assertEqual(self.problems(), [("warn", "b", "install it")])
         self.report("b", fitness=Fitness.WITHDRAWN, problem="it is being upgraded")
         self.assertEqual(self.problems(), [])

@@ -4,7 +4,7 @@ import re
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.i18n import Locale, speaking, translate
+from penncloud.platform.i18n import Locale, speaking, tr, translate
 from penncloud.platform.i18n.catalogues import PSEUDO
 from penncloud.platform.text.sizes import GB, parse_quota, quota_message
 from penncloud.services.backups.plan.agent_calls import BackupFailed
@@ -34,7 +34,12 @@ class PageTests(OverviewCase):
             self.assertNotIn("wordings", finding)
 
     async def test_a_stored_cause_is_translated_for_pages_only(self):
-        cause = "the agent at a:1, which makes the backups: no connection to a:1 within 5 s"
+        reason = tr("no connection to {address} within {seconds} s", address="a:1", seconds=5)
+        cause = tr(
+            "the agent at {address}, which makes the backups: {reason}",
+            address="a:1",
+            reason=reason,
+        )
 
         async def fail(key):
             raise BackupFailed(cause)
