@@ -485,6 +485,26 @@ class MemoryDisk:
         self.later(fault, complete)
         return done
 
+    def overwrite(self, path: str, offset: int, data: bytes) -> Deferred[None]:
+        done: Deferred[None] = Deferred()
+        fault = self.begin(f"overwrite {path}")
+
+        def complete() -> None:
+            if fault in (Fault.FULL, Fault.FAIL):
+                done.errback(DiskError(f"{path}: cannot be written: {fault.value}"))
+                return
+            inode = self._names.get(path) or _Inode()
+            self._names[path] = self._durable[path] = inode
+            written = bytearray(data)
+            if fault is Fault.FLIP:
+                self.flip(written)
+            inode.data = inode.data.ljust(offset, b"\0")
+            inode.data[offset : offset + len(written)] = written
+            done.callback(None)
+
+        self.later(fault, complete)
+        return done
+
     def sync_dir(self, path: str) -> Deferred[None]:
         if self.failure is not None:
             return fail(self.failure)
