@@ -22,7 +22,6 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, speaking, tr, translate
 from penncloud.platform.i18n.locales import choose_locale
 from penncloud.platform.stored import Stored
-from penncloud.services.base.causes import translate_cause
 from penncloud.services.base.records import json_of
 from penncloud.services.cluster.certificate_schedule import is_due, read_schedule, renewal_time
 from penncloud.services.cluster.certificates import (
@@ -158,7 +157,7 @@ def _written_for(person: Person | None, write: Callable[..., tuple[str, str]]) -
     if person is None or not (person.language or person.browser_languages):
         return subject, text
     with speaking(choose_locale(person.browser_languages, person.language, person.region)):
-        return translate(subject), translate_cause(text)
+        return translate(subject), translate(text)
 
 
 def _warning(

@@ -12,7 +12,6 @@ from twisted.logger import Logger
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, speaking, tr, translate, trn
 from penncloud.platform.stored import Stored
-from penncloud.services.base.causes import translate_cause
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.notifications import (
     Notification,
@@ -89,7 +88,7 @@ async def announce(common: Common, news: Announcement) -> bool:
 
         async def send(address: str) -> None:
             with speaking(await common.locales.of(users[address])):
-                texts = translate(subject), translate_cause(body) + "\n"
+                texts = translate(subject), translate(body) + "\n"
             await common.feature(MailFeature).notices.send(
                 address, *texts, f"{_SOURCE}/{news.id}/{address}"
             )
