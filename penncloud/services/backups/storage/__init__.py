@@ -18,6 +18,8 @@
 - `closed_access`: what counts as revoked if no cloud can tell
 - `reopening`: give that access back after the restore
 - `one_owner`: restore the data of one user or group
+- `saved_table`: a table on saved cells, through which the services read a backup
+- `backup_cells`: find the cells of a backup for that table, also if parts of it are damaged
 - `trial_table`: a table that keeps the writes of a dry run to itself
 - `legacy`: read the backups of earlier releases
 """

@@ -38,9 +38,9 @@ from penncloud.services.backups.storage.closed_access import (
 )
 from penncloud.services.backups.storage.kept_mail import keep_mail
 from penncloud.services.backups.storage.layers import SavedCell
-from penncloud.services.backups.storage.one_owner import SavedTable
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import Substitutes, Target, restore_backup
+from penncloud.services.backups.storage.saved_table import SavedTable
 from penncloud.services.base.access_rules import AccessRule, Choices, Comparison, Difference
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.consequences import Consequence
@@ -419,8 +419,9 @@ def _reader_of(
 
 
 def _table_of(cells: _Cells) -> SavedTable:
-    saved = (SavedCell(*address, 1, len(value), value) for address, value in cells.items())
-    return SavedTable(saved, lambda cell: cell.value)
+    table = SavedTable()
+    table.add(SavedCell(*address, 1, len(value), value) for address, value in cells.items())
+    return table
 
 
 async def _compare(

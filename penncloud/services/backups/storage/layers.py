@@ -138,6 +138,9 @@ class Frame(msgspec.Struct, array_like=True, frozen=True, gc=False):
     newest: int
     tags: bytes
 
+    def may_have(self, key: bytes) -> bool:
+        return _tag(key) in self.tags
+
 
 class _Header(msgspec.Struct, frozen=True):
     """The header of an incremental backup file: the file that it builds on, and its row hash range.

@@ -1,24 +1,20 @@
 """Restores the data of one user or group into a running cloud. Each feature does its part.
 
-The services read the backup as a table. Its cells are copied to a temporary database without a name; values
-in packs stay there until they are read. The table can be changed, because services convert old data when
-they open it. The backup is never changed.
+The services read the backup as a table, see `saved_table`. The backup is never changed.
 """
 
 from __future__ import annotations
 
-import sqlite3
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Collection, Iterator, Mapping
 from contextlib import closing, contextmanager
-from typing import Final
 
-import msgspec
 from twisted.internet.defer import CancelledError
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.backups.storage.layers import SavedCell
+from penncloud.services.backups.storage.backup_cells import table_of_backup
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import check_data_version
+from penncloud.services.backups.storage.saved_table import OnDamage, refuse_damage
 from penncloud.services.base.declarations import Feature, convert_old_data
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.common import Common
@@ -27,16 +23,6 @@ from penncloud.services.identity.cloud_settings import find_renamed
 from penncloud.services.identity.groups import find_group, find_owner, is_same_owner
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.rows import Group
-from penncloud.store.client.mutations import MutationMethods
-from penncloud.store.client.reads import ReadMethods
-from penncloud.store.lsm.entry import PutEffect
-from penncloud.store.server.decide import NO_CELL, CellState, decide
-from penncloud.store.table import Cell, Page, Subscription
-from penncloud.store.wire.limits import MAX_SCAN_BYTES
-from penncloud.store.wire.messages import GetMany, Mutation, Reply
-
-_DECODER: Final = msgspec.msgpack.Decoder(SavedCell)
-_SELECT: Final = "SELECT cell FROM cells WHERE row = ? AND col "
 
 
 class DifferentOwner(PennCloudError):
@@ -44,11 +30,12 @@ class DifferentOwner(PennCloudError):
 
 
 @contextmanager
-def open_saved_cloud(cloud: Common, repository: Repository, manifest: Manifest) -> Iterator[Common]:
+def open_saved_cloud(
+    cloud: Common, repository: Repository, manifest: Manifest, on_damage: OnDamage = refuse_damage
+) -> Iterator[Common]:
     """Yield the services with the data of a backup. Raises BackupDamaged, DataTooNew."""
     check_data_version(repository, manifest, cloud.features)
-    cells = repository.all_cells(manifest.name, manifest.tablets)
-    with closing(SavedTable(cells, repository.value)) as table:
+    with closing(table_of_backup(repository, manifest, on_damage)) as table:
         yield type(cloud)(table, cloud.environment, cloud.cluster)
 
 
@@ -179,88 +166,3 @@ async def _exists(cloud: Common, owner: str) -> bool:
 
 def can_restore(feature: type[Feature]) -> bool:
     return feature.restore is not Feature.restore
-
-
-class SavedTable(ReadMethods, MutationMethods):
-    """A table backed by a backup. `read` returns a cell's value. Methods block and raise BackupDamaged."""
-
-    def __init__(self, cells: Iterable[SavedCell], read: Callable[[SavedCell], bytes]) -> None:
-        self._read = read
-        self._version = 0
-        self._database = sqlite3.connect("")
-        self._database.execute("CREATE TABLE cells (row, col, cell, PRIMARY KEY (row, col))")
-        for cell in cells:
-            self._store(cell)
-
-    def close(self) -> None:
-        self._database.close()
-
-    async def get(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> Cell | None:
-        return next(iter(self._page(self._find(row, col), 1, None).cells), None)
-
-    async def scan(
-        self,
-        row: bytes,
-        start: bytes = b"",
-        stop: bytes = b"",
-        *,
-        limit: int = 100,
-        reverse: bool = False,
-        max_value: int | None = None,
-        deadline_s: float | None = None,
-    ) -> Page:
-        return self._page(self._range(row, start, stop, limit + 1, reverse), limit, max_value)
-
-    def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
-        raise NotImplementedError("nobody waits for changes of a backup")
-
-    async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
-        found = [cell for col in request.cols for cell in self._find(request.row, col)]
-        for each in request.ranges:
-            found += self._range(request.row, each.start, each.stop, each.limit, reverse=False)
-        return self._page(found, len(found), request.max_value)
-
-    async def _mutate(self, request: Mutation, deadline_s: float | None) -> Reply:
-        def state(col: bytes) -> CellState:
-            found = self._find(request.row, col)
-            return (found[0].version, self._read(found[0])) if found else NO_CELL
-
-        version = self._version = self._version + 1
-        decision = decide(request, state, version)
-        for effect in decision.effects:
-            row, col = effect.row, effect.col
-            if isinstance(effect, PutEffect):
-                self._store(SavedCell(row, col, version, len(effect.value), effect.value))
-            else:
-                self._database.execute("DELETE FROM cells WHERE row = ? AND col = ?", (row, col))
-        return decision.reply
-
-    def _store(self, cell: SavedCell) -> None:
-        self._version = max(self._version, cell.version)
-        values = cell.row, cell.col, msgspec.msgpack.encode(cell)
-        self._database.execute("REPLACE INTO cells VALUES (?, ?, ?)", values)
-
-    def _find(self, row: bytes, col: bytes) -> list[SavedCell]:
-        return self._select("= ?", row, col)
-
-    def _range(
-        self, row: bytes, start: bytes, stop: bytes, limit: int, reverse: bool
-    ) -> list[SavedCell]:
-        end, bounds = ("AND col < ?", (start, stop)) if stop else ("", (start,))
-        order = "DESC" if reverse else "ASC"
-        return self._select(f">= ? {end} ORDER BY col {order} LIMIT ?", row, *bounds, limit)
-
-    def _select(self, condition: str, *values: bytes | int) -> list[SavedCell]:
-        found = self._database.execute(_SELECT + condition, values)
-        return [_DECODER.decode(cell) for (cell,) in found]
-
-    def _page(self, saved: list[SavedCell], limit: int, max_value: int | None) -> Page:
-        cells: list[Cell] = []
-        size_bytes = 0
-        for each in saved[:limit]:
-            size_bytes += each.size if max_value is None else min(each.size, max_value)
-            if cells and size_bytes > MAX_SCAN_BYTES:
-                break
-            value = b"" if max_value == 0 else self._read(each)[:max_value]
-            cells.append(Cell(each.col, each.version, value, each.size))
-        return Page(tuple(cells), len(cells) < len(saved))
