@@ -11,8 +11,9 @@ from penncloud.cli._cluster import cloud_url, get_cluster, get_directory, with_t
 from penncloud.cli._command import DONE, actor, with_usernames
 from penncloud.platform.config import Http
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.http.outside_http import Outside
+from penncloud.platform.i18n import current_username
 from penncloud.services.base.declarations import convert_old_data
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.guests.recipients import is_outsider
@@ -58,11 +59,7 @@ def with_cloud(
             if checks_version:
                 await _prepare_data(cloud)
                 await _read_usernames(cloud)
-            try:
-                return await command(cloud) or DONE
-            except PennCloudError as error:
-                error.args = tuple(map(cloud.renamed.in_message, error.args))
-                raise
+            return await command(cloud) or DONE
 
     return with_table(arguments, run)
 
@@ -83,6 +80,7 @@ async def _read_usernames(cloud: Cloud) -> None:
         await cloud.settings.read_renamed()
     except Unavailable:
         print("penncloud: warning: cannot read the new names of renamed users", file=sys.stderr)
+    current_username.set(cloud.renamed.username)
     with_usernames.set(cloud.renamed.with_usernames)
 
 

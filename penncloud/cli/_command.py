@@ -164,7 +164,7 @@ def add_json_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print JSON")
 
 
-# Replaces the keys of renamed accounts in a document with their usernames. `with_cloud` sets it.
+# Puts the current usernames into the `AccountKey` fields of a document. `with_cloud` sets it.
 with_usernames: Final[ContextVar[Callable[[Any], Any]]] = ContextVar(
     "with_usernames", default=lambda document: document
 )
@@ -203,10 +203,7 @@ def print_list(
     /,
     **document: object,
 ) -> None:
-    """Print a table, or `document` with `--json`."""
-    columns = [each.lower() for each in header]
-    shown = with_usernames.get()
-    rows = [[shown({x: cell})[x] for x, cell in zip(columns, row, strict=True)] for row in rows]
+    """Print a table, or `document` with `--json`. A key in a row needs `account_name`."""
     print(format_json(**document) if arguments.json else format_table(header, rows))
 
 

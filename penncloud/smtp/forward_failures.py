@@ -119,7 +119,10 @@ class ForwardFailures:
             for owner in owners:
                 await self._keep(owner, item, is_external=not forward.is_own)
         if is_reported:
-            kept = tr("The message is in the mailbox of {owners} here.", owners=", ".join(owners))
+            kept = tr(
+                "The message is in the mailbox of {owners} here.",
+                owners=Listed.of(map(addresses.renamed.username, owners), ", "),
+            )
             text = Listed.of((kept, _ONCE_A_DAY), " ")
             causes = [explanation(result.remote, result.reply)]
             notice = await self._notice("postmaster", result.address, "failed", causes, text)

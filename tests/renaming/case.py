@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from twisted.internet.defer import Deferred
 
+from penncloud.platform.i18n import current_username
 from penncloud.services.formats.addresses import parse_address
 from tests.harness.clouds import cloud_on
 from tests.services.identity.owners_case import OwnersCase
@@ -15,6 +16,10 @@ class RenamingCase(OwnersCase):
 
     def refused(self, error, coroutine):
         self.failureResultOf(Deferred.fromCoroutine(coroutine), error)
+
+    def show_usernames(self):
+        """Let messages have the current usernames, as in a request."""
+        self.addCleanup(current_username.reset, current_username.set(self.cloud.renamed.username))
 
     def address(self, local):
         return f"{local}@{self.cloud.cluster.domain}"

@@ -6,8 +6,12 @@ import json
 from contextlib import redirect_stderr, redirect_stdout
 from io import StringIO
 
-from penncloud.platform.i18n import Listed, tr
+import msgspec
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import Listed, account_name, tr, translate
 from penncloud.services.applications.access import find_standing
+from penncloud.services.base.records import AccountKey
 from penncloud.services.chat.posting.mentions import resolve_names
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
@@ -17,6 +21,8 @@ from penncloud.services.identity.renamed_users import AccountNames
 from penncloud.services.identity.renaming import MAX_LATER_NAMES_PER_ACCOUNT, TooManyNames
 from penncloud.services.identity.rows import USER_INDEX_ROW, USER_NAMES
 from penncloud.services.mail.addresses.aliases import BadAlias
+from penncloud.services.mail.mailbox.folders import Folder, remove_folder
+from penncloud.web.core.errors import sentence
 from tests.harness.memory_connector import MemoryConnector
 from tests.renaming.case import RenamingCase
 
@@ -134,10 +140,33 @@ class FeatureTests(RenamingCase):
 
     def test_messages_name_users_but_leave_other_texts(self):
         self.rename("bob", "rob")
-        text = tr(
-            "{user} and {names} lose “{name}”", user="bob", names=Listed.of(["bob"]), name="bob"
+        bob = account_name("bob")
+        text = tr("{user} and {names} lose {name}", user=bob, names=Listed.of([bob]), name="bob")
+        self.show_usernames()
+        self.assertEqual(translate(text), "rob and rob lose bob")
+
+    def test_a_folder_with_the_old_name_of_a_user_keeps_its_name_in_errors(self):
+        self.rename("bob", "rob")
+        self.show_usernames()
+        parent, child = (
+            Folder(id=x, name=x, created=1, is_selectable=False) for x in ("bob", "bob/old")
         )
-        self.assertEqual(self.cloud.renamed.in_message(text), "rob and rob lose “bob”")
+        error = self.assertRaises(PennCloudError, remove_folder, [parent, child], "bob")
+        self.assertEqual(sentence(error), "The folder bob contains other folders.")
+
+    def test_responses_convert_only_the_fields_with_the_type(self):
+        class Item(msgspec.Struct):
+            owner: str
+            maker: AccountKey | None
+            votes: dict[str, tuple[AccountKey, ...]]
+            folders: dict[AccountKey, str]
+
+        self.rename("bob", "rob")
+        document = {"user": "bob", "items": [Item("bob", "bob", {"a": ("bob",)}, {"a": "bob"})]}
+        self.assertEqual(
+            self.cloud.renamed.with_usernames(document),
+            {"user": "bob", "items": [Item("bob", "rob", {"a": ["rob"]}, {"a": "bob"})]},
+        )
 
     def test_applications_keep_the_subject(self):
         before = self.run_now(find_standing(self.cloud, "bob"))

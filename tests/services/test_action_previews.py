@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import current_username
 from penncloud.services.applications.access import find_standing
 from penncloud.services.applications.clients import ClientSettings
 from penncloud.services.applications.feature import ApplicationsFeature
@@ -387,6 +388,7 @@ class AgreementTests(SynchronousTestCase):
 
 class RenamedUserTests(SynchronousTestCase):
     def test_texts_have_the_current_name(self):
+        self.addCleanup(current_username.reset, current_username.set(self.cloud.renamed.username))
         world = LeavingWorld()
         world.run(world.fill())
         world.run(world.cloud.renaming.rename("admin", "leavy", "fresh"))

@@ -16,6 +16,7 @@ from penncloud.cli._cluster import (
 )
 from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import account_name
 from penncloud.services.calendars.administration import CalendarAdministration
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.links import LinkRight
@@ -141,7 +142,7 @@ def _shares(arguments: argparse.Namespace) -> int:
         shares, link = await admin.shares(actor(), owner, arguments.calendar)
         rows: list[tuple[str, ...]] = [
             (
-                x.address or x.name,
+                x.address or account_name(x.name),
                 "group" if x.is_group else "guest" if x.address else "user",
                 x.right
                 + (" (paused)" if x.is_paused else "")

@@ -22,6 +22,7 @@ from penncloud.cli._command import (
     print_list,
 )
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import account_name
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.trash import KEPT_DAYS
@@ -141,7 +142,7 @@ def _show(arguments: argparse.Namespace) -> int:
         channel = await cloud.chat.overview.describe(access)
         members = [name async for name in cloud.chat.channels.members(access.channel)]
         if arguments.json:
-            print(format_json(channel=channel, members=members))
+            print(format_json(channel=channel, members=list(map(account_name, members))))
             return
         addresses = await cloud.guests.addresses(members)
         members = [addresses.get(each, cloud.renamed.username(each)) for each in members]

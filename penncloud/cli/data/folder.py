@@ -9,6 +9,7 @@ from typing import Any, Final
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
+from penncloud.platform.i18n import account_name
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.public_forms import Activity, Deleted
 from penncloud.services.identity.accounts import get_account
@@ -83,7 +84,7 @@ def _activity(arguments: argparse.Namespace) -> int:
 
 def _activity_row(change: Activity) -> tuple[str, ...]:
     paths = " -> ".join(filter(None, (change.old_path, change.path or "(elsewhere)")))
-    return change.time.strftime(_TIME), change.actor or "-", change.action, paths
+    return change.time.strftime(_TIME), account_name(change.actor or "-"), change.action, paths
 
 
 def _trash(arguments: argparse.Namespace) -> int:
@@ -96,7 +97,12 @@ def _trash(arguments: argparse.Namespace) -> int:
 
 
 def _trash_row(entry: Deleted) -> tuple[str, ...]:
-    return entry.id, entry.deleted.strftime(_TIME), entry.deleted_by or "-", entry.path
+    return (
+        entry.id,
+        entry.deleted.strftime(_TIME),
+        account_name(entry.deleted_by or "-"),
+        entry.path,
+    )
 
 
 def _restore(arguments: argparse.Namespace) -> int:

@@ -8,6 +8,7 @@ from typing import Any, Final
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import actor, add_command, add_group, add_json_option, print_list
+from penncloud.platform.i18n import account_name
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.links.sources import LinkInfo
 
@@ -61,13 +62,13 @@ def _row(link: LinkInfo) -> tuple[str, ...]:
     access += ",docx" if link.can_edit_docx else ""
     access += ",password" if link.has_password else ""
     day = str(link.last_day or "-")
-    creator, path = link.creator or "-", link.path or "-"
-    return link.address, link.owner, creator, link.state, access, day, path
+    creator, path = account_name(link.creator or "-"), link.path or "-"
+    return link.address, account_name(link.owner), creator, link.state, access, day, path
 
 
 def _revoke(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
         link = await cloud.link_admin.revoke(actor(), arguments.link)
-        print(f"Revoked the link of {link.owner} to {link.target}.")
+        print(f"Revoked the link of {account_name(link.owner)} to {link.target}.")
 
     return with_cloud(arguments, run)

@@ -31,7 +31,7 @@ from penncloud.cli._encoding import add_encoding_option, choose_codec
 from penncloud.cli._progress import Progress, printable
 from penncloud.cli.data._imap_login import read_login
 from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.i18n import as_sentence
+from penncloud.platform.i18n import account_name, as_sentence
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.csv_tables import decode_table
@@ -229,7 +229,10 @@ def _create(arguments: argparse.Namespace) -> int:
 def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> None:
         found = await _service(cloud).all()
-        rows = [(x.id, x.kind, x.place, x.stage, x.maker, format_time(x.ends)) for x in found]
+        rows = [
+            (x.id, x.kind, x.place, x.stage, account_name(x.maker), format_time(x.ends))
+            for x in found
+        ]
         print_list(arguments, ("ID", "KIND", "FROM", "STAGE", "BY", "ENDS"), rows, moves=found)
 
     return with_cloud(arguments, run)
@@ -319,10 +322,10 @@ def _check_lines(status: MigrationStatus, items: Sequence[AbsentItem]) -> Iterat
 
 def _verdict(person: PersonProgress) -> str:
     if (check := person.check) is None:
-        return f"{person.user}: not checked"
+        return f"{account_name(person.user)}: not checked"
     details = [as_sentence(check.problem)] if check.problem else check.details
     words = [check.headline, *details]
-    return f"{person.user}, checked {format_time(check.time)}: {' '.join(words)}"
+    return f"{account_name(person.user)}, checked {format_time(check.time)}: {' '.join(words)}"
 
 
 def _finish(arguments: argparse.Namespace) -> int:
@@ -383,7 +386,7 @@ def _text(status: MigrationStatus) -> str:
     for each in status.people:
         if each.problem:
             again = f" (next attempt: {format_time(each.next_run)})" if each.next_run else ""
-            lines.append(f"{each.user}: {each.problem}{again}")
+            lines.append(f"{account_name(each.user)}: {each.problem}{again}")
     checked = [(each, each.check) for each in status.people if each.check]
     lines += [_verdict(person) for person, _ in checked]
     if not all(check.is_complete for _, check in checked):

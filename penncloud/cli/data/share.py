@@ -20,6 +20,7 @@ from penncloud.cli._command import (
     print_line,
     print_list,
 )
+from penncloud.platform.i18n import account_name
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.public_forms import AccessSource, Share, names_in
 
@@ -81,9 +82,9 @@ def _list(arguments: argparse.Namespace) -> int:
 
 def _row(share: Share) -> tuple[str, ...]:
     return (
-        share.address or share.recipient,
+        share.address or account_name(share.recipient),
         ("edit" if share.can_edit else "view") + (",paused" if share.is_paused else ""),
-        share.owner,
+        account_name(share.owner),
         share.path or "-",
     )
 
@@ -94,7 +95,7 @@ def _access(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         found = await cloud.file_admin.access(actor(), cloud.renamed.key(user), path)
         rows = [
-            (each.address or each.user, *_source_cells(source))
+            (each.address or account_name(each.user), *_source_cells(source))
             for each in found.people
             for source in each.through
         ]
@@ -106,7 +107,8 @@ def _access(arguments: argparse.Namespace) -> int:
 
 
 def _source_cells(source: AccessSource) -> tuple[str, ...]:
-    return "edit" if source.can_edit else "view", source.kind, source.recipient, source.path
+    access = "edit" if source.can_edit else "view"
+    return access, source.kind, account_name(source.recipient), source.path
 
 
 def _add(arguments: argparse.Namespace) -> int:

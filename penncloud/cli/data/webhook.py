@@ -15,6 +15,7 @@ from penncloud.cli._command import (
     format_time,
     print_list,
 )
+from penncloud.platform.i18n import account_name
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.chat.webhooks import webhook_url
 from penncloud.services.cloud import Cloud
@@ -67,7 +68,7 @@ def _list(arguments: argparse.Namespace) -> int:
         found = await cloud.chat.webhooks.all(
             await cloud.chat.channels.open(SYSTEM, arguments.channel)
         )
-        rows = [(x.id, x.creator, format_time(x.created), x.name) for x in found]
+        rows = [(x.id, account_name(x.creator), format_time(x.created), x.name) for x in found]
         header = ("ID", "USER", "CREATED", "NAME")
         print_list(arguments, header, rows, webhooks=found)
 

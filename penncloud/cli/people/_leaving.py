@@ -31,6 +31,7 @@ from penncloud.cli._preview import (
 from penncloud.cli._progress import Progress
 from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.i18n import account_name
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.base.consequences import Action
@@ -380,9 +381,9 @@ def _list(arguments: argparse.Namespace) -> int:
         deletions = await cloud.deletions.all()
         rows = [
             (
-                x.name,
+                account_name(x.name),
                 format_time(x.started),
-                x.new_owner or "-",
+                account_name(x.new_owner or "-"),
                 x.state,
                 _problem(x),
                 _kept_until(x),

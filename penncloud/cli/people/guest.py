@@ -10,6 +10,7 @@ from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, add_url_option, cloud_url, require_domains
 from penncloud.cli._command import add_command, add_group, add_json_option, print_list
 from penncloud.cli.people._leaving import warn_of_applications
+from penncloud.platform.i18n import account_name
 from penncloud.services.cloud import Cloud
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.guests import GuestAdministration, GuestInfo
@@ -77,7 +78,8 @@ def _list(arguments: argparse.Namespace) -> int:
 
 def _row(guest: GuestInfo) -> list[str]:
     titles = ", ".join(each.title for each in guest.reaches)
-    cells = guest.address, guest.full_name, guest.state, guest.last_day, guest.invited_by, titles
+    inviter = account_name(guest.invited_by)
+    cells = guest.address, guest.full_name, guest.state, guest.last_day, inviter, titles
     return [str(each or "-") for each in cells]
 
 

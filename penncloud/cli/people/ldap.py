@@ -28,6 +28,7 @@ from penncloud.cli._command import (
 from penncloud.cli._preview import awaited_preview, failed_preview, print_preview
 from penncloud.cli.data._import_origin import read_password
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import account_name
 from penncloud.platform.stored import known_fields
 from penncloud.services.base.consequences import Preview
 from penncloud.services.base.findings import worst_level
@@ -219,11 +220,15 @@ async def _follow(
 
 
 def _print_plan(arguments: argparse.Namespace, plan: Plan, preview: Preview) -> None:
-    rows = [(each.action, each.name, str(each.detail)) for each in plan.steps]
+    rows: list[tuple[str, str, str]] = [
+        (each.action, account_name(each.name), str(each.detail)) for each in plan.steps
+    ]
     rows += [("left-out", each.name, str(each.text)) for each in plan.problems]
     rows += [("held-back", "", str(each)) for each in plan.losses]
     if plan.losses:
-        rows += [("waiting", x.name, f"{x.action} {x.detail}".strip()) for x in plan.large]
+        rows += [
+            ("waiting", account_name(x.name), f"{x.action} {x.detail}".strip()) for x in plan.large
+        ]
     changes = [dict(zip(("action", "name", "detail"), each, strict=True)) for each in rows]
     code = plan.code if plan.large else None
     print_list(

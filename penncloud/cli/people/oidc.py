@@ -17,6 +17,7 @@ from penncloud.cli._command import (
 )
 from penncloud.platform.config import Http
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.i18n import account_name
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.oidc.provider import plain_issuer
 
@@ -51,7 +52,13 @@ def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         links = await cloud.oidc_links.all()
         rows = [
-            (x.user, *map(format_time, (x.last_login, x.access_ends)), x.issuer, x.subject, x.label)
+            (
+                account_name(x.user),
+                *map(format_time, (x.last_login, x.access_ends)),
+                x.issuer,
+                x.subject,
+                x.label,
+            )
             for x in links
         ]
         header = ("USER", "LAST LOGIN", "ACCESS ENDS", "ISSUER", "SUBJECT", "LABEL")

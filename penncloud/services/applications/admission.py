@@ -10,11 +10,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, Literal
 
 import msgspec
-from attrs import Factory, frozen
+from attrs import frozen
 
 from penncloud.platform.config import Http
 from penncloud.platform.exposure import host_names, is_private
-from penncloud.platform.i18n import Listed, tr, trc
+from penncloud.platform.i18n import Listed, account_name, tr, trc
 from penncloud.services.applications.rows import Client
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.records import Identity, name_of
@@ -22,7 +22,6 @@ from penncloud.services.common import Common
 from penncloud.services.cooperation import DirectoryScope, DirectoryScopes
 from penncloud.services.identity.cloud_settings import GuestMode, SignUp, configured_sign_up
 from penncloud.services.identity.oidc.claims import Rules
-from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.identity.rows import Group
 
 _MAX_NAMES: Final = 20
@@ -74,7 +73,6 @@ class AdmissionSettings:
     guests: GuestMode
     directory: DirectoryScope | None
     groups: Mapping[Identity, Group]
-    renamed: RenamedUsers = Factory(RenamedUsers)
     host_names: Sequence[str] = ()
 
     @property
@@ -107,7 +105,6 @@ async def read_settings(
         guests=stored.guests,
         directory=await common.offered(DirectoryScopes).read(),
         groups={each.identity: each for each in groups},
-        renamed=common.renamed,
         host_names=host_names(common.cluster, http) if http else (),
     )
 
@@ -137,14 +134,14 @@ def admission_of(client: Client, cloud: AdmissionSettings) -> Admission:
 
 def _routes_into_group(group: Group, cloud: AdmissionSettings) -> Iterator[Route]:
     text = tr("Members of {group}: {names}", group=group.name, names=_names(group.members))
-    yield Route("members", cloud.renamed.in_message(text))
+    yield Route("members", text)
     if group.managers:
         text = tr(
             "Users whom a manager of {group} adds. Managers: {names}",
             group=group.name,
             names=_names(group.managers),
         )
-        yield Route("managers", cloud.renamed.in_message(text))
+        yield Route("managers", text)
     provider = cloud.provider
     if provider and group.name in provider.groups:
         text = tr(
@@ -222,7 +219,7 @@ def _warning(client: Client, key: str, text: str, advice: str) -> Finding:
 
 
 def _names(names: Sequence[str]) -> str:
-    shown = list(names[:_MAX_NAMES])
+    shown: list[str] = [account_name(each) for each in names[:_MAX_NAMES]]
     if len(names) > _MAX_NAMES:
         shown.append(f"… (+{len(names) - _MAX_NAMES})")
     return Listed.of(shown or ["-"], ", ")

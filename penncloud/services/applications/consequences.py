@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 from attrs import evolve
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.applications.access import find_standing
 from penncloud.services.applications.clients import Clients
 from penncloud.services.applications.usernames import Usernames
@@ -29,10 +29,12 @@ async def lost_applications(
                 if before.may_use(client) and not after.may_use(client):
                     text = tr(
                         "{user} can no longer log in to {application}.",
-                        user=user,
+                        user=account_name(user),
                         application=client.name,
                     )
-                    yield Consequence("loss", "application", f"{client.id}/{user}", text)
+                    yield Consequence(
+                        "loss", "application", f"{client.id}/{account_name(user)}", text
+                    )
 
 
 async def denied_logins(

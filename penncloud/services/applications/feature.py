@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
-from penncloud.platform.i18n import Listed, tr, trc
+from penncloud.platform.i18n import Listed, account_name, tr, trc
 from penncloud.services.applications.access_rules import ACCESS_RULES
 from penncloud.services.applications.admission import admission_of, read_settings
 from penncloud.services.applications.clients import Clients
@@ -131,7 +131,11 @@ class ApplicationsFeature(Feature):
         if action.is_group:
             return [each async for each in lost_applications(self._common, self.clients, action)]
         warning = await self.access_warning(action.name)
-        return [Consequence("unknown", "application", action.name, warning)] if warning else []
+        return (
+            [Consequence("unknown", "application", account_name(action.name), warning)]
+            if warning
+            else []
+        )
 
     def inheritance(self) -> Inheritance:
         return Inheritance()

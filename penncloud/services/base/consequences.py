@@ -12,6 +12,8 @@ from typing import Final, Literal
 
 import msgspec
 
+from penncloud.services.base.records import AccountKey
+
 # loss: somebody loses data, access or mail. change: it continues differently. unknown: we cannot tell.
 Effect = Literal["loss", "change", "unknown"]
 _ORDER: Final[tuple[Effect, ...]] = ("loss", "unknown", "change")
@@ -33,13 +35,13 @@ class Action(msgspec.Struct, frozen=True):
     """
 
     verb: Verb
-    name: str
+    name: AccountKey
     is_group: bool = False
-    new_owner: str = ""
-    members: tuple[str, ...] = ()
+    new_owner: AccountKey = ""
+    members: tuple[AccountKey, ...] = ()
     new_name: str = ""
     mail: MailChoice | None = None
-    forward_to: str = ""
+    forward_to: AccountKey = ""
 
     @classmethod
     def removal(cls, group: str, members: Iterable[str]) -> Action:

@@ -26,7 +26,16 @@ from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.fields import BadField, Choice, Field
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.parts import Parts
-from penncloud.services.base.records import COUNTER, INTEGER, Codec, Row, RowCache, RowKind, json_of
+from penncloud.services.base.records import (
+    COUNTER,
+    INTEGER,
+    AccountKey,
+    Codec,
+    Row,
+    RowCache,
+    RowKind,
+    json_of,
+)
 from penncloud.services.formats.times import period_message
 from penncloud.store.table import Table
 
@@ -100,7 +109,7 @@ class Notification(Stored, frozen=True, omit_defaults=True):
     title: str
     text: str
     url: str
-    actor: str = ""
+    actor: AccountKey = ""
     time: float = 0.0
     period: Period | None = None
     title_wording: Wording | None = None

@@ -9,7 +9,7 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
@@ -57,7 +57,11 @@ def _of_event(item: Item, action: Action, now: float) -> list[Consequence]:
         text = tr("A meeting on {day} stays, but its organizer cannot change it.", day=day)
         return [Consequence("change", "meeting", item.uid, text)]
     if action.new_owner and not item.content.is_private:
-        text = tr("{new_owner} takes over a meeting on {day}.", new_owner=action.new_owner, day=day)
+        text = tr(
+            "{new_owner} takes over a meeting on {day}.",
+            new_owner=account_name(action.new_owner),
+            day=day,
+        )
         return [Consequence("change", "meeting", item.uid, text)]
     text = tr("A meeting on {day} is canceled for all attendees.", day=day)
     found = [Consequence("loss", "meeting", item.uid, text)]

@@ -11,7 +11,7 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.platform.i18n import speaking, tr, translate
+from penncloud.platform.i18n import account_name, speaking, tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import ExportedFile
 from penncloud.services.base.rights import Manage
@@ -130,9 +130,9 @@ async def _check_not_shared(calendars: Calendars, target: CalendarView[Manage], 
             tr(
                 "Data of {name} would appear in the calendar “{title}” of {new_owner}, which is shared or"
                 " published. End its shares and its link, or choose another new owner.",
-                name=owner,
+                name=account_name(owner),
                 title=target.shown_title,
-                new_owner=target.owner,
+                new_owner=account_name(target.owner),
             )
         )
 
@@ -146,7 +146,9 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, new_owner:
     for view in await _with_own_objects(calendars, owner):
         with speaking(await common.locales.of(new_owner)):
             own = translate(view.shown_title)[: MAX_TITLE_CHARACTERS - 40]
-            title = translate(tr("{calendar} (from {user})", calendar=own, user=owner))
+            title = translate(
+                tr("{calendar} (from {user})", calendar=own, user=account_name(owner))
+            )
         target = await _inherited(calendars, view, new_owner, title[:MAX_TITLE_CHARACTERS])
         puts = list[Put]()
         async for item in view.items():

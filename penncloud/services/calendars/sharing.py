@@ -12,10 +12,11 @@ import msgspec
 from attrs import frozen
 from msgspec import UNSET, UnsetType
 
-from penncloud.platform.i18n import tr, translate
+from penncloud.platform.i18n import account_name, tr, translate
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.notifications import Notification
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import SYSTEM, Manage, NotAllowed, Right
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item
 from penncloud.services.calendars.ical.calendar_files import join_objects
@@ -63,9 +64,7 @@ class Share(msgspec.Struct, frozen=True):
     left out while the calendar is shared with a group whose members you cannot see.
     """
 
-    is_named_by_key = True
-
-    name: str
+    name: AccountKey
     right: ShareRight
     is_group: bool
     address: str | UnsetType = UNSET
@@ -163,7 +162,7 @@ class CalendarSharing:
             raise CannotGrant(tr("enter a person or group"))
         for name in filterfalse(is_outsider, names):
             if name == view.owner:
-                raise CannotGrant(tr("the calendar belongs to {name}", name=name))
+                raise CannotGrant(tr("the calendar belongs to {name}", name=account_name(name)))
             if not await common.accounts.exists(name) and not await find_group(common.table, name):
                 raise CannotGrant(tr("there is no user or group “{name}”", name=name[:100]))
         names = await invite_addresses(

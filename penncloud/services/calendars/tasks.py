@@ -12,6 +12,7 @@ from attrs import frozen
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.calendars.ical import todos
 from penncloud.services.calendars.ical.components import (
@@ -72,7 +73,7 @@ class TaskFields(msgspec.Struct, frozen=True):
     link: str | UnsetType = UNSET
     priority: int | UnsetType = UNSET
     parent: Item | UnsetType = UNSET
-    assignee: str | UnsetType = UNSET
+    assignee: AccountKey | UnsetType = UNSET
     reminder: datetime | UnsetType | None = UNSET
     zone: tzinfo = UTC
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.chat.channels.lists import Lists
 from penncloud.services.chat.channels.membership import find_successor, read_webhooks
@@ -39,7 +39,7 @@ class ChatConsequences:
                 "#{channel} becomes a private channel of {new_owner}, with all its messages. The other"
                 " members of {name} lose access to it.",
                 channel=channel.name,
-                new_owner=action.new_owner,
+                new_owner=account_name(action.new_owner),
                 name=action.name,
             )
             yield Consequence("loss", "channel", channel.name, text)
@@ -47,7 +47,9 @@ class ChatConsequences:
             text = tr("The channel of {name} is deleted, with all its messages.", name=action.name)
             yield Consequence("loss", "channel", channel.name, text)
         for user in action.members:
-            text = tr("{user} loses access to #{channel}.", user=user, channel=channel.name)
+            text = tr(
+                "{user} loses access to #{channel}.", user=account_name(user), channel=channel.name
+            )
             yield Consequence("loss", "channel", channel.name, text)
         for webhook in await read_webhooks(self._table, channel.id):
             if action.verb == "delete" or webhook.creator in action.members:
@@ -57,7 +59,9 @@ class ChatConsequences:
         for channel in (each.channel for each in await self._lists.of(user)):
             if successor := await find_successor(self._table, channel, user):
                 text = tr(
-                    "{user} becomes a manager of #{channel}.", user=successor, channel=channel.name
+                    "{user} becomes a manager of #{channel}.",
+                    user=account_name(successor),
+                    channel=channel.name,
                 )
                 yield Consequence("change", "channel", channel.name, text)
             elif channel.managers == (user,):

@@ -15,7 +15,7 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import MARK
 from penncloud.services.base.rights import SYSTEM
@@ -105,7 +105,7 @@ class GroupChannels:
                 tr(
                     "The channel of {new_owner} is turned off, so its members could not read the channel of"
                     " {name}. Turn it on, or choose another new owner.",
-                    new_owner=new_owner,
+                    new_owner=account_name(new_owner),
                     name=group,
                 )
             )

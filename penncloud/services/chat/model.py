@@ -29,6 +29,7 @@ from penncloud.services.base.records import (
     HEX,
     MARK,
     TEXT,
+    AccountKey,
     ChangeLog,
     Codec,
     Column,
@@ -99,8 +100,10 @@ class Channel(Stored, frozen=True, omit_defaults=True):
     is_private: Annotated[bool, EITHER] = False
     is_archived: Annotated[bool, EITHER] = False
     group: str = ""  # whose members are the members of the channel
-    people: tuple[str, ...] = ()  # in alphabetical order
-    managers: Annotated[tuple[str, ...], INTERSECTION] = ()  # without any, only administrators
+    people: tuple[AccountKey, ...] = ()  # in alphabetical order
+    managers: Annotated[
+        tuple[AccountKey, ...], INTERSECTION
+    ] = ()  # without any, only administrators
     created: float = 0.0  # Unix seconds
     is_followed: bool = False  # see `channels.membership`
 
@@ -162,7 +165,7 @@ class Attachment(Stored, frozen=True, omit_defaults=True):
 class Message(Stored, frozen=True, omit_defaults=True, rename={"client_id": "id", "id": "cursor"}):
     """A chat message, or a reply in a thread. Its two id fields have other names in the stored JSON."""
 
-    author: str
+    author: AccountKey
     text: str
     sent: float  # Unix seconds
     client_id: str = ""
@@ -170,11 +173,11 @@ class Message(Stored, frozen=True, omit_defaults=True, rename={"client_id": "id"
     edited: float = 0.0  # Unix seconds; 0 if never
     is_deleted: bool = False  # it has no content, and stays only while it has replies
     shown_as: str = ""  # the name of a bot, or of an imported person without an account
-    mentions: tuple[str, ...] = ()  # users, groups, and words of `markup.EVERYBODY`
+    mentions: tuple[AccountKey, ...] = ()  # users, groups, and words of `markup.EVERYBODY`
     channels: dict[str, str] = msgspec.field(default_factory=dict)  # ids by the names after `#`
     attachments: tuple[Attachment, ...] = ()
     reactions: dict[str, tuple[str, ...]] = msgspec.field(default_factory=dict)  # users by emoji
-    pinned_by: str = ""
+    pinned_by: AccountKey = ""
     replies: int = 0
     repliers: tuple[str, ...] = ()  # the latest one last
     last_reply: float = 0.0  # Unix seconds

@@ -20,6 +20,7 @@ from twisted.internet.task import deferLater
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read
 from penncloud.services.chat.access import Access, find_access
 from penncloud.services.chat.channels.channels import Channels
@@ -64,7 +65,7 @@ class Webhook(msgspec.Struct, frozen=True):
 
     id: str
     name: str
-    creator: str
+    creator: AccountKey
     created: datetime
 
 

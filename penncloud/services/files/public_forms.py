@@ -10,6 +10,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import Right
 from penncloud.services.common import Common
 from penncloud.services.files.history.trash import TrashedEntry
@@ -34,11 +35,11 @@ class Share(msgspec.Struct):
 
     id: str
     path: str | None
-    recipient: str
+    recipient: AccountKey
     can_edit: bool
     created: datetime
     is_group: bool
-    owner: str
+    owner: AccountKey
     last_day: date | None
     hide_download: bool
     denied_edits: list[str]
@@ -55,7 +56,7 @@ class AccessSource(msgspec.Struct):
     """
 
     kind: Literal["owner", "team", "user", "guest", "group", "audience"]
-    recipient: str
+    recipient: AccountKey
     path: str
     can_edit: bool
     share: str | None = None
@@ -64,7 +65,7 @@ class AccessSource(msgspec.Struct):
 class PersonWithAccess(msgspec.Struct):
     """A user or guest who can open a file or folder. Only a guest has an `address`."""
 
-    user: str
+    user: AccountKey
     can_edit: bool
     can_download: bool
     through: list[AccessSource]
@@ -100,7 +101,7 @@ class Deleted(msgspec.Struct):
     kind: Kind
     size_bytes: int
     deleted: datetime
-    deleted_by: str | None
+    deleted_by: AccountKey | None
 
 
 class Activity(msgspec.Struct):
@@ -111,7 +112,7 @@ class Activity(msgspec.Struct):
     """
 
     action: Action
-    actor: str | None
+    actor: AccountKey | None
     time: datetime
     kind: Kind
     path: str | None

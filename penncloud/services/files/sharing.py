@@ -14,7 +14,7 @@ import msgspec
 from attrs import evolve, field, frozen
 from msgspec import UNSET, UnsetType
 
-from penncloud.platform.i18n import Listed, Number, tr
+from penncloud.platform.i18n import Listed, Number, account_name, tr
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.base.mail_causes import undelivered
@@ -177,7 +177,7 @@ class Sharing:
                 tr(
                     "“{name}” belongs to {owner}, and only the owner can share it",
                     name=entry.name,
-                    owner=owner,
+                    owner=account_name(owner),
                 )
             )
         _, stored = await place.tree.find_id(stored_id(entry.id))
@@ -320,7 +320,7 @@ class Sharing:
                 access, path = given.access, given.path or ()
                 limits = access if isinstance(access, Link) else access.terms
                 if (item := moved.get(path[: len(above) + 1])) and not limits.has_expired(now):
-                    text = self._common.renamed.in_message(describe_given(access, "/".join(path)))
+                    text = describe_given(access, "/".join(path))
                     endings.append(ShareEndedByMove(item, access, text))
         return await self._with_kept_access(user, endings, target_id) if endings else []
 
@@ -526,7 +526,9 @@ class Sharing:
         # A member could keep access through such a share after leaving the group.
         members = origin.team.group.members if origin.team else ()
         if members and (name in (user, origin.owner) or (entry.is_team_folder and name in members)):
-            raise CannotShare(tr("{name} already has access through the team folder", name=name))
+            raise CannotShare(
+                tr("{name} already has access through the team folder", name=account_name(name))
+            )
         if name == user:
             raise CannotShare(tr("this file or folder is yours"))
         if is_outsider(name) or await self._common.accounts.exists(name):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.common import Common
 from penncloud.services.forms.forms import Forms
@@ -27,7 +27,7 @@ async def form_consequences(
             text = tr(
                 "The form “{title}” then belongs to {new_owner}.",
                 title=title,
-                new_owner=action.new_owner,
+                new_owner=account_name(action.new_owner),
             )
             yield Consequence("change", "form", form.id, text)
         elif action.verb == "delete":

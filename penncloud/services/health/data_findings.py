@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from penncloud.platform.config import Http
-from penncloud.platform.i18n import Number, message_of, tr, trc, trn
+from penncloud.platform.i18n import Number, account_name, message_of, tr, trc, trn
 from penncloud.services.base.findings import Finding, Level
 from penncloud.services.base.jobs.administration import DataStatus, JobInfo
 from penncloud.services.cluster.certificates import PublicCertificate, RenewalState
@@ -125,7 +125,7 @@ async def check_password(common: Common) -> list[Finding]:
             level="warn",
             subject=name,
             text=text,
-            advice=tr("change it with `penncloud user passwd {name}`", name=name),
+            advice=tr("change it with `penncloud user passwd {name}`", name=account_name(name)),
             key="password",
             url="/account" if common.is_private else "",
         )
@@ -167,7 +167,7 @@ async def check_provider(common: Common, http: Http) -> list[Finding]:
         text = tr(
             "accounts that are linked to another issuer: {count}, such as {name}",
             count=len(foreign),
-            name=foreign[0],
+            name=account_name(foreign[0]),
         )
         problems.append((text, tr("link them again with `penncloud oidc link`"), "issuer"))
     if not any(each.has_password for each in await common.accounts.administrators()):

@@ -22,7 +22,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.stored import Stored, keep_unknown
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import MailChoice
@@ -237,7 +237,7 @@ class Account(Stored, frozen=True, omit_defaults=True):
             raise ManagedByDirectory(
                 tr(
                     "The password of {name} can only be changed in the organization's directory.",
-                    name=self.name,
+                    name=account_name(self.name),
                 )
             )
 
@@ -369,7 +369,7 @@ async def get_account(table: Table, name: str) -> Account:
     """Return the account with this name. Raises NoSuchAccount."""
     account = await find_account(table, name)
     if account is None:
-        raise NoSuchAccount(tr("There is no account {name}.", name=name))
+        raise NoSuchAccount(tr("There is no account {name}.", name=account_name(name)))
     return account
 
 
@@ -998,7 +998,9 @@ class Accounts:
     async def _changeable(self, name: str) -> Account:
         account = await get_account(self._table, name)
         if account.is_leaving:
-            raise AccountLeaving(tr("The account {name} is being deleted.", name=name))
+            raise AccountLeaving(
+                tr("The account {name} is being deleted.", name=account_name(name))
+            )
         return account
 
     async def _begin_revocation(self, name: str, revocation: Revocation) -> Sequence[SubOperation]:
@@ -1039,7 +1041,10 @@ class Accounts:
 def _check_not_disabled_by_ldap(account: Account) -> None:
     if account.disabled and account.is_disabled_by_ldap:
         raise ManagedByDirectory(
-            tr("{name} is disabled or missing in the organization's directory.", name=account.name)
+            tr(
+                "{name} is disabled or missing in the organization's directory.",
+                name=account_name(account.name),
+            )
         )
 
 

@@ -16,13 +16,13 @@ import msgspec
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.text.sizes import quota_with_unit
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.consequences import MailChoice
 from penncloud.services.base.edits import NO_BASE, Base, values_of
-from penncloud.services.base.records import RowCache
+from penncloud.services.base.records import AccountKey, RowCache
 from penncloud.services.base.rights import SYSTEM, NotAllowed
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import (
@@ -95,9 +95,7 @@ class User(msgspec.Struct, frozen=True):
     null if they do not apply. Mail whose target was deleted is kept.
     """
 
-    is_named_by_key = True
-
-    name: str
+    name: AccountKey
     full_name: str
     time_zone: str
     has_photo: bool
@@ -105,7 +103,7 @@ class User(msgspec.Struct, frozen=True):
     last_login: datetime | None
     enabled: bool
     mail: MailChoice | None
-    forward_to: str | None
+    forward_to: AccountKey | None
     invited: bool
     administrator: bool
     two_factor: bool
@@ -128,9 +126,9 @@ class UserGroup(_Settings, frozen=True):  # type: ignore[misc, call-arg]
 
     name: str
     description: str
-    members: tuple[str, ...]
-    readers: tuple[str, ...]
-    managers: tuple[str, ...]
+    members: tuple[AccountKey, ...]
+    readers: tuple[AccountKey, ...]
+    managers: tuple[AccountKey, ...]
     outside: tuple[str, ...]
 
 
@@ -196,7 +194,7 @@ class UserAdministration:
         """Return the details of a user. Raises NoSuchAccount."""
         found = await self._read(name, await self._quotas.default_quota())
         if found is None:
-            raise NoSuchAccount(tr("There is no account {name}.", name=name))
+            raise NoSuchAccount(tr("There is no account {name}.", name=account_name(name)))
         return evolve(
             found, person=await self._people.get(name), groups=await self._groups.of(name)
         )

@@ -15,7 +15,7 @@ from typing import Any
 
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Action, Consequence, Effect
 from penncloud.services.base.records import name_of
 from penncloud.services.identity.accounts import find_account
@@ -53,14 +53,14 @@ async def _of_group(table: Table, group: Group, action: Action) -> AsyncIterator
     name, leavers = group.name, action.leavers_of(group.name, group.members)
     if action.verb != "disable":
         for user in leavers:
-            text = tr("{user} leaves the group {group}.", user=user, group=name)
+            text = tr("{user} leaves the group {group}.", user=account_name(user), group=name)
             if group.has_folder or group.has_mailbox or group.has_calendar:
                 text = tr(
                     "{user} leaves the group {group}, and loses access to what it stores.",
-                    user=user,
+                    user=account_name(user),
                     group=name,
                 )
-            yield Consequence("loss", "membership", f"{name}/{user}", text)
+            yield Consequence("loss", "membership", f"{name}/{account_name(user)}", text)
     if action.deletes(name):
         return
     if await _loses_all(table, group.members, leavers):
@@ -94,8 +94,8 @@ async def _of_account(
     if account is None:
         return
     if not account.disabled:
-        text = tr("{user} is logged out, and can no longer log in.", user=name)
-        yield Consequence("loss", "login", name, text)
+        text = tr("{user} is logged out, and can no longer log in.", user=account_name(name))
+        yield Consequence("loss", "login", account_name(name), text)
     for token in await tokens.all(name):
         text = tr("The API token “{label}” is revoked.", label=token.label)
         yield Consequence("loss", "token", token.id, text)
@@ -116,7 +116,7 @@ async def _of_account(
             text = tr(
                 "The guest {address}, whom {user} invited, can still log in.",
                 address=guest.address,
-                user=name_of(guest.inviter),
+                user=account_name(name_of(guest.inviter)),
             )
             yield Consequence("change", "guest", guest.address, text)
 
@@ -152,7 +152,7 @@ class ShareConsequences:
                     "{who} keeps access to “{title}”, which then belongs to {new_owner}.",
                     who=who,
                     title=title,
-                    new_owner=action.new_owner,
+                    new_owner=account_name(action.new_owner),
                 )
             else:
                 text = tr("The share of “{title}” with {who} ends.", title=title, who=who)
@@ -173,9 +173,9 @@ class ShareConsequences:
                 for who in await self._losers(grant, action):
                     text = tr(
                         "{who} loses the share of “{title}” from {owner}.",
-                        who=who,
+                        who=account_name(who),
                         title=titles[grant.item],
-                        owner=owner,
+                        owner=account_name(owner),
                     )
                     yield Consequence("loss", "received_share", self._subject(grant, who), text)
 
@@ -200,13 +200,13 @@ class ShareConsequences:
         return [each for each in grants if not each.terms.has_expired(now)]
 
     def _subject(self, grant: Grant, grantee: str) -> str:
-        return "/".join((self._feature, grant.owner, grant.item, grantee))
+        return f"{self._feature}/{account_name(grant.owner)}/{grant.item}/{account_name(grantee)}"
 
     async def _label(self, grant: Grant) -> str:
         if grant.audience:
             return grant.terms.label
         guest = await find_guest(self._services.table, grant.grantee)
-        return guest.address if guest else grant.grantee
+        return guest.address if guest else account_name(grant.grantee)
 
 
 async def link_consequences(
@@ -223,7 +223,7 @@ async def link_consequences(
                 text = tr(
                     "The public link to “{title}” is paused until {new_owner} resumes it.",
                     title=link.path,
-                    new_owner=action.new_owner,
+                    new_owner=account_name(action.new_owner),
                 )
                 effect: Effect = "loss" if link.state == "active" else "change"
                 yield Consequence(effect, "link", link.address, text)
@@ -239,6 +239,8 @@ async def link_consequences(
 
 def _ended_link(link: LinkInfo) -> Consequence:
     text = tr(
-        "The public link to “{title}” of {owner} stops working.", title=link.path, owner=link.owner
+        "The public link to “{title}” of {owner} stops working.",
+        title=link.path,
+        owner=account_name(link.owner),
     )
     return Consequence("loss", "link", link.address, text)

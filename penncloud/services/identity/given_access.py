@@ -13,7 +13,7 @@ from typing import ClassVar, Final, Protocol
 
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.jobs.queue import Jobs
 from penncloud.services.base.parts import Parts
@@ -139,5 +139,5 @@ def _is_suspect(given: Given, owner: str, user: str, cutoff: float) -> bool:
 
 def share_label(title: str, recipient: str, *, can_edit: bool) -> str:
     if can_edit:
-        return tr("“{title}”: {name} can edit", title=title, name=recipient)
-    return tr("“{title}”: {name} can view", title=title, name=recipient)
+        return tr("“{title}”: {name} can edit", title=title, name=account_name(recipient))
+    return tr("“{title}”: {name} can view", title=title, name=account_name(recipient))

@@ -14,7 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Number, tr, trn
+from penncloud.platform.i18n import Number, account_name, tr, trn
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.base.concurrency import TaskPool, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature
@@ -327,7 +327,13 @@ class Groups:
         members = set(changes.get("members", group.members))
         await self._check_accounts(members - {*group.members})
         if strangers := {*changes.get("readers", ()), *changes.get("managers", ())} - members:
-            raise BadGroup(tr("{user} is not a member of {name}.", user=min(strangers), name=name))
+            raise BadGroup(
+                tr(
+                    "{user} is not a member of {name}.",
+                    user=account_name(min(strangers)),
+                    name=name,
+                )
+            )
         outside = _outside_addresses(changes.get("outside", group.outside))
         joined = _with_members(group, members)
         changed = _with_roles(

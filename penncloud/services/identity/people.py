@@ -21,7 +21,7 @@ from attrs import frozen
 from msgspec import UNSET
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Locale, tr
+from penncloud.platform.i18n import Locale, account_name, tr
 from penncloud.platform.i18n.locales import choose_locale
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -215,14 +215,16 @@ class People:
     ) -> Person:
         """Change fields of a profile, and write the `photo_cells` unless another photo stays."""
         if not is_person_name(name):
-            raise NoSuchAccount(tr("There is no account {name}.", name=name))
+            raise NoSuchAccount(tr("There is no account {name}.", name=account_name(name)))
         row = USER_ROWS.open(self._table, name)
         column: Column[Any] = GUEST if is_guest(name) else ACCOUNT
         stored, profile = await row.read_many((column, PROFILE))
         if (account := stored.value) is None:
-            raise NoSuchAccount(tr("There is no account {name}.", name=name))
+            raise NoSuchAccount(tr("There is no account {name}.", name=account_name(name)))
         if account.is_leaving:
-            raise AccountLeaving(tr("The account {name} is being deleted.", name=name))
+            raise AccountLeaving(
+                tr("The account {name} is being deleted.", name=account_name(name))
+            )
         old = person_of(name, profile.value)
         new = msgspec.structs.replace(old, **base.merge(changes, values_of(old, changes)))
         new = keep_unknown(source, new)

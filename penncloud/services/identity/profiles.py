@@ -18,7 +18,7 @@ import msgspec
 import regex
 from msgspec import UNSET, UnsetType
 
-from penncloud.platform.i18n import Listed, tr, translate
+from penncloud.platform.i18n import Listed, account_name, tr, translate
 from penncloud.platform.i18n.catalogues import languages
 from penncloud.platform.i18n.locales import find_language, find_region, names_of
 from penncloud.platform.stored import Stored
@@ -276,7 +276,9 @@ class DeletedPerson(Person, frozen=True):
 
     @property
     def label(self) -> str:
-        return translate(name_message(former_member(self.name)))
+        if self.is_guest:
+            return translate(name_message(former_member(self.name)))
+        return translate(tr("{name} (former member)", name=account_name(self.name)))
 
 
 def former_member(name: str) -> str:

@@ -2,47 +2,22 @@
 
 The name under which an account was created is its *key*. Rows, grants, groups and sessions contain only keys,
 and so does every `name`, `user` and `owner` in the services. Convert typed names with `parse`, and show a key
-with `username` or `address`. For an account that was never renamed, both are the same string.
+with `username` or `address`. Responses convert the fields of the type `AccountKey`, and messages the values
+from `account_name`. For an account that was never renamed, both are the same string.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, TypeVar, cast
+from functools import cache
+from typing import Any, TypeVar, cast, get_args, get_origin
 
 import msgspec
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Listed, Message, Wording
 from penncloud.platform.stored import Stored
-from penncloud.services.base.consequences import Consequence, Preview
+from penncloud.services.base.records import IS_ACCOUNT_KEY
 from penncloud.services.identity.user_names import user_name, user_names
-
-# The fields that hold keys, or lists of keys, in the JSON of the API and of commands.
-_KEY_FIELDS: Final = frozenset(
-    {
-        *(
-            "actor",
-            "answered_by",
-            "assignee",
-            "assignees",
-            "author",
-            "creator",
-            "grantee",
-            "inviter",
-        ),
-        *("managers", "members", "mentions", "new_owner", "owner", "participants", "people"),
-        *("readers", "recipient", "sent_by", "targets", "user", "users"),
-    }
-)
-
-# The placeholders that hold keys in messages. A value is something else in quotes, after the # of a channel,
-# and where the sentence is about the word itself: "The username {name} is taken."
-_KEY_PLACEHOLDER: Final = re.compile(
-    r"(?<![“#])(?<!name )(?<!address )(?<!application )(?<!already a user )"
-    r"\{(new_owner|members|name|names|other_name|owner|user|users|who)\}"
-)
 
 _T = TypeVar("_T")
 
@@ -116,59 +91,35 @@ class RenamedUsers:
         return [f"{name}@{domain}" for name in self.all_names(key) for domain in self._domains]
 
     def with_usernames(self, document: _T) -> _T:
-        """Return a response in which the fields that hold keys have the current usernames.
-
-        The field `name` counts only in structs whose class sets `is_named_by_key`.
-        """
+        """Return a response with the current username in each field of the type `AccountKey`."""
         if not self._accounts:
             return document
-        return cast("_T", self._in_fields(document, holds_keys=False))
+        return cast("_T", self._converted(document, is_key=False))
 
-    def in_message(self, text: _T) -> _T:
-        """Return a result of `tr` with current usernames in place of keys. Anything else is unchanged."""
-        if not (self._accounts and isinstance(text, Message)):
-            return text
-        return cast("_T", self._in_wording(text.wording, holds_keys=False).message())
-
-    def in_preview(self, preview: Preview) -> Preview:
-        """Return a preview that names users by their current usernames."""
-        return replace(preview, consequences=tuple(map(self._in_consequence, preview.consequences)))
-
-    def _in_consequence(self, consequence: Consequence) -> Consequence:
-        text = self.in_message(consequence.text)
-        # If the text names no renamed user, the subject is something else, such as a channel.
-        if text == consequence.text:
-            return consequence
-        return replace(consequence, text=text, subject=self.username(consequence.subject))
-
-    def _in_wording(self, value: Any, *, holds_keys: bool) -> Any:
-        if isinstance(value, Listed):
-            items = (self._in_wording(each, holds_keys=holds_keys) for each in value.items)
-            return replace(value, items=tuple(items))
-        if isinstance(value, Wording):
-            with_keys = set(_KEY_PLACEHOLDER.findall(value.text))
-            if holds_keys:
-                with_keys.add("items")  # of `Listed.of`
-            values = {
-                name: self._in_wording(each, holds_keys=name in with_keys)
-                for name, each in value.values.items()
-            }
-            return replace(value, values=values)
-        return self.username(value) if holds_keys and isinstance(value, str) else value
-
-    def _in_fields(self, value: Any, *, holds_keys: bool) -> Any:
+    def _converted(self, value: Any, *, is_key: bool) -> Any:
         if isinstance(value, str):
-            return self.username(value) if holds_keys else value
-        if isinstance(value, list | tuple):
-            return [self._in_fields(each, holds_keys=holds_keys) for each in value]
+            return self.username(value) if is_key else value
+        if isinstance(value, list | tuple | set | frozenset):
+            return [self._converted(each, is_key=is_key) for each in value]
         if isinstance(value, dict):
-            return {
-                field: self._in_fields(each, holds_keys=field in _KEY_FIELDS)
-                for field, each in value.items()
-            }
+            return {name: self._converted(each, is_key=is_key) for name, each in value.items()}
         if isinstance(value, msgspec.Struct):
-            fields = self._in_fields(msgspec.structs.asdict(value), holds_keys=False)
-            if getattr(value, "is_named_by_key", False):
-                fields["name"] = self.username(fields["name"])
-            return replace(value, **fields)
+            keys = key_fields(type(value))
+            fields = msgspec.structs.asdict(value).items()
+            return replace(
+                value, **{x: self._converted(each, is_key=x in keys) for x, each in fields}
+            )
         return value
+
+
+@cache
+def key_fields(struct: type[msgspec.Struct]) -> frozenset[str]:
+    """Return the fields of a struct that hold an `AccountKey`, alone or as the values of a collection."""
+    return frozenset(each.name for each in msgspec.structs.fields(struct) if _has_keys(each.type))
+
+
+def _has_keys(annotation: object) -> bool:
+    parts = get_args(annotation)
+    if get_origin(annotation) is dict:
+        parts = parts[1:]
+    return annotation is IS_ACCOUNT_KEY or any(map(_has_keys, parts))

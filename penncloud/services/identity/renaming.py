@@ -16,7 +16,7 @@ from attrs import field, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import account_name, tr, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Consequence, Preview
@@ -134,8 +134,9 @@ class Renaming:
         renamed = await self._settings.read_renamed()
         account = await get_account(self._table, renamed.key(name))
         if account.is_leaving:
-            username = renamed.username(account.name)
-            raise AccountLeaving(tr("The account {name} is being deleted.", name=username))
+            raise AccountLeaving(
+                tr("The account {name} is being deleted.", name=account_name(account.name))
+            )
         new = user_name(typed, self._domains)
         if new not in renamed.all_names(account.name):
             await self._accounts.check_name(new, owner=account.name)

@@ -15,7 +15,7 @@ import msgspec
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import account_name, tr, trc
 from penncloud.platform.stored import Stored
 from penncloud.services.base.audit.entries import AuditEntry
 from penncloud.services.base.fields import BadField, Fields, Switch
@@ -210,7 +210,7 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
         if self.stage == "deleted" or self.is_kept:
             return trc("account", "deleted")
         if self.new_owner and self.stage != "deleting":
-            return tr("transferring to {new_owner}", new_owner=self.new_owner)
+            return tr("transferring to {new_owner}", new_owner=account_name(self.new_owner))
         return trc("account", "deleting")
 
 

@@ -73,7 +73,12 @@ class IdentityServices:
 
     @cached_property
     def jobs(self) -> Jobs:
-        return Jobs(self.table, self.environment, lambda: (x.jobs() for x in self.features))
+        return Jobs(
+            self.table,
+            self.environment,
+            lambda: (x.jobs() for x in self.features),
+            self.renamed.username,
+        )
 
     @cached_property
     def migrations(self) -> Migrations:

@@ -18,7 +18,7 @@ from penncloud.services.base.concurrency import gather_limited, retry_on_conflic
 from penncloud.services.base.declarations import GuestItem
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.records import UNKNOWN, name_of
+from penncloud.services.base.records import UNKNOWN, AccountKey, name_of
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import comparable
@@ -54,7 +54,7 @@ class GuestInfo(msgspec.Struct, frozen=True):
     address: str
     full_name: str
     state: Literal["invited", "active", "expired", "leaving"]
-    invited_by: str
+    invited_by: AccountKey
     created: datetime
     last_login: datetime | None
     last_day: date | None
@@ -68,7 +68,7 @@ class GuestInfo(msgspec.Struct, frozen=True):
 class Promotion(msgspec.Struct, frozen=True):
     """The user that a guest has become, and the mailed link for choosing a password, if one is needed."""
 
-    username: str
+    username: AccountKey
     link: str
 
 

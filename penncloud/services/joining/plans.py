@@ -10,9 +10,9 @@ from typing import Final, Literal
 
 import msgspec
 
-from penncloud.platform.i18n import tr, translate
+from penncloud.platform.i18n import account_name, tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import TEXT, RowKind
+from penncloud.services.base.records import TEXT, AccountKey, RowKind
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import comparable
@@ -90,7 +90,7 @@ class ImportedPerson(msgspec.Struct):
 
     line: int
     action: Literal["create", "update", "unchanged", "skip", "error"]
-    username: str
+    username: AccountKey
     full_name: str
     email: str
     groups: list[str]
@@ -298,7 +298,7 @@ class Planner:
                 raise NameTaken(tr("{name} is also the name of a group in this list", name=name))
             person.action, person.invited = "create", True
         elif account.is_leaving:
-            raise AccountLeaving(tr("the account {name} is being deleted", name=name))
+            raise AccountLeaving(tr("the account {name} is being deleted", name=account_name(name)))
         else:
             await self._check_same_person(person, account, groups)
             if person.full_name and (own := (await self._common.people.get(name)).full_name):
@@ -331,7 +331,7 @@ class Planner:
                 tr(
                     "{name} was not invited at this address. For another person, choose another username."
                     " To correct the address, allow new addresses for invited people (--change-addresses)",
-                    name=name,
+                    name=account_name(name),
                 )
             )
         elif any(account.name not in self._members[each] for each in groups):
@@ -341,7 +341,7 @@ class Planner:
                     tr(
                         "{name} was not invited at this address. For another person, choose another"
                         " username. For the same person, leave the address out",
-                        name=name,
+                        name=account_name(name),
                     )
                 )
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import SYSTEM
@@ -41,16 +41,16 @@ class Renewals:
             if _is_renewed(account, link):
                 text = tr(
                     "The link in the invitation of {user} stops working. A new one is sent to {address}.",
-                    user=account.name,
+                    user=account_name(account.name),
                     address=account.recovery_address,
                 )
-                yield Consequence("change", "invitation", account.name, text)
+                yield Consequence("change", "invitation", account_name(account.name), text)
             else:
                 text = tr(
                     "The link with which {user} can choose a password stops working. Create a new one.",
-                    user=account.name,
+                    user=account_name(account.name),
                 )
-                yield Consequence("loss", "invitation", account.name, text)
+                yield Consequence("loss", "invitation", account_name(account.name), text)
 
     async def request(self, user: str) -> None:
         """Schedule the job, unless the user is still an administrator whose access was only revoked."""

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 from attrs import frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Preview
@@ -146,7 +146,9 @@ class LdapAdministration:
 
         account = await self._common.accounts.get(self._common.renamed.key(name))
         if account is not None and account.is_admin and not account.ldap_id:
-            raise LdapRefused(tr("{name} is an administrator here, and stays local", name=name))
+            raise LdapRefused(
+                tr("{name} is an administrator here, and stays local", name=account_name(name))
+            )
         setup, environment = await self.setup(), self._common.environment
         person = await ask_directory(environment, setup, lambda reader: reader.with_login(login))
         if person is None:
@@ -182,7 +184,9 @@ class LdapAdministration:
             # It was locked for a deletion while the directory was disconnected.
             await self._common.accounts.unlink_from_ldap(account)
         elif not await self._links.forget_group(name):
-            raise LdapRefused(tr("{name} does not come from the directory", name=name))
+            raise LdapRefused(
+                tr("{name} does not come from the directory", name=account_name(name))
+            )
         await self._common.audit.record(actor, "unlink from directory", name)
 
     async def is_followed(self, group: str) -> bool:
@@ -213,4 +217,6 @@ def _not_unique(name: str) -> LdapRefused:
 
 
 def _already_linked(entry: str, name: str) -> LdapRefused:
-    return LdapRefused(tr("“{entry}” is already linked to {name}", entry=entry, name=name))
+    return LdapRefused(
+        tr("“{entry}” is already linked to {name}", entry=entry, name=account_name(name))
+    )

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from attrs import evolve, frozen
 
-from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.i18n import account_name, message_of, tr
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.common import Common
@@ -260,7 +260,9 @@ class _Planner:
                     )
                     self._problem(person.login, note)
                     return other
-        raise NameTaken(tr("{name} belongs to another entry of the directory", name=name))
+        raise NameTaken(
+            tr("{name} belongs to another entry of the directory", name=account_name(name))
+        )
 
     async def _add_person(self, person: LdapPerson, listed: ListedNames) -> None:
         name = self._unclaimed_name(person.login.partition("@")[0])
@@ -275,7 +277,9 @@ class _Planner:
                 "create", name, person.dn, partial(self._links.create_account, ACTOR, name, person)
             )
         elif account.is_admin:
-            raise NameTaken(tr("{name} is an administrator here, and stays local", name=name))
+            raise NameTaken(
+                tr("{name} is an administrator here, and stays local", name=account_name(name))
+            )
         else:
             self._check_may_link(name)
             _check_invited_as(account, person)
@@ -297,7 +301,7 @@ class _Planner:
             if account and not account.disabled and account.name not in self._claimed:
                 text = tr(
                     "disabled in the directory, but the local account {name} stays enabled",
-                    name=account.name,
+                    name=account_name(account.name),
                 )
                 self._problem(person.login, text)
 
@@ -306,7 +310,9 @@ class _Planner:
             raise BadName(tr("no name with the letters a to z can be made of it"))
         name = self._common.renamed.key(name)
         if name in self._claimed:
-            raise NameTaken(tr("{name} belongs to another entry of the directory", name=name))
+            raise NameTaken(
+                tr("{name} belongs to another entry of the directory", name=account_name(name))
+            )
         return name
 
     def _check_may_link(self, name: str) -> None:
@@ -497,7 +503,7 @@ def _check_invited_as(account: Account, person: LdapPerson) -> None:
             tr(
                 "{name} was invited at {address}, which this entry does not have. If it is the same person,"
                 " use “penncloud ldap link”",
-                name=account.name,
+                name=account_name(account.name),
                 address=invited_at,
             )
         )

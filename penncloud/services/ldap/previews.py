@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from penncloud.platform.i18n import Listed, tr, trn
+from penncloud.platform.i18n import Listed, account_name, tr, trn
 from penncloud.services.base.consequences import MAX_OF_A_KIND, Action, Consequence, Preview
 from penncloud.services.common import Common
 from penncloud.services.identity.rows import Group
@@ -31,7 +31,7 @@ async def preview_of(common: Common, plan: Plan) -> Preview:
         is_ended = each.kind == "address" and each.subject in ended
         if each.kind not in _SUMMARIZED_KINDS and not is_ended:
             found.append(each)
-    return common.renamed.in_preview(Preview.of(found))
+    return Preview.of(found)
 
 
 def _action(step: Step) -> Action | None:
@@ -45,13 +45,17 @@ def _action(step: Step) -> Action | None:
 def _consequences(step: Step, group: Group | None) -> Iterator[Consequence]:
     name = step.name
     if step.action == "disable":
-        text = tr("{name} is disabled and logged out everywhere.", name=name)
-        yield Consequence("loss", "account", name, text)
+        text = tr("{name} is disabled and logged out everywhere.", name=account_name(name))
+        yield Consequence("loss", "account", account_name(name), text)
     elif step.action == "remove-address":
-        text = tr("{name} loses the address {address}.", name=name, address=step.detail)
+        text = tr(
+            "{name} loses the address {address}.", name=account_name(name), address=step.detail
+        )
         yield Consequence("loss", "address", step.detail, text)
     elif step.action == "add-address":
-        text = tr("{name} gets the address {address}.", name=name, address=step.detail)
+        text = tr(
+            "{name} gets the address {address}.", name=account_name(name), address=step.detail
+        )
         yield Consequence("change", "address", step.detail, text)
     elif group is not None:
         yield from _of_removed_members(group, step.members)
@@ -64,15 +68,15 @@ def _of_removed_members(group: Group, members: tuple[str, ...]) -> Iterator[Cons
         "The group {name} loses {count} members: {members}.",
         len(members),
         name=name,
-        members=Listed.of(members, ", "),
+        members=Listed.of(map(account_name, members), ", "),
     )
     yield Consequence("loss", "members", name, text)
     if group.has_folder or group.has_mailbox or group.has_calendar:
         text = tr("Those who leave the group {name} lose access to what it stores.", name=name)
         yield Consequence("loss", "members", name, text)
     for user in sorted({*group.managers}.intersection(members)):
-        text = tr("{user} no longer manages the group {name}.", user=user, name=name)
-        yield Consequence("loss", "manager", user, text)
+        text = tr("{user} no longer manages the group {name}.", user=account_name(user), name=name)
+        yield Consequence("loss", "manager", account_name(user), text)
     if {*group.members} <= {*members} and not group.takes_mail_without_members:
         text = tr("Mail to the group {name} bounces, because it has no members left.", name=name)
         yield Consequence("loss", "group-mail", name, text)

@@ -31,13 +31,13 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, Size, message_of, tr
+from penncloud.platform.i18n import Listed, Size, account_name, message_of, tr
 from penncloud.services.base.audit.entries import AuditEntry
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.declarations import Feature, Inheritance
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, NoSuchJob
-from penncloud.services.base.records import MARK
+from penncloud.services.base.records import MARK, AccountKey
 from penncloud.services.common import Common
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import (
@@ -106,10 +106,8 @@ class DeletionStatus(msgspec.Struct, frozen=True):
     true, canceling brings the account back disabled, and without its password and administrator rights.
     """
 
-    is_named_by_key = True
-
-    name: str
-    transfer_to: str | None
+    name: AccountKey
+    transfer_to: AccountKey | None
     stage: Stage
     started: datetime
     problem: str | None
@@ -200,7 +198,7 @@ class Deletions:
         """Start erasing the kept data of a deleted owner now, after any transfer. Raises DeletionRefused."""
         deletion = await find_deletion(self._table, name)
         if deletion is None:
-            raise DeletionRefused(tr("{name} is not being deleted.", name=name))
+            raise DeletionRefused(tr("{name} is not being deleted.", name=account_name(name)))
         if (deletion.erase_at or deletion.is_paused) and deletion.finished is None:
             await self._jobs.schedule(_job_of(deletion), name, MARGIN_S)
             erase_at = None if deletion.erase_at is None else 0.0  # It decides the kind of the job.
@@ -284,13 +282,15 @@ class Deletions:
         if deletion is None:
             owner = await find_owner(self._table, name)
             if owner is None or not owner.is_leaving:
-                raise DeletionRefused(tr("{name} is not being deleted.", name=name))
+                raise DeletionRefused(tr("{name} is not being deleted.", name=account_name(name)))
         elif deletion.can_cancel:
             is_closed = deletion.restores_closed and await self._accounts.close_locked(name)
             await self._remove(deletion)
             await self._common.audit.finish(deletion.entry, "cancelled")
         else:
-            raise DeletionRefused(tr("It is too late to cancel the deletion of {name}.", name=name))
+            raise DeletionRefused(
+                tr("It is too late to cancel the deletion of {name}.", name=account_name(name))
+            )
         await self._resume(name)
         if is_closed:
             await self._common.revocations.revoke(actor, name, pauses_all=True)
@@ -315,7 +315,7 @@ class Deletions:
                 tr(
                     "The data of {name} is still kept. To release the name now, first erase the data under"
                     " “Deleted users”, or with “penncloud user erase {name}”.",
-                    name=name,
+                    name=account_name(name),
                 )
             )
         if deletion.finished is None:
@@ -398,11 +398,14 @@ class Deletions:
                 text = (
                     tr(
                         "Deleting {name} transfers its data to {new_owner}.",
-                        name=name,
-                        new_owner=earlier.new_owner,
+                        name=account_name(name),
+                        new_owner=account_name(earlier.new_owner),
                     )
                     if earlier.new_owner
-                    else tr("Deleting {name} does not transfer its data to anyone.", name=name)
+                    else tr(
+                        "Deleting {name} does not transfer its data to anyone.",
+                        name=account_name(name),
+                    )
                 )
                 raise DeletionRefused(
                     Listed.of((text, tr("Cancel it first.")), " ") if earlier.can_cancel else text
@@ -457,8 +460,8 @@ class Deletions:
                 raise DeletionRefused(
                     tr(
                         "{name} is receiving the data of {other_name}.",
-                        name=name,
-                        other_name=other.name,
+                        name=account_name(name),
+                        other_name=account_name(other.name),
                     )
                 )
         if account is not None and account.is_admin:
@@ -480,12 +483,14 @@ class Deletions:
     async def _check_new_owner(self, name: str, new_owner: str, leaving: Collection[str]) -> None:
         check_not_foreign(new_owner, DeletionRefused)
         if new_owner == name:
-            raise DeletionRefused(tr("{name} cannot receive its own data.", name=name))
+            raise DeletionRefused(
+                tr("{name} cannot receive its own data.", name=account_name(name))
+            )
         if new_owner in leaving and await find_owner(self._table, new_owner):
             raise DeletionRefused(
                 tr(
                     "{new_owner} is being deleted, and cannot receive the data.",
-                    new_owner=new_owner,
+                    new_owner=account_name(new_owner),
                 )
             )
         await self._check_transfer(name, new_owner)
@@ -496,7 +501,7 @@ class Deletions:
             raise DeletionRefused(
                 tr(
                     "There is no account {new_owner} that could receive the data.",
-                    new_owner=new_owner,
+                    new_owner=account_name(new_owner),
                 )
             )
         if isinstance(receiver, Group):
@@ -513,7 +518,7 @@ class Deletions:
                 tr(
                     "{new_owner} is disabled, so the transferred shares and links would not work. "
                     "Enable {new_owner}, or choose another user.",
-                    new_owner=new_owner,
+                    new_owner=account_name(new_owner),
                 )
             )
         try:
@@ -530,9 +535,9 @@ class Deletions:
                 tr(
                     "The data of {name} needs {size}, but {new_owner} has only {free} of free space. Raise"
                     " the quota of {new_owner}.",
-                    name=name,
+                    name=account_name(name),
                     size=Size(size),
-                    new_owner=new_owner,
+                    new_owner=account_name(new_owner),
                     free=Size(free),
                 )
             )

@@ -12,7 +12,7 @@ from tempfile import SpooledTemporaryFile
 from typing import IO, Final
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.blobs import is_lost
@@ -106,10 +106,10 @@ class Exports:
         if (guest := await find_guest(self._common.table, name)) and not guest.is_leaving:
             return
         if not await find_owner(self._common.table, name):
-            raise NoSuchAccount(tr("There is no account {name}.", name=name))
+            raise NoSuchAccount(tr("There is no account {name}.", name=account_name(name)))
         deletion = await find_deletion(self._common.table, name)
         if deletion is not None and not deletion.can_cancel and not deletion.is_kept:
-            raise NoSuchAccount(tr("The account {name} is being deleted.", name=name))
+            raise NoSuchAccount(tr("The account {name} is being deleted.", name=account_name(name)))
 
 
 class _Losses:

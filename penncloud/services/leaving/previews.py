@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Size, tr
+from penncloud.platform.i18n import Size, account_name, tr
 from penncloud.services.base.consequences import Action, Consequence, Preview
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import check_not_foreign
@@ -46,8 +46,7 @@ class Previews:
                 return await common.renaming.preview(action.name, action.new_name)
         for feature in common.features:
             found += await feature.consequences(action)
-        renamed = await common.settings.read_renamed()
-        return renamed.in_preview(Preview.of(found))
+        return Preview.of(found)
 
     async def _of_data(self, action: Action) -> AsyncIterator[Consequence]:
         name, new_owner = action.name, action.new_owner
@@ -56,9 +55,9 @@ class Previews:
             if new_owner:
                 text = tr(
                     "The data of {name} ({size}) goes to {new_owner}.",
-                    name=name,
+                    name=account_name(name),
                     size=size,
-                    new_owner=new_owner,
+                    new_owner=account_name(new_owner),
                 )
             elif action.is_group:
                 text = tr(
@@ -67,36 +66,38 @@ class Previews:
                     name=name,
                 )
             else:
-                text = tr("The data of {name} ({size}) is deleted.", name=name, size=size)
-            yield Consequence("change" if new_owner else "loss", "data", name, text)
+                text = tr(
+                    "The data of {name} ({size}) is deleted.", name=account_name(name), size=size
+                )
+            yield Consequence("change" if new_owner else "loss", "data", account_name(name), text)
         if group := await find_group(self._common.table, new_owner):
             if group.has_mailbox:
                 text = tr(
                     "All members of {new_owner} can then read the files of {name}, and the mail.",
-                    new_owner=new_owner,
-                    name=name,
+                    new_owner=account_name(new_owner),
+                    name=account_name(name),
                 )
             else:
                 text = tr(
                     "All members of {new_owner} can then read the files of {name}, and the mail once the"
                     " group has a shared mailbox.",
-                    new_owner=new_owner,
-                    name=name,
+                    new_owner=account_name(new_owner),
+                    name=account_name(name),
                 )
-            yield Consequence("change", "data", new_owner, text)
+            yield Consequence("change", "data", account_name(new_owner), text)
             if group.outside or group.is_list:
                 text = tr(
                     "New mail to {name} also goes to the external members and subscribers of {new_owner}.",
-                    name=name,
-                    new_owner=new_owner,
+                    name=account_name(name),
+                    new_owner=account_name(new_owner),
                 )
-                yield Consequence("change", "address", name, text)
+                yield Consequence("change", "address", account_name(name), text)
             text = tr(
                 "They can also read the calendars of {name}, and the responses to the forms.",
-                name=name,
+                name=account_name(name),
             )
-            yield Consequence("change", "data", new_owner, text)
+            yield Consequence("change", "data", account_name(new_owner), text)
             text = tr(
                 "Members cannot open the address books that a group gets: these are only in its export."
             )
-            yield Consequence("change", "data", new_owner, text)
+            yield Consequence("change", "data", account_name(new_owner), text)

@@ -15,6 +15,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.records import AccountKey
 from penncloud.services.mail.addresses.aliases import Alias, Aliases, BadAlias
 from penncloud.services.mail.queue.items import Item, NotChanged, Queue
 from penncloud.services.mail.trace.recorder import MessageTrace
@@ -30,7 +31,7 @@ class MailAlias(msgspec.Struct, frozen=True):
     """
 
     address: str
-    targets: tuple[str, ...]
+    targets: tuple[AccountKey, ...]
 
     @staticmethod
     def of(alias: Alias) -> MailAlias:

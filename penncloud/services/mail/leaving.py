@@ -22,7 +22,7 @@ from typing import Any, Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import Number, tr
+from penncloud.platform.i18n import Number, account_name, tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import MARK, TEXT, Layout, Span, json_of
@@ -116,8 +116,8 @@ class MailTransfer:
                 tr(
                     "with those of {leaver}, {new_owner} would have {number} mail folders, but a mailbox can "
                     "have at most {limit}; choose somebody else",
-                    leaver=self._leaver.name,
-                    new_owner=new_owner.name,
+                    leaver=account_name(self._leaver.name),
+                    new_owner=account_name(new_owner.name),
                     number=Number(len(names), has_commas=True),
                     limit=Number(MAX_FOLDERS, has_commas=True),
                 )

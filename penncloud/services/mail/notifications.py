@@ -14,7 +14,7 @@ from typing import Final
 from attrs import field, frozen
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.i18n import Listed, tr
+from penncloud.platform.i18n import Listed, account_name, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import (
     Kind,
@@ -133,7 +133,7 @@ def _notification(
     notification = Notification(
         key=f"mail/{owner}/{message.uid}",
         kind=_kind(listed).name,
-        title=tr("{sender} to {recipients}", sender=sender, recipients=owner)
+        title=tr("{sender} to {recipients}", sender=sender, recipients=account_name(owner))
         if is_shared
         else sender,
         text=_text(entry),

@@ -10,6 +10,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.services.base.notifications import Settings, UserNotifications
+from penncloud.services.base.records import AccountKey
 from penncloud.services.common import Common
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import get_account
@@ -27,7 +28,7 @@ class NewThing(msgspec.Struct, frozen=True):
     title: str
     text: str
     url: str
-    actor: str
+    actor: AccountKey
     time: datetime
 
 

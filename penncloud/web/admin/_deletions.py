@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Action
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.accounts import NoSuchAccount
@@ -60,7 +60,7 @@ class DeletionPages(AdminPages):
             return await self._confirm_erasure(request, deletion, problem)
         is_group = await self._is_group(request, name)
         if not is_group and not await cloud.accounts.exists(name):
-            raise WebError(404, tr("There is no account {name}.", name=name))
+            raise WebError(404, tr("There is no account {name}.", name=account_name(name)))
         new_owner = new_owner or request.query.text("new_owner", "")
         action = Action("delete", name, is_group=is_group, new_owner=self._user_name(new_owner))
         usage = await cloud.quotas.usage(name)

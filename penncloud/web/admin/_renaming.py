@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Preview
 from penncloud.services.identity.accounts import AccountLeaving, BadName, NameTaken
 from penncloud.services.identity.renaming import TooManyNames
@@ -39,7 +39,7 @@ class RenamePages(AdminPages):
     async def _key(self, name: str) -> str:
         key = self._user_name(name)
         if not await self._cloud.accounts.exists(key):
-            raise WebError(404, tr("There is no account {name}.", name=key))
+            raise WebError(404, tr("There is no account {name}.", name=account_name(key)))
         return key
 
     def _form(

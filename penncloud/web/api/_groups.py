@@ -7,6 +7,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.administration import OwnGroups, UserGroup, public_group
@@ -95,9 +96,9 @@ class OwnGroup(msgspec.Struct):
 
     name: str
     description: str
-    members: tuple[str, ...]
-    readers: tuple[str, ...]
-    managers: tuple[str, ...]
+    members: tuple[AccountKey, ...]
+    readers: tuple[AccountKey, ...]
+    managers: tuple[AccountKey, ...]
 
 
 @own_api.route("GET", "/account/groups")

@@ -10,6 +10,7 @@ from msgspec import Meta
 
 from penncloud.services.base.audit.log import AuditKind
 from penncloud.services.base.fields import BadField
+from penncloud.services.base.records import AccountKey
 from penncloud.services.cluster.configuration import ConfigurationReport
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.formats.csv_tables import NotATable
@@ -73,7 +74,7 @@ class AuditRecord(msgspec.Struct):
     """
 
     time: datetime
-    actor: str
+    actor: AccountKey
     action: str
     target: str
     outcome: str

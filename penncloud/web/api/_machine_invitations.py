@@ -8,6 +8,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
+from penncloud.services.base.records import AccountKey
 from penncloud.services.cluster.machine_invitations import (
     DEFAULT_MINUTES,
     MAX_MINUTES,
@@ -44,7 +45,7 @@ class MachineInvitation(msgspec.Struct):
     """An invitation for a machine to join the cloud. `machine` is the machine that used it, or empty."""
 
     id: str
-    by: str
+    by: AccountKey
     expires: datetime
     machine: str
 

@@ -10,6 +10,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
 
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.busy import Busy, busy_times
 from penncloud.services.calendars.editing import Editor, RoomTaken, Scope
@@ -107,7 +108,7 @@ class Calendar(msgspec.Struct):
     description: str
     color: str
     hidden: bool
-    owner: str
+    owner: AccountKey
     access: Literal["free_busy", "read", "write", "manage"]
     writable: bool
 

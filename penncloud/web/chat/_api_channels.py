@@ -12,6 +12,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import SYSTEM, Actor, NotAllowed, Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.channels.channels import ChannelChanges
@@ -89,9 +90,7 @@ class ChannelMembership(msgspec.Struct):
 class ChannelMember(msgspec.Struct):
     """A member of a channel. Only guests have an `address`."""
 
-    is_named_by_key = True
-
-    name: str
+    name: AccountKey
     full_name: str
     address: str | UnsetType = UNSET
 

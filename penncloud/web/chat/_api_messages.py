@@ -9,6 +9,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
+from penncloud.services.base.records import AccountKey
 from penncloud.services.chat import model
 from penncloud.services.chat.model import (
     BadMessage,
@@ -49,15 +50,15 @@ class ChatMessage(msgspec.Struct):
     """
 
     id: str
-    author: str
+    author: AccountKey
     text: str
     sent: datetime
     edited: datetime | None
     shown_as: str | None
     thread: str | None
     replies: int
-    mentions: tuple[str, ...]
-    reactions: dict[str, tuple[str, ...]]
+    mentions: tuple[AccountKey, ...]
+    reactions: dict[str, tuple[AccountKey, ...]]
     pinned: bool
     deleted: bool
     url: str

@@ -26,7 +26,14 @@ from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
 from werkzeug.routing import Map
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import NEUTRAL, message_of, reader_locale, speaking, tr
+from penncloud.platform.i18n import (
+    NEUTRAL,
+    current_username,
+    message_of,
+    reader_locale,
+    speaking,
+    tr,
+)
 from penncloud.platform.stored import without_unknown
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.throttle import TooManyAttempts
@@ -48,7 +55,6 @@ from penncloud.web.core.errors import (
     TooManyBodies,
     TooSlow,
     WebError,
-    name_users,
     sentence,
     wait_text,
 )
@@ -197,7 +203,7 @@ class Application:
         try:
             if route.access != "open" and self._context.cloud.settings.is_first_read_due:
                 await self._context.cloud.settings.refresh()  # for the names of renamed users
-            name_users.set(self._context.cloud.renamed.in_message)
+            current_username.set(self._context.cloud.renamed.username)
             await self._check_access(route, request)
             reader_zone.set(time_zone(request))
             if route.access in ("open", "program") or request.password_login:

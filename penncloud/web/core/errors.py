@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
-from contextvars import ContextVar
-from typing import ClassVar, Final
+from collections.abc import Mapping
+from typing import ClassVar
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import as_sentence, message_of, trn
@@ -47,18 +46,12 @@ class TooManyBodies(PennCloudError):
     retryable: ClassVar[bool] = True
 
 
-# Puts the current usernames into a message. Each request sets it.
-name_users: Final[ContextVar[Callable[[str], str]]] = ContextVar(
-    "name_users", default=lambda text: text
-)
-
-
 def sentence(error: Exception) -> str:
     """Format an error's message as a sentence.
 
     An existing sentence is unchanged, because it may begin with a name.
     """
-    return as_sentence(name_users.get()(message_of(error)))
+    return as_sentence(message_of(error))
 
 
 def wait_text(error: TooManyAttempts) -> str:

@@ -9,6 +9,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from penncloud.services.base.records import AccountKey
 from penncloud.services.files.public_forms import (
     FileAccess,
     Share,
@@ -108,8 +109,8 @@ class Link(msgspec.Struct):
     last_day: date | None
     upload_only: bool
     created: datetime
-    owner: str
-    creator: str | None
+    owner: AccountKey
+    creator: AccountKey | None
     is_suspended: bool
     is_paused: bool
     can_add: bool

@@ -10,6 +10,7 @@ import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import known_fields
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.cooperation import CannotPlan
 from penncloud.services.formats.times import utc_time
@@ -130,7 +131,7 @@ class PublicForm(msgspec.Struct, frozen=True):
 
     id: str
     kind: FormKind
-    owner: str
+    owner: AccountKey
     path: str
     revision: int
     is_closed: bool
@@ -162,7 +163,7 @@ class FormAnswer(msgspec.Struct, frozen=True):
     id: str
     values: dict[str, tuple[str, ...]]
     waiting: int
-    user: str
+    user: AccountKey
     name: str
     address: str
     created: datetime | None

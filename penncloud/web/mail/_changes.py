@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.i18n import account_name, message_of, tr
 from penncloud.services.base.rights import Edit
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.mail.bulk_changes import (
@@ -187,7 +187,9 @@ class ChangePages(MailPages):
             change=change,
             are_gone=are_all_gone(change),
             next=following,
-            target=tr("{folder} of {owner}", folder=name, owner=other.owner) if is_other else name,
+            target=tr("{folder} of {owner}", folder=name, owner=account_name(other.owner))
+            if is_other
+            else name,
         )
 
     async def star(self, request: WebRequest, folder_id: str) -> bytes:

@@ -8,6 +8,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
 from penncloud.services.identity.quotas import QuotaExceeded
@@ -63,7 +64,7 @@ class MailFolderInfo(msgspec.Struct):
 class MailboxInfo(msgspec.Struct):
     """A mailbox. `owner` is you, or one of your groups if the mailbox is `shared`."""
 
-    owner: str
+    owner: AccountKey
     address: str
     shared: bool
     can_edit: bool
@@ -73,7 +74,7 @@ class MailboxInfo(msgspec.Struct):
 class ScheduledReply(msgspec.Struct):
     """A member's reply that waits to be sent."""
 
-    user: str
+    user: AccountKey
     send_at: datetime
 
 
@@ -94,8 +95,8 @@ class MessageInfo(msgspec.Struct):
     deleted: bool
     forwarded: bool
     answered: bool
-    answered_by: list[str]
-    sent_by: str | None
+    answered_by: list[AccountKey]
+    sent_by: AccountKey | None
     scheduled_replies: list[ScheduledReply]
 
 

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.services.base.edits import values_of
+from penncloud.services.base.records import AccountKey
 from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount, get_account
 from penncloud.services.identity.logins.api_tokens import ACCOUNT_SCOPE, ADMIN_SCOPE
 from penncloud.services.identity.profiles import (
@@ -41,9 +42,7 @@ _Text = Annotated[str, Meta(max_length=1000)]
 class Profile(msgspec.Struct):
     """The profile of a user or group, as others see it. Unset fields are empty strings."""
 
-    is_named_by_key = True
-
-    name: str
+    name: AccountKey
     has_photo: bool
     is_group: bool
 

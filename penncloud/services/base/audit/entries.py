@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.stored import Stored
 from penncloud.services.base.audit.writer import DEADLINE_S, BufferedWriter
-from penncloud.services.base.records import COUNTER, Layout, Row, RowKind, json_of
+from penncloud.services.base.records import COUNTER, AccountKey, Layout, Row, RowKind, json_of
 from penncloud.store.table import (
     Conflict,
     PutCell,
@@ -41,7 +41,7 @@ class AuditEntry(Stored, frozen=True):
     """
 
     at: float
-    actor: str
+    actor: AccountKey
     action: str
     target: str
     outcome: str = "started"

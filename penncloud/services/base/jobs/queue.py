@@ -172,7 +172,8 @@ class Jobs:
     """Schedules jobs, and reads and changes their state. The methods raise Unavailable.
 
     `declarations` returns the kinds to list and run, as `Feature.jobs` does. It is called at the first use,
-    because the features are built later. Scheduling does not need it.
+    because the features are built later. Scheduling does not need it. `username` is the `current_username`
+    of the jobs.
     """
 
     _log = Logger()
@@ -182,10 +183,12 @@ class Jobs:
         table: Table,
         environment: Environment,
         declarations: Callable[[], Iterable[Mapping[JobKind, Handler | None]]] = tuple,
+        username: Callable[[str], str] = str,
     ) -> None:
         self._table = table
         self._now = environment.now
         self._declarations = declarations
+        self.username = username
         self.retention = Retention(JOB_ROWS.open(table, "clock"), _CLOCK, environment)
         # The time of a stored request by kind and key.
         self._requested: Cache[tuple[str, str], float] = Cache(

@@ -22,7 +22,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import message_of, shortened_cause, tr
+from penncloud.platform.i18n import current_username, message_of, shortened_cause, tr
 from penncloud.platform.scheduling.wall_clock import ClockWatch, is_ahead
 from penncloud.services.base.jobs.migrator import SWEEP
 from penncloud.services.base.jobs.queue import JOB_ROWS, DueJob, Job, JobKind, Jobs, Lease
@@ -281,6 +281,7 @@ class JobRunner:
         """Call the handler while the lease is renewed. Raises Unavailable if the lease is lost."""
 
         async def call() -> float | None:
+            current_username.set(self._jobs.username)
             return await self._jobs.handlers[kind](key)
 
         work = Deferred.fromCoroutine(call())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 
-from penncloud.platform.i18n import tr, trc, trn
+from penncloud.platform.i18n import account_name, tr, trc, trn
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
@@ -76,7 +76,7 @@ class BookingFeature(Feature):
             if action.new_owner:
                 text = tr(
                     "{new_owner} gets the booking page “{title}”, and can make a new link for it.",
-                    new_owner=action.new_owner,
+                    new_owner=account_name(action.new_owner),
                     title=title,
                 )
             else:
@@ -104,9 +104,9 @@ class BookingFeature(Feature):
                     "{count} booking with {owner} stays, but its visitor can no longer change it.",
                     "{count} bookings with {owner} stay, but their visitors can no longer change them.",
                     count,
-                    owner=owner,
+                    owner=account_name(owner),
                 )
-                yield Consequence("loss", "booking", owner, text)
+                yield Consequence("loss", "booking", account_name(owner), text)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(given=(trc("data of a deleted account", "booking pages"),))

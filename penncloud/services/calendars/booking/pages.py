@@ -13,7 +13,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import Identity, Row, name_of
@@ -130,7 +130,7 @@ class BookingPages:
         """Store the settings that a user has changed. Raises as `create` and `get`, and EditConflict."""
         page, view = await self.get(user, key), await self._chosen(user, calendar)
         if view.owner != page.owner:
-            raise BadBookingPage(tr("choose a calendar of {owner}", owner=page.owner))
+            raise BadBookingPage(tr("choose a calendar of {owner}", owner=account_name(page.owner)))
         await self._check_room(values.get("room", ""))
 
         def merge(old: BookingPage) -> BookingPage:

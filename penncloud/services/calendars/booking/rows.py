@@ -11,7 +11,15 @@ from msgspec.structs import replace
 
 from penncloud.platform.stored import Stored
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.records import INTEGER, TEXT, UNKNOWN, Identity, RowKind, json_of
+from penncloud.services.base.records import (
+    INTEGER,
+    TEXT,
+    UNKNOWN,
+    AccountKey,
+    Identity,
+    RowKind,
+    json_of,
+)
 from penncloud.services.calendars.booking.settings import BookingSettings
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.view import BOOKING_PREFIX, SEPARATOR
@@ -39,7 +47,7 @@ class BookingPage(Stored, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     id: str
-    owner: str
+    owner: AccountKey
     calendar: str
     settings: BookingSettings
     secret: str = ""

@@ -15,7 +15,7 @@ from typing import Final, TypedDict, Unpack
 from attrs import evolve
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base, EditConflict, values_of
 from penncloud.services.base.notifications import Notification
@@ -290,7 +290,9 @@ class Channels:
         if any(map(is_outsider, managers)):
             raise BadChannel(tr("Guests cannot manage a channel."))
         if strangers := set(managers) - {each async for each in self.members(channel)}:
-            raise BadChannel(tr("{name} is not a member of this channel.", name=min(strangers)))
+            raise BadChannel(
+                tr("{name} is not a member of this channel.", name=account_name(min(strangers)))
+            )
 
     async def record_changes(
         self, actor: str, old: Channel, new: Channel, fields: Collection[str]
@@ -487,7 +489,9 @@ class Channels:
         for name in names:
             check_not_foreign(name, NoSuchAccount)
             if (await get_account(self._table, name)).is_leaving:
-                raise NoSuchAccount(tr("The account {name} is being deleted.", name=name))
+                raise NoSuchAccount(
+                    tr("The account {name} is being deleted.", name=account_name(name))
+                )
 
     def _new_id(self, letter: str) -> str:
         return letter + self._environment.entropy(6).hex().upper()

@@ -18,7 +18,7 @@ from typing import Final, Literal
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
@@ -205,7 +205,7 @@ class Lists:
             raise BadChannel(
                 tr(
                     "{user} is in {limit} channels and conversations, which is the limit.",
-                    user=user,
+                    user=account_name(user),
                     limit=MAX_CHANNELS_PER_USER,
                 )
             )

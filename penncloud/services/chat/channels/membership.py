@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import COUNTER, MARK, json_of
+from penncloud.services.base.records import COUNTER, MARK, AccountKey, json_of
 from penncloud.services.base.revocable import revocable_key
 from penncloud.services.chat.model import (
     CHANNEL_ROWS,
@@ -34,7 +34,7 @@ from penncloud.store.table import SubOperation, Table
 class StoredWebhook(Stored, frozen=True):
     id: str
     name: str
-    creator: str
+    creator: AccountKey
     created: float  # Unix seconds
     secret_hash: str  # SHA-256
     token_id: str = ""  # of the API token that has created it

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, find_access, group_members
 from penncloud.services.chat.channels.channels import channel_name
@@ -45,8 +46,8 @@ class ChatChannel(msgspec.Struct, frozen=True):
     private: bool
     archived: bool
     group: str
-    people: tuple[str, ...]
-    managers: tuple[str, ...]
+    people: tuple[AccountKey, ...]
+    managers: tuple[AccountKey, ...]
     member_count: int | None
     message_count: int
     created: datetime | None

@@ -9,7 +9,7 @@ from typing import Final, Literal
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.i18n import Size, tr, translate, trc
+from penncloud.platform.i18n import Size, account_name, tr, translate, trc
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
 from penncloud.services.files.home.home import Home
@@ -143,7 +143,7 @@ class Notes:
                 )
                 return SavedNote(saved, "saved")
         user = tr("Guest") if is_guest(self._user) else self._user
-        remark = trc("in the name of a file", "version of {user}", user=user)
+        remark = trc("in the name of a file", "version of {user}", user=account_name(user))
         copy_name = numbered_name(name, translate(remark))
         copy = await home.find(folder_id, copy_name)
         if copy is None or not await self._has_content(copy, content):

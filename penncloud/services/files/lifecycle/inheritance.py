@@ -30,7 +30,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import Listed, Number, tr
+from penncloud.platform.i18n import Listed, Number, account_name, tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import TEXT, Column, Record, json_of
@@ -133,7 +133,7 @@ async def check_transfer(trees: Trees, owner: str, new_owner: str) -> int:
             raise CannotTransfer(
                 tr(
                     "in a folder of {new_owner}, “{path}” would be nested more than {limit} deep",
-                    new_owner=new_owner,
+                    new_owner=account_name(new_owner),
                     path="/".join(names),
                     limit=Number(MAX_DEPTH),
                 )
@@ -153,8 +153,8 @@ async def _check_not_shared(target: Tree[Read], owner: str) -> None:
             tr(
                 "The team folder of {new_owner} has a public link, which would show the files of {name}."
                 " Revoke the link, or choose another new owner.",
-                new_owner=new_owner,
-                name=owner,
+                new_owner=account_name(new_owner),
+                name=account_name(owner),
             )
         )
     if outsiders := [each.user for each in grants if each.user != owner]:
@@ -163,9 +163,11 @@ async def _check_not_shared(target: Tree[Read], owner: str) -> None:
             tr(
                 "The team folder of {new_owner} is shared with {others}, who would see the files of {name}."
                 " End these shares, or choose another new owner.",
-                new_owner=new_owner,
-                others=Listed.of([addresses.get(each, each) for each in outsiders], ", "),
-                name=owner,
+                new_owner=account_name(new_owner),
+                others=Listed.of(
+                    [addresses.get(each) or account_name(each) for each in outsiders], ", "
+                ),
+                name=account_name(owner),
             )
         )
 
@@ -227,8 +229,8 @@ async def _chosen_new_owner(tree: Tree[Read], name: str) -> NewOwner | None:
         raise CannotTransfer(
             tr(
                 "the files of {user} are already being transferred to {new_owner}",
-                user=tree.user,
-                new_owner=new_owner.name,
+                user=account_name(tree.user),
+                new_owner=account_name(new_owner.name),
             )
         )
     return new_owner

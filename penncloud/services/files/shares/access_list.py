@@ -15,7 +15,7 @@ from typing import Final, Literal
 
 from attrs import field, frozen
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.base.rights import SYSTEM, Actor, Read, Right
 from penncloud.services.files.shares.links import FILE_LINK, Link
@@ -106,8 +106,7 @@ class AccessList:
         return "edit" if link.lets_edit(self.entry) else "view"
 
     def describe(self, given: Share | Link) -> str:
-        text = describe_given(given, "/".join(self.names_of(given)))
-        return self._tree.storage.common.renamed.in_message(text)
+        return describe_given(given, "/".join(self.names_of(given)))
 
     def sources_of(self, reader: Reader) -> list[str]:
         """Return through what a user has access, in words."""
@@ -218,4 +217,4 @@ def describe_given(given: Share | Link, path: str) -> str:
         )
     if is_guest(given.user):
         return tr("The share of “{path}” with a guest", path=path)
-    return tr("The share of “{path}” with {user}", path=path, user=given.user)
+    return tr("The share of “{path}” with {user}", path=path, user=account_name(given.user))

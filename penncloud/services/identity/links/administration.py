@@ -8,7 +8,7 @@ from typing import Any
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.accounts import NoSuchAccount
@@ -35,7 +35,7 @@ class LinkAdministration:
         Raises NoSuchAccount.
         """
         if owner and not await find_owner(self._table, owner):
-            raise NoSuchAccount(tr("There is no user or group {owner}.", owner=owner))
+            raise NoSuchAccount(tr("There is no user or group {owner}.", owner=account_name(owner)))
         pages = await gather(each.following(position, limit, owner) for each in self._sources)
         return sorted((x for page in pages for x in page), key=lambda x: x.position)[:limit]
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather, retry_on_conflict
-from penncloud.services.base.records import name_of
+from penncloud.services.base.records import AccountKey, name_of
 from penncloud.services.base.secrets import Secret, StoredSecret
 from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import Account, find_account
@@ -43,11 +43,11 @@ class LinkInfo(msgspec.Struct, frozen=True):
     id: str
     kind: KindName
     address: str
-    owner: str
+    owner: AccountKey
     path: str | None
     state: LinkState
     created: datetime
-    creator: str | None = None
+    creator: AccountKey | None = None
     has_password: bool = False
     last_day: date | None = None
     upload_only: bool = False

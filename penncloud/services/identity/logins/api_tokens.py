@@ -26,7 +26,7 @@ from attrs import field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, Number, tr, translate, trc, trn
+from penncloud.platform.i18n import Listed, Number, account_name, tr, translate, trc, trn
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import Feature
@@ -249,7 +249,7 @@ class ApiTokens(Checker[BearerToken], Issuer[StoredToken, ApiToken]):
     async def _store(self, name: str, record: StoredToken, requester: Requester) -> None:
         account = await account_for(self._table, name, requester)
         if account.disabled:
-            raise TokenRefused(tr("the account {name} is disabled", name=name))
+            raise TokenRefused(tr("the account {name} is disabled", name=account_name(name)))
         if ADMIN_SCOPE in record.scopes and not account.is_admin:
             raise TokenTooStrong(
                 tr("the scope “{scope}” is only for administrators", scope=ADMIN_SCOPE)

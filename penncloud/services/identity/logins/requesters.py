@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.rights import SYSTEM, System
 from penncloud.services.identity.accounts import (
     ACCOUNT,
@@ -46,11 +46,11 @@ async def account_for(table: Table, name: str, requester: Requester) -> Account:
     elif isinstance(requester, Session) and requester.account:
         requester = requester.account
     if not is_valid_name(name):
-        raise NoSuchAccount(tr("There is no account {name}.", name=name))
+        raise NoSuchAccount(tr("There is no account {name}.", name=account_name(name)))
     loaded = await USER_ROWS.open(table, name).load([ACCOUNT, REVOCATION_ID, REVOKING, *sessions])
     account = account_in(name, loaded[ACCOUNT])
     if account is None:
-        raise NoSuchAccount(tr("There is no account {name}.", name=name))
+        raise NoSuchAccount(tr("There is no account {name}.", name=account_name(name)))
     has_login = requester is SYSTEM or isinstance(requester, Account) or bool(sessions)
     has_ended = not has_login or not all(loaded[each] for each in sessions)
     if isinstance(requester, Account) and requester.version != account.version:
@@ -59,6 +59,9 @@ async def account_for(table: Table, name: str, requester: Requester) -> Account:
         has_ended = was_revoked or has_new_password or account.disabled
     if has_ended or loaded[REVOKING]:
         raise AccessChanged(
-            tr("Access to the account {name} was just revoked. Please try again.", name=name)
+            tr(
+                "Access to the account {name} was just revoked. Please try again.",
+                name=account_name(name),
+            )
         )
     return account

@@ -20,7 +20,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.i18n import Listed, tr, trc, trn
+from penncloud.platform.i18n import Listed, account_name, tr, trc, trn
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind, Jobs
@@ -244,7 +244,12 @@ class Revocations:
         if paused := revoked.ended.get(PAUSED_SHARES):
             found.append(_paused_text(paused))
         if not revoked.has_password:
-            found.append(tr("{name} has no password, and needs a link to choose one.", name=name))
+            found.append(
+                tr(
+                    "{name} has no password, and needs a link to choose one.",
+                    name=account_name(name),
+                )
+            )
         if revoked.two_factor:
             found.append(
                 tr("Two-factor methods are kept. Turn them off if an intruder has added one.")
@@ -255,7 +260,7 @@ class Revocations:
                     "Access ends on {day}, unless the account is linked to the provider again, or you"
                     " run “penncloud oidc unlink {name}”.",
                     day=day_message(revoked.access_ends),
-                    name=name,
+                    name=account_name(name),
                 )
             )
         return found

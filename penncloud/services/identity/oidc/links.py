@@ -19,11 +19,11 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import account_name, tr, trc
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.concurrency import gather, retry_on_conflict
-from penncloud.services.base.records import TEXT, Codec, Row, RowKind
+from penncloud.services.base.records import TEXT, AccountKey, Codec, Row, RowKind
 from penncloud.services.base.revocable import Revocable
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.base.secrets import Secret
@@ -70,7 +70,7 @@ class OidcLink(msgspec.Struct, frozen=True):
     Unless the user logs in there, all access ends at `access_ends`.
     """
 
-    user: str
+    user: AccountKey
     issuer: str
     subject: str
     label: str
@@ -175,7 +175,7 @@ class OidcLinks(Checker[OidcCredentials]):
         """Return a user's provider link. Raises NoSuchAccount, NoSuchLink."""
         link = public_link(await get_account(self._table, name))
         if link is None:
-            raise NoSuchLink(tr("The account {name} is not linked.", name=name))
+            raise NoSuchLink(tr("The account {name} is not linked.", name=account_name(name)))
         return link
 
     async def following(self, last: str, limit: int) -> tuple[list[OidcLink], str]:
@@ -309,12 +309,12 @@ class OidcLinks(Checker[OidcCredentials]):
         """
         account = await get_account(self._table, name)
         if account.link is None:
-            raise NoSuchLink(tr("The account {name} is not linked.", name=name))
+            raise NoSuchLink(tr("The account {name} is not linked.", name=account_name(name)))
         if not account.has_password:
             raise LinkRefused(
                 tr(
                     "{name} could not log in any more. Set a password first, or disable the account.",
-                    name=name,
+                    name=account_name(name),
                 )
             )
         await self._accounts.set_link(name, None)
@@ -347,7 +347,10 @@ class OidcLinks(Checker[OidcCredentials]):
         other, version = await self._find(link.issuer, link.subject)
         if other is not None and other.name != name:
             raise LinkRefused(
-                tr("This account at the provider is already linked to {name}.", name=other.name)
+                tr(
+                    "This account at the provider is already linked to {name}.",
+                    name=account_name(other.name),
+                )
             )
         key = _hash(link.issuer, link.subject)
         await forget_link(self._table, name, keep=key)

@@ -12,7 +12,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.records import MARK, RowKind, digest
@@ -146,7 +146,10 @@ class Aliases:
         group = await find_group(self._table, name)
         if group is None or not (group.members or group.takes_mail_without_members):
             raise BadAlias(
-                tr("there is no user {name}, and no group {name} with members", name=name)
+                tr(
+                    "there is no user {name}, and no group {name} with members",
+                    name=account_name(name),
+                )
             )
 
     async def delete(self, text: str) -> None:

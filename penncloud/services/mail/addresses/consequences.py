@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Collection, Iterable
 from itertools import filterfalse
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Listed, tr
+from penncloud.platform.i18n import Listed, account_name, tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import Address
@@ -146,17 +146,15 @@ def _difference(
         text = tr(
             "Mail to {address} is kept in the mailbox of {names}, where nobody reads it.",
             address=address,
-            names=Listed.of(sorted(after)),
+            names=_listed(after),
         )
     elif after - before:
-        text = tr(
-            "Mail to {address} goes to {names}.", address=address, names=Listed.of(sorted(after))
-        )
+        text = tr("Mail to {address} goes to {names}.", address=address, names=_listed(after))
     else:
         text = tr(
             "Mail to {address} no longer reaches {names}, but still reaches others.",
             address=address,
-            names=Listed.of(sorted(before - after)),
+            names=_listed(before - after),
         )
     return Consequence("change", "address", address, text)
 
@@ -164,3 +162,7 @@ def _difference(
 def _receivers(found: Destination, renamed: RenamedUsers) -> set[str]:
     owners = map(renamed.username, found.owners)
     return {*owners, *found.outside, *(each.group.name for each in found.lists)}
+
+
+def _listed(owners: Iterable[str]) -> str:
+    return Listed.of(map(account_name, sorted(owners)))

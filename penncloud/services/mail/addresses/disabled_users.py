@@ -16,7 +16,7 @@ from attrs import evolve
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.records import TEXT, RowKind
@@ -76,10 +76,15 @@ class DisabledUsers:
         elif target:
             owner = await find_owner(self._common.table, target)
             if owner is None:
-                raise BadForward(tr("There is no user or group {owner}.", owner=target))
+                raise BadForward(
+                    tr("There is no user or group {owner}.", owner=account_name(target))
+                )
             if target == action.name or (isinstance(owner, Account) and owner.disabled):
                 raise BadForward(
-                    tr("Mail cannot be forwarded to the disabled user {name}.", name=target)
+                    tr(
+                        "Mail cannot be forwarded to the disabled user {name}.",
+                        name=account_name(target),
+                    )
                 )
 
     async def target(self, user: str) -> str:

@@ -24,7 +24,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Listed, account_name, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.notifications import PUSH
 from penncloud.services.base.rights import Edit, Read
@@ -84,7 +84,12 @@ class RecipientsLeft(PennCloudError):
     """
 
     def __init__(self, owners: Sequence[str]) -> None:
-        super().__init__(tr("there is no longer a mailbox of {owners}", owners=", ".join(owners)))
+        super().__init__(
+            tr(
+                "there is no longer a mailbox of {owners}",
+                owners=Listed.of(map(account_name, owners), ", "),
+            )
+        )
         self.owners = owners
 
 

@@ -24,7 +24,7 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Wording, message_of, tr, trn, wording_of
+from penncloud.platform.i18n import Wording, account_name, message_of, tr, trn, wording_of
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Action, Consequence
@@ -291,7 +291,11 @@ class Scheduling:
             "{count} scheduled messages are not sent.",
             count,
         )
-        return [Consequence("loss", "scheduled_mail", action.name, text)] if count else []
+        return (
+            [Consequence("loss", "scheduled_mail", account_name(action.name), text)]
+            if count
+            else []
+        )
 
     async def repair_restored(self, user: str) -> None:
         """Cancel all scheduled sends after a restore: each may have been sent or cancelled since then."""

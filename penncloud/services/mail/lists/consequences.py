@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.common import Common
 from penncloud.services.mail.lists.rows import MailingList
@@ -33,7 +33,7 @@ async def list_consequences(
             if action.verb != "remove" or subscriber.source == "group":
                 text = tr(
                     "{user} no longer gets the posts of the list {group}.",
-                    user=user,
+                    user=account_name(user),
                     group=group.name,
                 )
                 yield Consequence("loss", "list", group.name, text)

@@ -15,7 +15,7 @@ from typing import Final, Generic, TypeVar
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.jobs.queue import JobKind, Jobs
 from penncloud.services.base.records import Column, Columns, ReadOnlyRow, Row
@@ -65,7 +65,7 @@ class MailboxClosed(PennCloudError):
     """The owner of the mailbox is being deleted, or was deleted."""
 
     def __init__(self, owner: str) -> None:
-        super().__init__(tr("the mailbox of {owner} has been closed", owner=owner))
+        super().__init__(tr("the mailbox of {owner} has been closed", owner=account_name(owner)))
 
 
 class MailboxRow(ReadOnlyRow, Generic[Checked]):

@@ -12,6 +12,7 @@ from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.records import AccountKey
 from penncloud.services.common import Common
 from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.mail.mailbox.folders import NoSuchFolder
@@ -50,8 +51,8 @@ class LogEntry(msgspec.Struct, frozen=True):
     sender: str
     author: str = msgspec.field(name="from")
     recipient: str
-    user: str
-    mailbox: str
+    user: AccountKey
+    mailbox: AccountKey
     folder: str
     via: str
     remote: str

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
-from penncloud.platform.i18n import Size, tr
+from penncloud.platform.i18n import Listed, Size, account_name, tr
 from penncloud.services.base.findings import Finding
 from penncloud.services.moving.plans.reports import MigrationStatus
 from penncloud.services.moving.plans.rows import PersonState, StoredMigration, shown_text
@@ -120,7 +120,7 @@ def _is_stuck(person: PersonState) -> bool:
 
 def some_names(names: Sequence[str]) -> str:
     """Return the first 20 names for a message, with an ellipsis if there are more."""
-    shown = [each[:100] for each in names[:20]]
+    shown: list[str] = [account_name(each[:100]) for each in names[:20]]
     if len(shown) < len(names):
         shown.append("…")
-    return ", ".join(shown)
+    return Listed.of(shown, ", ")

@@ -13,7 +13,7 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.records import name_of
+from penncloud.services.base.records import AccountKey, name_of
 from penncloud.services.formats.check_results import CheckResult
 from penncloud.services.formats.ledger import Kind
 from penncloud.services.formats.sources import Verdict
@@ -41,7 +41,7 @@ class MigrationSummary(msgspec.Struct, frozen=True):
     id: str
     kind: str
     place: str
-    maker: str
+    maker: AccountKey
     stage: Stage
     created: datetime
     ends: datetime
@@ -74,7 +74,7 @@ class PersonProgress(msgspec.Struct, frozen=True):
     who is `paused` is retried automatically. `left_out` counts the items that were skipped or altered.
     """
 
-    user: str
+    user: AccountKey
     is_group: bool
     login: str
     state: State
@@ -131,7 +131,7 @@ class LeftOutItem(msgspec.Struct, frozen=True):
     """An item that is missing (`failed`), was altered (`changed`), or is unsupported (`ignored`)."""
 
     id: str
-    user: str
+    user: AccountKey
     kind: Kind
     position: str
     cause: str
@@ -145,7 +145,7 @@ class AbsentItem(msgspec.Struct, frozen=True):
     """
 
     id: str
-    user: str
+    user: AccountKey
     kind: Kind
     position: str
     cause: str
@@ -155,7 +155,7 @@ class AbsentItem(msgspec.Struct, frozen=True):
 class PersonalResult(msgspec.Struct, frozen=True):
     """One person's last check result. Users see it even if an administrator created the migration."""
 
-    user: str
+    user: AccountKey
     place: str
     check: MigrationCheck | None
     items: list[AbsentItem]

@@ -15,7 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import message_of, tr, translate
+from penncloud.platform.i18n import account_name, message_of, tr, translate
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.jobs.queue import MARGIN_S
@@ -486,12 +486,14 @@ class MigrationService:
             if not await self._lifetimes.exists(identity):
                 unknown.append(entry.user)
             elif max(map(len, (entry.user, entry.login, entry.password))) > MAX_TEXT_CHARS:
-                raise BadPeople(tr("the login or password of {name} is too long", name=name))
+                raise BadPeople(
+                    tr("the login or password of {name} is too long", name=account_name(name))
+                )
             elif found.setdefault(identity, entry) != entry:
                 raise BadPeople(
                     tr(
                         "{name} is listed twice; a second mailbox needs a second migration",
-                        name=name,
+                        name=account_name(name),
                     )
                 )
         if unknown:

@@ -7,6 +7,7 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 
+from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.pages import BookingPages, NoSuchBookingPage
@@ -49,7 +50,7 @@ class BookingPageInfo(msgspec.Struct, frozen=True):
     """
 
     key: str
-    owner: str
+    owner: AccountKey
     path: str
     link: LinkState | Literal["off"]
     settings: BookingPageFields
