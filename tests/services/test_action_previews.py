@@ -388,10 +388,10 @@ class AgreementTests(SynchronousTestCase):
 
 class RenamedUserTests(SynchronousTestCase):
     def test_texts_have_the_current_name(self):
-        self.addCleanup(current_username.reset, current_username.set(self.cloud.renamed.username))
         world = LeavingWorld()
         world.run(world.fill())
         world.run(world.cloud.renaming.rename("admin", "leavy", "fresh"))
+        self.addCleanup(current_username.reset, current_username.set(world.cloud.renamed.username))
         preview = world.run(world.cloud.previews.of(Action("delete", "leavy"), actor="admin"))
         texts = [each.text for each in preview.consequences]
         self.assertEqual(
