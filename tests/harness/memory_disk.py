@@ -500,6 +500,11 @@ class MemoryDisk:
                 self.flip(written)
             inode.data = inode.data.ljust(offset, b"\0")
             inode.data[offset : offset + len(written)] = written
+            inode.unreadable = [
+                (start, end)
+                for start, end in inode.unreadable
+                if start < offset or offset + len(data) < end  # Only whole sectors are replaced.
+            ]
             done.callback(None)
 
         self.later(fault, complete)
