@@ -9,6 +9,7 @@ import fcntl
 import mmap
 import os
 import weakref
+from collections import deque
 from collections.abc import Hashable
 from hashlib import blake2s
 from typing import Final, Generic, TypeVar
@@ -29,6 +30,7 @@ SLOTS: Final = 32_768
 _WAYS: Final = 8
 # Fewer than the eight bytes of a signed file offset.
 _OFFSET_BYTES: Final = 7
+_MAX_OVERDUE_LOCKS: Final = 256
 
 _K = TypeVar("_K", bound=Hashable)
 _V = TypeVar("_V")
@@ -48,6 +50,8 @@ class SharedMemory:
     def __init__(self, descriptor: int) -> None:
         self.content = mmap.mmap(descriptor, 0)
         self.key = self.content[:_KEY_BYTES]
+        # The keys for which this process has given up waiting, because their holder seems to hang.
+        self.overdue_locks: deque[Hashable] = deque(maxlen=_MAX_OVERDUE_LOCKS)
         self._descriptor = os.dup(descriptor)
         weakref.finalize(self, os.close, self._descriptor)
 

@@ -27,6 +27,7 @@ _U = TypeVar("_U")
 _MAX_ATTEMPTS: Final = 64
 MAX_LOCK_WAIT_S: Final = 30.0
 MAX_LOCK_QUEUE: Final = 1000
+MAX_WORKER_WAIT_S: Final = 3.0
 _LOCK_POLL_S: Final = 0.01
 
 
@@ -141,26 +142,30 @@ class KeyedLock:
 
 
 @contextlib.asynccontextmanager
-async def exclude_other_workers(
-    environment: Environment, *key: Hashable, max_wait_s: float = MAX_LOCK_WAIT_S
-) -> AsyncIterator[None]:
+async def exclude_other_workers(environment: Environment, *key: Hashable) -> AsyncIterator[None]:
     """Extend an in-process lock, which the caller holds for `key`, to all workers of the frontend.
 
-    Outside a worker, this does nothing. Raises Unavailable.
+    A worker that hangs must not block the others. So after MAX_WORKER_WAIT_S, this worker goes on without
+    the lock, as another frontend would, and does not wait for it again until it has been free.
+    Outside a worker, this does nothing.
     """
     memory, clock = environment.shared_memory, environment.reactor
     if memory is None:
         yield
         return
-    deadline = clock.seconds() + max_wait_s
-    while not memory.try_lock(key):
+    deadline = clock.seconds() + MAX_WORKER_WAIT_S
+    while not (is_locked := memory.try_lock(key)) and key not in memory.overdue_locks:
         if clock.seconds() >= deadline:
-            raise Unavailable("another worker is still busy with an earlier request")
+            memory.overdue_locks.append(key)
+            break
         await deferLater(clock, _LOCK_POLL_S)
+    if is_locked and key in memory.overdue_locks:
+        memory.overdue_locks.remove(key)
     try:
         yield
     finally:
-        memory.unlock(key)
+        if is_locked:
+            memory.unlock(key)
 
 
 class TaskPool:

@@ -376,9 +376,7 @@ class Authenticator:
             raise Unavailable("earlier logins are still in progress") from error
         try:
             limit, key = counter
-            async with exclude_other_workers(
-                self._environment, "attempts", limit.name, key, max_wait_s=_MAX_WAIT_S
-            ):
+            async with exclude_other_workers(self._environment, "attempts", limit.name, key):
                 yield
         finally:
             self._release(lock)
