@@ -99,6 +99,9 @@ def run(arguments: argparse.Namespace) -> int:
             host_names=http.host_names,
             sign_up=http.sign_up,
             admin_name=http.admin_name,
+            oidc_issuer=http.oidc_issuer,
+            oidc_allow=http.oidc_allow,
+            oidc_groups=http.oidc_groups,
         )
     )
     return with_cloud(arguments, examine, needs_directory=True, checks_version=False, http=keys)

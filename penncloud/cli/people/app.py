@@ -23,6 +23,7 @@ _OPTIONS: Final = {
     "redirect_uris": "--redirect-uri",
     "post_logout_redirect_uris": "--post-logout-redirect-uri",
     "allows_guests": "--guests",
+    "allows_provider_users": "--provider-users",
 }
 
 

@@ -10,10 +10,11 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.config import Http
 from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.applications.rows import Client, Login
 from penncloud.services.common import Common
-from penncloud.services.identity.accounts import ACCOUNT, account_in
+from penncloud.services.identity.accounts import ACCOUNT, Account, account_in
 from penncloud.services.identity.cloud_settings import find_admitted_guest
 from penncloud.services.identity.credentials import (
     PASSWORD_SET,
@@ -21,6 +22,7 @@ from penncloud.services.identity.credentials import (
     SESSIONS,
     hash_token,
 )
+from penncloud.services.identity.oidc.claims import admits_everybody
 from penncloud.services.identity.profiles import PROFILE, Person, person_of
 from penncloud.services.identity.rows import USER_ROWS, Group, is_guest
 
@@ -36,6 +38,7 @@ class CurrentUser:
     key, so it never changes.
     epoch: changes with each revocation and each new password.
     sessions: the start times of the requested sessions that have not ended, by session id.
+    is_unvetted: everybody at the identity provider can create an account, and this is such an account.
     """
 
     person: Person
@@ -44,6 +47,7 @@ class CurrentUser:
     epoch: str
     groups: Sequence[Group]
     sessions: Mapping[str, float]
+    is_unvetted: bool = False
 
     @property
     def username(self) -> str:
@@ -54,8 +58,9 @@ class CurrentUser:
             return False
         if self.person.is_guest:
             return client.settings.allows_guests
-        is_member = any(each.identity in client.groups for each in self.groups)
-        return is_member or client.settings.allows_all_users
+        if client.settings.allows_all_users:
+            return client.settings.allows_provider_users or not self.is_unvetted
+        return any(each.identity in client.groups for each in self.groups)
 
     def upholds(self, login: Login, client: Client, now: float) -> bool:
         if (login.subject, login.epoch) != (self.subject, self.epoch) or not self.may_use(client):
@@ -77,6 +82,14 @@ def username_of(name: str) -> str:
     A guest's leading underscore becomes `guest-`, because many applications reject it.
     """
     return f"guest-{name[1:]}" if is_guest(name) else name
+
+
+def _is_unvetted(common: Common, account: Account) -> bool:
+    if not isinstance(common.role, Http) or not admits_everybody(common.role):
+        return False
+    # Only an administrator can give a password to an account that a login at the provider has created.
+    is_vetted = account.has_password or account.awaits_first_password or account.is_admin
+    return account.link is not None and not is_vetted
 
 
 async def find_standing(
@@ -108,4 +121,5 @@ async def find_standing(
         epoch=f"{cells[REVOCATION_ID].value_or(b'').hex()} {cells[PASSWORD_SET].value_or(0)}",
         groups=[each for each in candidates if name in each.members],
         sessions={x.key: x.value.created for x in cells.within(SESSIONS) if x.value.expires > now},
+        is_unvetted=account is not None and _is_unvetted(common, account),
     )

@@ -21,10 +21,11 @@ from penncloud.services.base.records import Identity, name_of
 from penncloud.services.common import Common
 from penncloud.services.cooperation import DirectoryScope, DirectoryScopes
 from penncloud.services.identity.cloud_settings import GuestMode, SignUp, configured_sign_up
-from penncloud.services.identity.oidc.claims import Rules
+from penncloud.services.identity.oidc.claims import Rules, admits_everybody
 from penncloud.services.identity.rows import Group
 
 _MAX_NAMES: Final = 20
+_GUEST_ADVICE: Final = tr("do not admit guests to it, or let only administrators add guests")
 
 RouteKind = Literal[
     "users",
@@ -51,10 +52,14 @@ class Route(msgspec.Struct, frozen=True):
 
 @frozen
 class Admission:
-    """The routes into an application that need no administrator, and warnings about them."""
+    """The routes into an application that need no administrator, and warnings about them.
+
+    `notes` are findings that are no problem.
+    """
 
     routes: Sequence[Route]
     warnings: Sequence[Finding]
+    notes: Sequence[Finding] = ()
 
     def has(self, kind: RouteKind) -> bool:
         return any(each.kind == kind for each in self.routes)
@@ -82,6 +87,12 @@ class AdmissionSettings:
             return None
         rules = Rules(self.http.oidc_issuer.strip().rstrip("/"), self.http)
         return None if rules.problem() else rules
+
+    @property
+    def open_issuer(self) -> str:
+        """The identity provider, if everybody there can create an account in the cloud; else ""."""
+        is_open = self.http and self.provider and admits_everybody(self.http)
+        return self.http.oidc_issuer.strip() if self.http and is_open else ""
 
 
 async def read_settings(
@@ -112,8 +123,17 @@ async def read_settings(
 def admission_of(client: Client, cloud: AdmissionSettings) -> Admission:
     has_guests = client.settings.allows_guests and cloud.guests != "off"
     users_add_guests = has_guests and cloud.guests == "users"
-    routes = []
-    if client.settings.allows_all_users:
+    issuer = cloud.open_issuer
+    excludes_provider = bool(issuer) and not client.settings.allows_provider_users
+    routes, notes = [], []
+    if client.settings.allows_all_users and excludes_provider:
+        text = tr(
+            "All users, except those who have created their own account through {issuer}",
+            issuer=issuer,
+        )
+        routes.append(Route("users", text))
+        notes.append(_exclusion_note(client, issuer))
+    elif client.settings.allows_all_users:
         routes.append(Route("users", tr("All users")))
     for identity in client.groups:
         if group := cloud.groups.get(identity):
@@ -124,12 +144,16 @@ def admission_of(client: Client, cloud: AdmissionSettings) -> Admission:
         text = tr("Whoever a user adds as a guest, including that user's own outside address")
         routes.append(Route("guests-of-users", text))
     if client.settings.allows_all_users or users_add_guests:
-        routes += _routes_to_account(cloud)
+        is_closed = excludes_provider and not users_add_guests
+        routes += [x for x in _routes_to_account(cloud) if not (is_closed and x.kind == "provider")]
     if cloud.http is None and routes:
         text = tr("Not checked: single sign-on, because this machine has no [http] section")
         routes.append(Route("unknown", text))
     kinds = {each.kind for each in routes}
-    return Admission(routes, [*_access_warnings(client, kinds), *_cookie_warnings(client, cloud)])
+    warnings = [*_access_warnings(client, kinds), *_cookie_warnings(client, cloud)]
+    if issuer and "provider" in kinds:
+        warnings.append(_provider_warning(client, issuer))
+    return Admission(routes, warnings, notes)
 
 
 def _routes_into_group(group: Group, cloud: AdmissionSettings) -> Iterator[Route]:
@@ -176,7 +200,6 @@ def _routes_to_account(cloud: AdmissionSettings) -> Iterator[Route]:
 
 
 def _access_warnings(client: Client, kinds: set[RouteKind]) -> Iterator[Finding]:
-    guest_advice = tr("do not admit guests to it, or let only administrators add guests")
     if {"sign-up", "users"} <= kinds:
         text = tr("anybody can sign up, and then log in to {name}", name=client.name)
         advice = tr("limit it to selected groups, or require an invitation to sign up")
@@ -186,13 +209,30 @@ def _access_warnings(client: Client, kinds: set[RouteKind]) -> Iterator[Finding]
             "anybody can sign up, add their own address as a guest, and then log in to {name}",
             name=client.name,
         )
-        yield _warning(client, "open", text, guest_advice)
+        yield _warning(client, "open", text, _GUEST_ADVICE)
     elif "guests-of-users" in kinds and "users" not in kinds:
         text = tr(
             "every user can add their own outside address as a guest, and then log in to {name}",
             name=client.name,
         )
-        yield _warning(client, "guests", text, guest_advice)
+        yield _warning(client, "guests", text, _GUEST_ADVICE)
+
+
+def _provider_warning(client: Client, issuer: str) -> Finding:
+    text = tr("everybody at {issuer} can log in to {name}", issuer=issuer, name=client.name)
+    advice = _GUEST_ADVICE
+    if client.settings.allows_all_users and client.settings.allows_provider_users:
+        advice = tr("limit it to selected groups, or name a domain or a group in oidc_allow")
+    return _warning(client, "provider", text, advice)
+
+
+def _exclusion_note(client: Client, issuer: str) -> Finding:
+    text = tr(
+        "“All users” of {name} excludes those who have created their own account through {issuer}",
+        name=client.name,
+        issuer=issuer,
+    )
+    return msgspec.structs.replace(_warning(client, "closed", text, ""), level="ok")
 
 
 def _cookie_warnings(client: Client, cloud: AdmissionSettings) -> Iterator[Finding]:

@@ -264,6 +264,8 @@ class Clients:
 def _describe(client: Client) -> str:
     settings = client.settings
     people = ["all users"] if settings.allows_all_users else list(map(name_of, client.groups))
+    if settings.allows_all_users and settings.allows_provider_users:
+        people.append("everybody at the identity provider")
     if settings.allows_guests:
         people.append("all guests")
     name = f"{client.name} (public client)" if client.is_public else client.name

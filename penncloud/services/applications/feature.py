@@ -74,8 +74,9 @@ class ApplicationsFeature(Feature):
         if not self._may_be_used or not (clients := await self.clients.all()):
             return ()
         settings = await read_settings(self._common, clients)
-        warnings = [x for each in clients for x in admission_of(each, settings).warnings]
-        return [*warnings, *await self._failed_logouts(clients)]
+        admissions = [admission_of(each, settings) for each in clients]
+        found = [x for each in admissions for x in (*each.warnings, *each.notes)]
+        return [*found, *await self._failed_logouts(clients)]
 
     async def _failed_logouts(self, clients: Sequence[Client]) -> list[Finding]:
         failures = await self.clients.failures()

@@ -115,6 +115,18 @@ class ClientSettings(Stored, frozen=True):
     allows_guests: Annotated[
         bool, Switch(tr("All guests can log in too"), help="allow all guests"), BOTH
     ] = False
+    # With `allows_all_users`. See `CurrentUser.is_unvetted`.
+    allows_provider_users: Annotated[
+        bool,
+        Switch(
+            tr("“All users” includes everybody at the identity provider"),
+            help="with --all-users and oidc_allow = *: also allow everybody at the identity provider",
+            hint=tr(
+                "Anybody who has an account there can create one here, because oidc_allow is *."
+            ),
+        ),
+        BOTH,
+    ] = False
     # For the claim `email`, instead of the account's address.
     uses_directory_address: Annotated[
         bool,

@@ -132,6 +132,7 @@ class ApplicationPages(AdminPages):
             issuer=issuer_of(self._cloud),
             admission=admission_of(client, settings) if client else None,
             widest=admission_of(_FOR_EVERYBODY, settings),
+            has_open_provider=bool(settings.open_issuer),
             **values,
         )
 

@@ -7,6 +7,7 @@ from typing import get_args
 from msgspec.structs import replace
 
 from penncloud.services.applications.admission import admission_of, read_settings
+from penncloud.services.applications.clients import base_of
 from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.applications.rows import CLIENTS, PROVIDER_ROW
 from penncloud.services.applications.settings import BadApplication
@@ -112,6 +113,56 @@ class StrangerTests(Trials, OidcCase):
         await self.cloud.settings.change("admin", guests="off")
         await (await self.user("ada")).post("/account/groups/lab/add", {"members": "grace"})
         self.assertEqual(await self.entered(grace), await self.computed("users", "managers"))
+
+
+class OpenProviderTests(Trials, OidcCase):
+    settings = {"oidc_allow": ["*"]}
+
+    async def prepare(self):
+        await self.cloud.groups.create("lab")
+        await self.cloud.settings.change("admin", sign_up="closed", guests="off")
+        await self.add_applications()
+        self.feature = self.cloud.feature(ApplicationsFeature)
+
+    async def choose(self, client):
+        settings = replace(client.settings, allows_provider_users=True)
+        await self.feature.clients.change(
+            "admin", client.id, settings, [], base_of(client.settings, [])
+        )
+        self.clients = await self.feature.clients.all()
+
+    async def reported(self, key):
+        return {(x.level, x.url) for x in await self.feature.findings() if x.key.startswith(key)}
+
+    async def test_everybody_at_the_provider_gets_in_only_by_choice(self):
+        await self.prepare()
+        stranger, chosen = await self.enter("stranger"), self.clients[2]
+        page = f"/admin/applications/{chosen.id}"
+        self.assertEqual(
+            (await self.entered(stranger), await self.computed("provider")), (set(), set())
+        )
+        self.assertIn(("ok", page), await self.reported("closed"))
+        self.assertEqual(await self.reported("provider"), set())
+        await self.choose(chosen)
+        self.assertEqual(await self.entered(stranger), {chosen.name})
+        self.assertEqual(await self.computed("provider"), {chosen.name})
+        self.assertEqual(await self.reported("provider"), {("warn", page)})
+
+    async def test_accounts_and_groups_that_an_administrator_has_chosen_get_in(self):
+        await self.prepare()
+        await self.link("ada", "ada")
+        self.assertTrue((await self.cloud.accounts.get("ada")).is_linked)
+        self.assertEqual(await self.entered(await self.enter("ada")), {"App 2", "App 3"})
+        stranger = await self.enter("stranger")
+        await self.cloud.groups.add("lab", "stranger")
+        self.assertEqual(await self.entered(stranger), {"App 0", "App 1"})
+
+    async def test_the_way_in_as_a_guest_is_reported(self):
+        await self.prepare()
+        await self.cloud.settings.change("admin", guests="users")
+        entered = await self.entered(await self.enter("stranger"))
+        self.assertEqual((entered, await self.computed("provider")), ({"App 1", "App 3"},) * 2)
+        self.assertEqual(len(await self.reported("provider")), 2)
 
 
 @second_tier

@@ -48,6 +48,11 @@ def is_microsoft(issuer: str) -> bool:
     return issuer.startswith("https://login.microsoftonline.com/")
 
 
+def admits_everybody(config: Http) -> bool:
+    """Return whether everybody who has an account at the provider can create one in the cloud."""
+    return bool(config.oidc_issuer.strip()) and "*" in map(str.strip, config.oidc_allow)
+
+
 class Rules:
     """The access and group-mapping rules for OIDC logins.
 
