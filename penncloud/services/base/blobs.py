@@ -31,7 +31,7 @@ from __future__ import annotations
 import contextlib
 import math
 from collections import deque
-from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
@@ -48,7 +48,16 @@ from penncloud.platform.scheduling import long_work
 from penncloud.platform.stored import Stored, decode_json
 from penncloud.services.base.blob_reservations import Reservations
 from penncloud.services.base.concurrency import TaskPool, gather, gather_limited
-from penncloud.services.base.records import BYTES, Layout, Record, Row, RowKind, json_of
+from penncloud.services.base.records import (
+    BYTES,
+    Layout,
+    ReadOnlyRow,
+    Record,
+    Row,
+    RowKind,
+    json_of,
+)
+from penncloud.store.damage import DAMAGED
 from penncloud.store.table import (
     BLOB_COLUMN,
     BLOB_ROWS,
@@ -103,8 +112,28 @@ class BlobDamaged(PennCloudError):
 def is_lost(error: Exception) -> bool:
     """Return whether a read error means that the data is gone, so that retrying cannot help."""
     return isinstance(error, BlobDamaged) or (
-        isinstance(error, StorageFailed) and error.code == "DAMAGED"
+        isinstance(error, StorageFailed) and error.code == DAMAGED
     )
+
+
+@contextlib.contextmanager
+def skipping_lost() -> Iterator[None]:
+    """Leave the block if it raises an error for which `is_lost` holds."""
+    try:
+        yield
+    except PennCloudError as error:
+        if not is_lost(error):
+            raise
+
+
+async def is_readable(content: AsyncGenerator[bytes, None]) -> bool:
+    """Read a content to its end, and return whether none of it is lost."""
+    with skipping_lost():
+        async with contextlib.aclosing(content):
+            async for _ in content:
+                pass
+        return True
+    return False
 
 
 class UploadExpired(PennCloudError):
@@ -454,7 +483,7 @@ class Blobs:
         if stop <= ref.chunk_bytes and not ref.parts_bytes:  # There is nothing to read in advance.
             yield (await self._read_chunk(ref, 0))[offset:stop]
             return
-        chunks = _chunks_between(await self._parts(ref), offset, stop)
+        chunks = _chunks_between(await self.parts(ref), offset, stop)
         reads: deque[tuple[slice, Deferred[bytes]]] = deque()
         limit = 1
 
@@ -487,15 +516,15 @@ class Blobs:
         found = {}
         for row in sorted({ref.row for ref in refs if ref.row}):
             owned = [ref for ref in refs if ref.row == row]
-            cells = await self._view.get_many(
-                row.encode(), [INLINE_CONTENTS[r.id].name for r in owned]
-            )
-            for ref, cell in zip(owned, cells, strict=True):
-                if cell is not None and cell.size == ref.size:
-                    found[ref] = cell.value
+            with skipping_lost():
+                columns = [INLINE_CONTENTS[each.id].name for each in owned]
+                cells = await self._view.get_many(row.encode(), columns)
+                for ref, cell in zip(owned, cells, strict=True):
+                    if cell is not None and cell.size == ref.size:
+                        found[ref] = cell.value
         return found
 
-    async def _parts(self, ref: BlobRef) -> list[BlobRef]:
+    async def parts(self, ref: BlobRef) -> list[BlobRef]:
         """Return the blobs of which a joined blob consists, or the blob itself if it was not joined."""
         if not ref.parts_bytes:
             return [ref]
@@ -555,6 +584,12 @@ class Blobs:
     async def has_garbage(self, owner: Row) -> bool:
         """Return whether an owner has unused blobs that are not collected yet."""
         return await self._direct(owner).has_any(_GARBAGE)
+
+    async def garbage(self, owner: ReadOnlyRow) -> AsyncIterator[BlobRef]:
+        """Yield the unused blobs of an owner that are not collected yet. Their sizes are upper bounds."""
+        async for each in owner.scan(_GARBAGE):
+            size = each.value.chunks * CHUNK_BYTES
+            yield BlobRef(each.key, size, CHUNK_BYTES, each.value.parts_bytes)
 
     async def collect_now(self, owner: Row) -> None:
         """Like `collect`, but without the grace period for downloads. Running uploads are unaffected."""
@@ -618,10 +653,10 @@ class Blobs:
 
     async def _delete_parts(self, owner: Row, joined: BlobRef) -> None:
         """Mark for garbage collection the blobs from which an unused blob was concatenated. Idempotent."""
-        try:
-            parts = await self._parts(joined)
-        except BlobDamaged:
-            return  # Another server has marked the parts and deleted their list.
+        parts = []
+        # If their list is missing, another server has marked the parts and deleted it.
+        with skipping_lost():
+            parts = await self.parts(joined)
         for start in range(0, len(parts), _PARTS_PER_MUTATION):
             marked = parts[start : start + _PARTS_PER_MUTATION]
             operations = [each for part in marked for each in self.delete_operations(part)]

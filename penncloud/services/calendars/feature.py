@@ -72,6 +72,7 @@ from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
 from penncloud.services.calendars.tasks import Tasks
 from penncloud.services.calendars.trash import CalendarBin
+from penncloud.services.collections.damage import ObjectFinder
 from penncloud.services.common import Common
 from penncloud.services.cooperation import CalendarMailer, NoticeSender, SharedDocuments
 from penncloud.services.identity.rows import is_guest
@@ -148,6 +149,7 @@ class CalendarsFeature(Feature):
             GivenCalendars(self._common, self.calendars),
             self._planner,
             self.links,
+            ObjectFinder(self.calendars.collections, "/calendar"),
         )
 
     def secrets(self) -> Sequence[Secret]:

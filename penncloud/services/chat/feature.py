@@ -35,6 +35,7 @@ from penncloud.services.chat.channels.thread_choices import ThreadChoices
 from penncloud.services.chat.channels.threads import THREAD_ROWS
 from penncloud.services.chat.channels.unread import UnreadCounts
 from penncloud.services.chat.consequences import ChatConsequences
+from penncloud.services.chat.damage import AttachmentFinder
 from penncloud.services.chat.deletion import CHANNEL_DELETION, ChannelDeletion
 from penncloud.services.chat.documents import ChannelAudiences, ChannelDocuments
 from penncloud.services.chat.group_channels import GroupChannels
@@ -166,7 +167,7 @@ class ChatFeature(Feature):
         return self._trash
 
     def offers(self) -> Sequence[object]:
-        return (ChannelAudiences(self._table, self.channels),)
+        return ChannelAudiences(self._table, self.channels), AttachmentFinder(self._common)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {

@@ -13,6 +13,8 @@ from typing import Final, TypeVar
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.blobs import skipping_lost
+from penncloud.services.base.damaged_items import readable_pages
 from penncloud.services.base.records import TEXT, ChangeLog, Codec, ReadOnlyRow
 from penncloud.services.collections.cells import INDEX, LOG, NAMES, OBJECTS
 from penncloud.services.collections.collections import (
@@ -39,7 +41,23 @@ class Contents:
     collection: Collection
 
     async def objects(self, names: Sequence[str]) -> list[StoredObject]:
-        """Return the objects with these names, skipping missing ones."""
+        """Return the objects with these names, skipping missing ones.
+
+        A damaged one is skipped among several. Alone, it raises StorageFailed.
+        """
+        return await (self._read(names) if len(names) == 1 else self.readable_objects(names))
+
+    async def readable_objects(self, names: Sequence[str]) -> list[StoredObject]:
+        """Return the objects with these names, skipping missing and damaged ones."""
+        with skipping_lost():
+            return await self._read(names)
+        found = []
+        for name in names:
+            with skipping_lost():
+                found += await self._read([name])
+        return found
+
+    async def _read(self, names: Sequence[str]) -> list[StoredObject]:
         objects, names = OBJECTS.under(self.collection.id), list(filter(is_name, names))
         found = await self._row.get_many([objects[name] for name in names])
         return [_object(name, *x) for name, x in zip(names, found, strict=True) if x]
@@ -49,7 +67,8 @@ class Contents:
         return b"".join(each.data for each in await self.objects([name]))
 
     async def all_objects(self) -> AsyncIterator[StoredObject]:
-        async for page in self._row.pages(OBJECTS.under(self.collection.id)):
+        """Yield all objects, except damaged ones."""
+        async for page in readable_pages(self._row, OBJECTS.under(self.collection.id)):
             for name, (header, data) in zip(page.keys(), page.values(), strict=True):
                 yield _object(name, header, data)
 

@@ -61,7 +61,15 @@ from penncloud.services.collections.collections import (
 from penncloud.services.collections.contents import Contents
 from penncloud.services.collections.trash import Trash, Trashed
 from penncloud.services.identity.quotas import Quotas, add_to_used
-from penncloud.store.table import Conflict, LimitExceeded, StorageFull, SubOperation, Table
+from penncloud.store.damage import DAMAGED
+from penncloud.store.table import (
+    Conflict,
+    LimitExceeded,
+    StorageFailed,
+    StorageFull,
+    SubOperation,
+    Table,
+)
 from penncloud.store.wire.limits import MAX_MUTATIONS
 
 
@@ -209,9 +217,15 @@ class Collections:
             check_put(put)
         objects = [OBJECTS[collection.id, each.name] for each in changes]
         uids = [NAMES[collection.id, put.uid] for put in puts]
-        loaded, usage = await both(
-            self._row(owner).load([*objects, *uids]), self._quotas.room(owner)
-        )
+        try:
+            loaded, usage = await both(
+                self._row(owner).load([*objects, *uids]), self._quotas.room(owner)
+            )
+        except StorageFailed as error:
+            if error.code != DAMAGED:
+                raise
+            collection = await self._delete_damaged(collection, changes, error)
+            return await self.change(collection, changes, operations, ignores_quota=ignores_quota)
         names, taken = {each.name for each in changes}, dict[str, str]()
         for put, column in zip(puts, uids, strict=True):
             if (holder := loaded[column].value) is not None and holder not in names:
@@ -234,6 +248,34 @@ class Collections:
                 with suppress(StorageFull):
                     return await self._store(changed, [*written, *kept, *counting, *operations])
         return await self._store(changed, [*written, *counting, *operations])
+
+    async def _delete_damaged(
+        self, collection: Collection, changes: Sequence[Put | Delete], error: StorageFailed
+    ) -> Collection:
+        """Delete the first unreadable object that a change replaces or deletes. Without one, raise `error`.
+
+        Its header is unreadable too, so the other cells are found by scanning the collection.
+        """
+        contents, row = self.contents(collection), self._row(collection.owner)
+        names = [each.name for each in changes]
+        readable = {each.name for each in await contents.readable_objects(names)}
+        log = await row.take(LOG.under(collection.id), collection.sequence)
+        for logged in log:
+            entry = logged.value
+            if entry.etag and entry.name in names and entry.name not in readable:
+                break
+        else:
+            raise error
+        index = [each.partition("\0") for each in await row.keys(INDEX.under(collection.id))]
+        keys = tuple(key for key, _, name in index if name == entry.name)
+        header = Header("", entry.etag, entry.modified, logged.key, keys, {})
+        changed, operations = _apply(
+            collection, [Delete(entry.name)], [(header, bytes(entry.size))], self.environment.now()
+        )
+        uids = row.scan(NAMES.under(collection.id))
+        operations += [each.delete() async for each in uids if each.value == entry.name]
+        freed = 0 if collection.is_trashed else entry.size
+        return await self._store(changed, [*operations, *add_to_used(-freed)])
 
     def _trash_operations(
         self,

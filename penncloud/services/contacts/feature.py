@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import Final, Self
@@ -25,6 +25,8 @@ from penncloud.services.collections.collections import (
     Put,
     etag_of,
 )
+from penncloud.services.collections.contents import Contents
+from penncloud.services.collections.damage import ObjectFinder
 from penncloud.services.common import Common
 from penncloud.services.contacts.books import (
     BIRTHDAYS,
@@ -41,7 +43,14 @@ from penncloud.services.contacts.exports import as_vcards
 from penncloud.services.contacts.fields import NO_NAME
 from penncloud.services.contacts.finding import MAX_CANDIDATES, Listing, search_contacts
 from penncloud.services.contacts.imports import add_missing
-from penncloud.services.contacts.index import BIRTHDAY_CODEC, BY_BIRTHDAY, Summary, put_of
+from penncloud.services.contacts.index import (
+    BIRTHDAY_CODEC,
+    BY_BIRTHDAY,
+    SUMMARY,
+    SUMMARY_CODEC,
+    Summary,
+    put_of,
+)
 from penncloud.services.contacts.restoring import ContactRestore
 from penncloud.services.contacts.trash import ContactBin
 from penncloud.services.contacts.vcard import read_card
@@ -85,6 +94,9 @@ class ContactsFeature(Feature):
         self._found: RowCache[tuple[str, str], Listing] = RowCache(
             "contact_search", common.table, _KEPT_BYTES, common.environment.now
         )
+
+    def offers(self) -> Sequence[object]:
+        return (ObjectFinder(self.books.collections, "/contacts", _label_of),)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {CLEANUP: self._clean_up, BIRTHDAYS: self.copy_birthdays}
@@ -185,3 +197,8 @@ async def _puts(book: AddressBook[Read]) -> AsyncIterator[Put]:
     async for each in book.all_objects():
         yield put_of(each.name, read_card(each.data), each.data, each.header)
         await pace.step()
+
+
+async def _label_of(contents: Contents, name: str) -> str:
+    summaries = await contents.index_values(SUMMARY_CODEC, SUMMARY, [name])
+    return summaries[name].label if summaries else ""

@@ -39,6 +39,7 @@ from penncloud.services.files.home.addresses import (
 )
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance
+from penncloud.services.files.lifecycle.damage import FileFinder
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
 from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore
@@ -134,6 +135,7 @@ class FilesFeature(Feature):
             EditorLogs(self.documents, self.sheets),
             self._links,
             GivenFiles(self._common, self._trees),
+            FileFinder(self._table, self.files),
         )
 
     def secrets(self) -> Sequence[Secret]:

@@ -25,6 +25,7 @@ from penncloud.services.formats.csv_tables import write_rows
 from penncloud.services.forms.access_rules import ACCESS_RULES
 from penncloud.services.forms.answers import Answers, id_for
 from penncloud.services.forms.consequences import form_consequences
+from penncloud.services.forms.damage import FormFinder
 from penncloud.services.forms.dates import DatePolls
 from penncloud.services.forms.forms import SEALED, Access, Change, Forms
 from penncloud.services.forms.links import FormLinks
@@ -89,7 +90,7 @@ class FormsFeature(Feature):
         self._upkeep = FormMaintenance(common, self.forms, self.answers, self.dates)
 
     def offers(self) -> Sequence[object]:
-        return AudiencePolls(self._table, self.forms), self.links
+        return AudiencePolls(self._table, self.forms), self.links, FormFinder(self._table)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {UPKEEP: self._upkeep.run, TRASH_EXPIRY: self._trash.expire}

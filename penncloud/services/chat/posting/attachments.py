@@ -93,8 +93,8 @@ class StoredFile(Stored, frozen=True, omit_defaults=True):
 
 _Found = Slot[StoredFile] | Record[str, StoredFile]
 
-_FILES: Final = CHANNEL_ROWS.columns("file/ID", json_of(StoredFile), "a file in a message")
-_UNSENT: Final = CHANNEL_ROWS.columns(
+FILES: Final = CHANNEL_ROWS.columns("file/ID", json_of(StoredFile), "a file in a message")
+UNSENT: Final = CHANNEL_ROWS.columns(
     "unsent/ID", json_of(StoredFile), "a file whose message is not sent yet"
 )
 _RELEASES: Final = CHANNEL_ROWS.columns(
@@ -163,7 +163,7 @@ class Attachments:
                     stored, blob.size, name=attachment.name, client=access.user
                 )
             file = StoredFile(attachment, blob, access.user, self._now(), host)
-            operations = [*writer.publish_operations(), _UNSENT[blob.id].put(file)]
+            operations = [*writer.publish_operations(), UNSENT[blob.id].put(file)]
             await self._jobs.mutate(row, operations, COLLECTION, channel.id)
         except Conflict as conflict:
             raise UploadExpired from conflict
@@ -193,7 +193,7 @@ class Attachments:
     async def adopt(self, access: Access[Edit], id: str) -> None:
         """Make the user the uploader of a sent file that has none, even beyond the quota."""
         row = access.writable_row()
-        slot = await row.read(_FILES[id])
+        slot = await row.read(FILES[id])
         if slot.value is not None and not slot.value.uploader:
             file = replace(slot.value, uploader=access.user)
             await row.mutate(slot.replace(file))
@@ -202,7 +202,7 @@ class Attachments:
     async def find(self, access: Access[Read], id: str) -> StoredFile:
         """Return a sent file, or an unsent file of the same user. Raises NoSuchAttachment."""
         if _ID.fullmatch(id):
-            sent, unsent = await self._row(access.channel.id).get_many([_FILES[id], _UNSENT[id]])
+            sent, unsent = await self._row(access.channel.id).get_many([FILES[id], UNSENT[id]])
             if (file := sent or unsent) and (sent or file.uploader == access.user):
                 return file
         raise NoSuchAttachment
@@ -242,7 +242,7 @@ class Attachments:
                     tr("An attached file has expired or was already sent. Attach it again.")
                 ) from error
             attachments.append(file.attachment)
-            operations += [*slot.replace(None), _FILES[id].put(file)]
+            operations += [*slot.replace(None), FILES[id].put(file)]
         return tuple(attachments), operations
 
     async def deleting(
@@ -255,7 +255,7 @@ class Attachments:
         if not attachments:
             return []
         await self._jobs.expect_change(COLLECTION, channel_id)
-        slots = await self._row(channel_id).read_many([_FILES[each.id] for each in attachments])
+        slots = await self._row(channel_id).read_many([FILES[each.id] for each in attachments])
         return [each for slot in slots for each in self._deletion(slot)]
 
     async def release(self, channel_id: str) -> None:
@@ -273,7 +273,7 @@ class Attachments:
     async def collect(self, channel_id: str) -> float | None:
         """Run the `COLLECTION` job, which deletes a channel's expired and unused files."""
         row, times = self._row(channel_id), []
-        async for each in row.scan(_UNSENT):
+        async for each in row.scan(UNSENT):
             expires = each.value.uploaded + UNSENT_DAYS * 24 * 3600
             if expires > self._now():
                 times.append(expires)
@@ -293,7 +293,7 @@ class Attachments:
         The files of people who are not among the `uploaders` count for nobody.
         """
         row = self._row(channel_id)
-        async for each in saved._row(old_id).scan(_FILES):
+        async for each in saved._row(old_id).scan(FILES):
             old, writer = each.value, await self.blobs.create(row)
             try:
                 async for piece in saved.read(old):
@@ -312,7 +312,7 @@ class Attachments:
 
     async def set_counted(self, channel_id: str, *, is_counted: bool) -> None:
         """Stop counting a trashed channel's files towards quotas, or count them again, even over quota."""
-        for columns in (_UNSENT, _FILES):
+        for columns in (UNSENT, FILES):
             async for each in self._row(channel_id).scan(columns):
                 size = max(each.value.blob.size, MIN_COUNTED_BYTES) if is_counted else 0
                 await self._recount(channel_id, each.value, size)
@@ -328,7 +328,7 @@ class Attachments:
     async def delete_all(self, channel_id: str) -> None:
         """Delete all files of a channel, before its row is deleted."""
         row = self._row(channel_id)
-        for columns in (_UNSENT, _FILES):
+        for columns in (UNSENT, FILES):
             async for each in row.scan(columns):
                 with suppress(Conflict):
                     await self._delete(channel_id, each)
@@ -346,7 +346,7 @@ class Attachments:
                 yield self._exported(file)
 
     async def export_channel(self, channel_id: str) -> AsyncIterator[ExportedFile]:
-        async for each in self._row(channel_id).scan(_FILES):
+        async for each in self._row(channel_id).scan(FILES):
             yield self._exported(each.value)
 
     def _exported(self, file: StoredFile) -> ExportedFile:
@@ -359,12 +359,12 @@ class Attachments:
         """Yield for each file of a user the channel's id, and its cells as a sent and as an unsent file."""
         async for size in UPLOAD_ROWS.open(self._table, user).scan(_SIZES):
             channel_id, id = size.key
-            sent, unsent = await self._row(channel_id).read_many((_FILES[id], _UNSENT[id]))
+            sent, unsent = await self._row(channel_id).read_many((FILES[id], UNSENT[id]))
             yield channel_id, sent, unsent
 
     async def _unsent(self, access: Access[Read], id: str) -> tuple[Slot[StoredFile], StoredFile]:
         if _ID.fullmatch(id):
-            slot = await self._row(access.channel.id).read(_UNSENT[id])
+            slot = await self._row(access.channel.id).read(UNSENT[id])
             if slot.value is not None and slot.value.uploader == access.user:
                 return slot, slot.value
         raise NoSuchAttachment
@@ -396,11 +396,11 @@ class Attachments:
 
 
 class AttachmentReferences(ReferenceFinder):
-    referring = (_FILES, _UNSENT)
+    referring = (FILES, UNSENT)
     remembered = ()
 
     def find(self, cell: BackupCell) -> Reference | None:
-        file = (cell.value(_FILES) or cell.value(_UNSENT)) if cell.row_of(CHANNEL_ROWS) else None
+        file = (cell.value(FILES) or cell.value(UNSENT)) if cell.row_of(CHANNEL_ROWS) else None
         if file is None:
             return None
         name = file.attachment.name

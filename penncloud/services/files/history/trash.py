@@ -313,6 +313,10 @@ class Trash(Generic[Checked]):
         """Return whether permanently deleted folders still have contents for `delete_detached` to remove."""
         return await self._tree.row.has_any(_DETACHED)
 
+    async def is_detached(self, folder_id: str) -> bool:
+        """Return whether a folder is deleted permanently, but not yet its contents."""
+        return bool(await self._tree.row.read(_DETACHED[folder_id]))
+
     async def delete_detached(self: Trash[Edit]) -> bool:
         """Delete the contents of folders that were deleted permanently. Return whether all are gone."""
         # Conflict: another server is cleaning up the same folder.

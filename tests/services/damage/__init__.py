@@ -1,0 +1,1 @@
+"""Tests of naming, reporting and healing damaged data."""
