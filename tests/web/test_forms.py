@@ -83,6 +83,11 @@ class FormsTests(ApiCase):
         self.assertIn("grace (former member),,Late,Vegan", table)
         self.assertIn(",grace,grace,,Early", table)
 
+    async def test_a_request_without_the_editors_fields_removes_no_question(self):
+        await self.make()
+        self.assertEqual((await self.owner.post(f"{self.path}/edit", {})).status, 400)
+        self.assertIn("Shift", (await self.visitor.get(self.link)).text)
+
     async def test_the_link_names_the_cloud_instead_of_one_frontend(self):
         await self.make()
         page = await self.owner.get(f"{self.path}/edit", Host="127.0.0.1:8001")

@@ -34,6 +34,7 @@ _FOR_EVERYBODY: Final = Client("", "", ClientSettings(allows_all_users=True, all
 
 def _read(form: Form, old: ClientSettings) -> tuple[ClientSettings, list[str]]:
     """Return the settings and the groups that a form has sent."""
+    form.require("name")
     values = CLIENT_FIELDS.parse(form.fields)
     values["allows_all_users"] = form.text("users", "") == "all"
     return replace(old, **values), sorted(set(form.all("groups")))

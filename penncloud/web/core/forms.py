@@ -39,6 +39,10 @@ class Form:
             raise WebError(400, tr("The field “{name}” is missing.", name=name))
         return default
 
+    def require(self, name: str) -> None:
+        """Refuse a request without a field. Call it before a list that is not sent counts as empty."""
+        self.text(name)
+
     def all(self, name: str) -> list[str]:
         return list(self.fields.get(name, ()))
 

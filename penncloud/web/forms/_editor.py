@@ -205,6 +205,7 @@ def _last_day(design: Design, zone: tzinfo) -> str:
 
 def _read_design(sent: Form, old: Design, zone: tzinfo) -> Design:
     """Return a design with the questions and settings that the editor has sent. Raises BadForm."""
+    sent.require("title")
     values = DESIGN_FIELDS.parse(sent.fields)
     # An editor in another zone does not move the end by saving.
     values["closes_s"] = old.closes_s
