@@ -77,6 +77,7 @@ class Simplifier:
 
     def _json(self, value):
         if isinstance(value, dict):
+            value = _merged_schema(value) if "anyOf" in value else value
             return {
                 self._text(key): self._field(key, self._json(each)) for key, each in value.items()
             }
@@ -134,6 +135,18 @@ class Simplifier:
 
 class Lines(list):
     """The lines of a text. A later release can add others between them."""
+
+
+def _merged_schema(schema):
+    """Merge the alternatives of a JSON schema, so that an additional one hides nothing of the others."""
+    merged = {key: value for key, value in schema.items() if key != "anyOf"}
+    for each in schema["anyOf"]:
+        each = _merged_schema(each) if "anyOf" in each else each
+        values = sorted(merged.get("enum", []) + each.get("enum", []), key=str)
+        merged |= {"nullable": True} if each == {"type": "null"} else each
+        if values:
+            merged["enum"] = values
+    return merged
 
 
 def _shown_data(html):
