@@ -52,6 +52,14 @@ class Restoration:
     failed: int = field(init=False, default=0)
     remarks: list[str] = field(init=False, factory=list)
 
+    @property
+    def checks_contents(self) -> bool:
+        """Whether to read what is still there, and replace it if it is damaged.
+
+        That takes long for a whole account, so the request has to name a folder or allow replacing.
+        """
+        return self.replaces or bool(self.folder)
+
     def includes(self, path: Sequence[str]) -> bool:
         """Return whether a path is the wanted folder, or below it."""
         return _folded(path[: len(self.folder)]) == _folded(self.folder)

@@ -16,6 +16,7 @@ from attrs import field, frozen
 
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import keep_unknown
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.trash import NotInTrash
@@ -25,6 +26,7 @@ from penncloud.services.collections.collections import (
     BadObject,
     Collection,
     CollectionExists,
+    Delete,
     NoSuchCollection,
     StoredObject,
 )
@@ -121,6 +123,8 @@ class CollectionRestore(ABC):
         contents = self._saved.contents(saved)
         for names in chunks([each.name async for each in contents.entries()], _AT_ONCE):
             objects = await contents.objects(names)
+            if self._restoration.checks_contents:
+                await self._delete_damaged(target, [each.uid for each in objects])
             present = await self._present(target, [each.uid for each in objects])
             self._restoration.present += len(present)
             for each in objects:
@@ -167,6 +171,16 @@ class CollectionRestore(ABC):
         self._restoration.add(_title(saved))
         return created
 
+    @retry_on_conflict
+    async def _delete_damaged(self, target: Collection, uids: Sequence[str]) -> None:
+        """Delete the unreadable objects with these UIDs, so that they count as missing."""
+        collections = self._bin.collections
+        contents = collections.contents(target)
+        names = list((await contents.names_of(uids)).values())
+        readable = {each.name for each in await contents.readable_objects(names)}
+        if damaged := [Delete(each) for each in names if each not in readable]:
+            await collections.change(await collections.refreshed(target), damaged)
+
     async def _present(self, target: Collection, uids: Sequence[str]) -> set[str]:
         """Return the UIDs that are in a collection, or have come into another one since the backup."""
         collections = self._bin.collections
@@ -205,13 +219,13 @@ class CollectionRestore(ABC):
             places = {x.id: x for x in (*await collections.all(owner), *deletions.collections)}
             for entry in sorted(entries, key=lambda each: each.position):
                 if entry.place in places:
-                    with suppress(NotInTrash):
+                    with suppress(NotInTrash), skipping_lost():
                         stored = await collections.trash(owner).object(entry)
                         versions.append(_DeletedVersion(stored, places[entry.place], entry))
         for collection in deletions.collections:
             contents = collections.contents(collection)
             if names := await contents.names_of([uid]):
-                found = await contents.objects(list(names.values()))
+                found = await contents.readable_objects(list(names.values()))
                 versions += [_DeletedVersion(each, collection) for each in found]
         return versions
 

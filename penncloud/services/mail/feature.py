@@ -35,6 +35,7 @@ from penncloud.services.mail.authentication.dkim_keys import DKIM_ROWS, DkimKeys
 from penncloud.services.mail.authentication.dkim_theft import DkimSecrets
 from penncloud.services.mail.authentication.srs import SRS_ROW
 from penncloud.services.mail.authentication.sts_policies import POLICIES_ROW
+from penncloud.services.mail.backups.damage import MessageFinder
 from penncloud.services.mail.backups.queue_rules import QUEUE_RULES
 from penncloud.services.mail.backups.references import MailReferences
 from penncloud.services.mail.backups.restoring import MailRestore, missing_settings
@@ -248,7 +249,8 @@ class MailFeature(Feature):
         return [*await self.host_refusals.findings(), *await self.reports.findings()]
 
     def offers(self) -> Sequence[object]:
-        return self.calendar_mail, self.notices
+        finder = MessageFinder(self._common, self.mailbox, self.bodies, self.queue)
+        return self.calendar_mail, self.notices, finder
 
     def secrets(self) -> Sequence[Secret]:
         key = self.addresses.return_addresses.key

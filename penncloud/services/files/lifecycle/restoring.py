@@ -6,6 +6,8 @@ file comes back with the comments, the pictures and the unsaved edits of its doc
 If the trash has a newer version of a file, that version is copied back first, and the file then counts as
 changed. It is not taken out of the trash, because its shares and public links would work again.
 
+A damaged file that has not changed since the backup is replaced, and its content is not kept as a version.
+
 This module also finds the blobs that a backup must contain for that.
 """
 
@@ -17,7 +19,7 @@ from contextlib import suppress
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.blobs import BlobRef, is_lost
+from penncloud.services.base.blobs import BlobRef, is_lost, is_readable, skipping_lost
 from penncloud.services.base.records import Row
 from penncloud.services.base.references import BackupCell, Reference, ReferenceFinder
 from penncloud.services.base.restoration import Restoration
@@ -28,6 +30,7 @@ from penncloud.services.files.documents.pasted_pictures import copy_pictures
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.documents.unsaved import document_rows
 from penncloud.services.files.history.trash import TRASHED, all_trashed
+from penncloud.services.files.history.versions import delete_versions
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.partial_uploads import PARTS, UPLOADS
 from penncloud.services.files.home.team_folders import ensure_team_folder, top_folder_id
@@ -211,12 +214,14 @@ class FileRestore:
 
         Return the file, and whether it was written.
         """
-        name, replaced = saved.name, None
+        name, replaced, is_damaged = saved.name, None, False
         if present := await self._find(saved, folder_id):
-            if await self._is_same(saved, present, edited):
+            is_damaged = await self._is_damaged(present)
+            if not is_damaged and await self._is_same(saved, present, edited):
                 return present, False
             folder_id, name = present.folder, present.name
-            if self._restoration.replaces and present.is_own_file:
+            is_repair = is_damaged and present.blob.id == saved.blob.id
+            if is_repair or (self._restoration.replaces and present.is_own_file):
                 replaced = present.version
             else:
                 name = self._other_name(saved, present)
@@ -241,20 +246,36 @@ class FileRestore:
                     await upload.write(piece)
             else:
                 await upload.write(edited)
-            return await upload.finish(), True
+            file = await upload.finish()
         except BaseException:
             await upload.abort()
             raise
+        if present and is_damaged:
+            versions = await self._tree.versions(file)
+            await delete_versions(
+                self._tree, [(file.id, each) for each in versions if each.blob == present.blob]
+            )
+        return file, True
+
+    async def _is_damaged(self, present: Entry) -> bool:
+        if not (present.is_own_file and self._restoration.checks_contents):
+            return False
+        return not await is_readable(self._tree.read(present))
 
     async def _is_same(self, saved: Entry, present: Entry, edited: bytes | None) -> bool:
         if edited is not None:
             fits = present.is_own_file and present.size == len(edited)
-            return fits and hashlib.sha256(edited).digest() == await _digest(self._tree, present)
+            return fits and await self._has_digest(present, hashlib.sha256(edited).digest())
         if not present.is_own_file or present.size != saved.size:
             return False
         if present.blob.id == saved.blob.id:
             return True
-        return await _digest(self._saved, saved) == await _digest(self._tree, present)
+        return await self._has_digest(present, await _digest(self._saved, saved))
+
+    async def _has_digest(self, present: Entry, digest: bytes) -> bool:
+        with skipping_lost():
+            return await _digest(self._tree, present) == digest
+        return False
 
 
 async def _digest(tree: Tree[Read], file: Entry) -> bytes:

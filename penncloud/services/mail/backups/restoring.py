@@ -1,7 +1,8 @@
 """Brings an owner's messages back from a backup. Nothing is deleted, and repeating it adds nothing.
 
 A message is recognized by its Message-ID, date and size. It counts as present if it has been moved to another
-folder, except the trash. A draft also counts as present if it has been saved again or sent.
+folder, except the trash. A draft also counts as present if it has been saved again or sent. One that is
+present but damaged is replaced.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.blobs import is_lost
+from penncloud.services.base.blobs import is_lost, is_readable
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery
@@ -72,10 +73,36 @@ class MailRestore:
                 else:
                     await self._restore_folder(folder, missing[folder.id], target)
                     targets[folder.id] = target
+        if wanted.checks_contents:
+            included = [each for each in folders if wanted.includes(each.name.split(SEPARATOR))]
+            await self._replace_damaged(included, present)
         if wanted.is_new_owner and not wanted.folder:
             await self._restore_signatures(saved, mailbox)
             await self._restore_filters(saved, mailbox, targets)
             await self._restore_sorting(saved, mailbox)
+
+    async def _replace_damaged(self, folders: Sequence[Folder], present: Sequence[Folder]) -> None:
+        """Replace the unreadable messages that some saved folders have. They keep their place and flags."""
+        wanted = self._restoration
+        saved, mailbox = self._saved.mailbox(wanted.owner), self._delivery.mailbox(wanted.owner)
+        bodies = {_key(x.entry): x.entry.id for each in folders async for x in saved.all(each.id)}
+        for folder in present if bodies else ():
+            if folder.id == TRASH and all(each.id != TRASH for each in folders):
+                continue
+            async for message in mailbox.all(folder.id):
+                entry = message.entry
+                if _key(entry) not in bodies or await self._is_readable(entry):
+                    continue
+                wanted.present -= 1
+                copy = replace(entry, id=bodies[_key(entry)])
+                if await self._restore_message(folder, copy, message.flags, folder.id):
+                    await mailbox.editor.delete(folder.id, [message.uid])
+
+    async def _is_readable(self, entry: Entry) -> bool:
+        try:
+            return await is_readable(self._delivery.bodies.read(entry.id))
+        except NoSuchMessage:
+            return False
 
     async def _restore_sorting(self, saved: Mailbox[Edit], mailbox: Mailbox[Edit]) -> None:
         old = (await read_settings(saved)).sorting
@@ -116,15 +143,22 @@ class MailRestore:
         wanted = self._restoration
         for uid in uids:
             message = await self._saved.mailbox(wanted.owner).get(folder.id, uid)
-            item = f"{folder.name}: {message.entry.subject}"
-            try:
-                await self._add(message.entry, message.flags, target)
-            except PennCloudError as error:
-                if not isinstance(error, NoSuchMessage) and not is_lost(error):
-                    raise
-                wanted.add(item, "its content is not in the backup")
-            else:
-                wanted.add(item)
+            await self._restore_message(folder, message.entry, message.flags, target)
+
+    async def _restore_message(
+        self, folder: Folder, entry: Entry, flags: frozenset[str], target: str
+    ) -> bool:
+        """Add a message of the backup and report it. Return whether that has worked."""
+        item = f"{folder.name}: {entry.subject}"
+        try:
+            await self._add(entry, flags, target)
+        except PennCloudError as error:
+            if not isinstance(error, NoSuchMessage) and not is_lost(error):
+                raise
+            self._restoration.add(item, "its content is not in the backup")
+            return False
+        self._restoration.add(item)
+        return True
 
     async def _add(self, entry: Entry, flags: frozenset[str], target: str) -> None:
         owner = self._restoration.owner

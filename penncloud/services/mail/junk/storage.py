@@ -95,7 +95,7 @@ class _StoredModel(Stored, frozen=True):
 _EXAMPLES: Final = LEARNED.columns(
     "example/DIGEST", msgpack_of(Lesson), "the tokens of a message, and whether it is junk"
 )
-_MODEL: Final = LEARNED.column(
+MODEL: Final = LEARNED.column(
     "model", msgpack_of(_StoredModel), "the weights that follow from the examples"
 )
 _MODEL_AS_STORED: Final = Layout().column("model", BYTES, "the same cell, for its hash")
@@ -137,7 +137,7 @@ class SpamFilterStore:
 
     async def knowledge(self, deadline_s: float | None = None) -> Knowledge:
         row = self._row.with_deadline(deadline_s)
-        found, written = await row.read_many((_MODEL, _CORRESPONDENTS))
+        found, written = await row.read_many((MODEL, _CORRESPONDENTS))
         model = None
         if stored := found.value:
             weights, odds = (
@@ -157,7 +157,7 @@ class SpamFilterStore:
             zstandard.compress(array("b", x).tobytes()) for x in (model.weights, model.odds)
         )
         stored = _StoredModel(model.junk, model.good, model.unit, weights, odds)
-        await self._row.put(_MODEL, stored)
+        await self._row.put(MODEL, stored)
 
     async def change_correspondents(self, added: Sequence[bytes], removed: Sequence[bytes]) -> bool:
         """Add and remove known senders, given as address digests. The last one of `added` is the latest.

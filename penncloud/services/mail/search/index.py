@@ -101,7 +101,7 @@ class IndexState(Stored, frozen=True):
     format: int = 0
 
 
-_STATE: Final = INDEX_ROWS.column(
+STATE: Final = INDEX_ROWS.column(
     "2-state", json_of(IndexState), "the published segments and the indexed messages"
 )
 
@@ -136,7 +136,7 @@ class MailIndex:
 
     async def read_state(self) -> tuple[int, IndexState]:
         """Read the index's stored state, and return its version and the state."""
-        stored = await self.row.read(_STATE)
+        stored = await self.row.read(STATE)
         state = stored.value
         return stored.version, state if state and state.format == _FORMAT else IndexState()
 
@@ -331,7 +331,7 @@ class MailIndex:
             for each in state.segments:
                 await self._merge([each])
             version, state = await self.read_state()
-        await self._merger.delete_abandoned(_STATE.if_version(version), state.segments)
+        await self._merger.delete_abandoned(STATE.if_version(version), state.segments)
         if not has_more:  # Otherwise the segments will soon be merged.
             await store_maps(self.mailbox, state.segments)
         return has_more
@@ -349,14 +349,14 @@ class MailIndex:
         await self._merger.purge(state.segments, self._existing, self._replace)
         version, state = await self.read_state()
         await self._merger.delete_abandoned(
-            _STATE.if_version(version), state.segments, at_any_age=True
+            STATE.if_version(version), state.segments, at_any_age=True
         )
         await store_maps(self.mailbox, state.segments)
 
     async def rebuild(self) -> int:
         """Create the index again. Return the number of messages in it."""
         _, old = await self.read_state()
-        await self.row.put(_STATE, IndexState())
+        await self.row.put(STATE, IndexState())
         await self._merger.delete(old.segments)
         while await self.add_new(_NEW_PER_SEGMENT):
             await self._merge_small()
@@ -471,4 +471,4 @@ def _progress(state: IndexState, status: FolderStatus) -> Progress:
 
 
 def _put_state(version: int, state: IndexState) -> tuple[IfVersion, PutCell]:
-    return _STATE.if_version(version), _STATE.put(msgspec.structs.replace(state, format=_FORMAT))
+    return STATE.if_version(version), STATE.put(msgspec.structs.replace(state, format=_FORMAT))
