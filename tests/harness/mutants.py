@@ -99,7 +99,7 @@ def _answer_at_once(
 
 def _get_uncommitted(tablet: Any, request: Any) -> Any:
     version, value = tablet._latest_cell(request.row, request.col)
-    return Missing() if value is None else Value(version, value)
+    return Missing() if value is None else Value(version, value() if callable(value) else value)
 
 
 def _split_in_log(tablet: Any) -> Any:

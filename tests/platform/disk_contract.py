@@ -173,6 +173,11 @@ class DiskContract(TestCase):
         self.assertEqual(self.disk.read("log"), b"new content")
         await self.settle(file.close())
 
+    async def test_overwrite_creates_extends_and_changes_a_file(self) -> None:
+        for offset, data in ((2, b"cd"), (5, b"fg"), (1, b"BC")):
+            await self.settle(self.disk.overwrite("values", offset, data))
+        self.assertEqual(self.disk.read("values"), b"\0BCd\0fg")
+
     async def test_punch_holes(self) -> None:
         """The space of a hole is free, and the rest of the file remains."""
         file = self.disk.create("values")

@@ -132,6 +132,13 @@ class Disk(Protocol):
         """
         ...
 
+    def overwrite(self, path: str, offset: int, data: bytes) -> Deferred[None]:
+        """Durably write `data` at `offset` of a damaged file, which is created or extended if necessary.
+
+        Fails with DiskError. The rest of the disk can then still be used.
+        """
+        ...
+
     def sync_dir(self, path: str) -> Deferred[None]: ...
 
     def on_failure(self, callback: Callable[[BaseException], None]) -> None:

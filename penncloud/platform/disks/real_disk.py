@@ -446,9 +446,7 @@ class RealDisk:
             fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW, 0o600)
             give_to_owner(temporary)
             try:
-                written = 0
-                while written < len(data):
-                    written += self.calls.write(fd, [data[written:]], written)
+                self._write_all(fd, data, 0)
                 self.calls.sync(fd)
             except OSError:
                 os.unlink(temporary)
@@ -481,20 +479,44 @@ class RealDisk:
             return
 
     def punch_holes(self, path: str, ranges: Sequence[tuple[int, int]]) -> Deferred[None]:
+        def punch(fd: int) -> None:
+            for start, end in ranges:
+                self.calls.punch_hole(fd, start, end - start)
+
+        return self._change_in_place(path, 0, punch, "cannot free space")
+
+    def overwrite(self, path: str, offset: int, data: bytes) -> Deferred[None]:
+        real = os.path.join(self.directory, path)
+
+        def write(fd: int) -> None:
+            give_to_owner(real)
+            self._write_all(fd, data, offset)
+            self._sync_directory(os.path.dirname(real))
+
+        return self._change_in_place(path, os.O_CREAT | os.O_NOFOLLOW, write, "cannot be written")
+
+    def _write_all(self, fd: int, data: bytes, offset: int) -> None:
+        written = 0
+        while written < len(data):
+            written += self.calls.write(fd, [data[written:]], offset + written)
+
+    def _change_in_place(
+        self, path: str, flags: int, change: Callable[[int], None], problem: str
+    ) -> Deferred[None]:
+        """Open, change and sync a file in the thread. An error fails only the call."""
         real = os.path.join(self.directory, path)
         done: Deferred[None] = Deferred()
 
         def work() -> Callable[[], None]:
             try:
-                fd = os.open(real, os.O_WRONLY | os.O_CLOEXEC)
+                fd = os.open(real, os.O_WRONLY | os.O_CLOEXEC | flags, 0o600)
                 try:
-                    for start, end in ranges:
-                        self.calls.punch_hole(fd, start, end - start)
+                    change(fd)
                     self.calls.sync(fd)
                 finally:
                     os.close(fd)
             except OSError as reason:
-                error = DiskError(f"{path}: cannot free space: {reason.strerror}")
+                error = DiskError(f"{path}: {problem}: {reason.strerror}")
                 return lambda: done.errback(error)
             return lambda: done.callback(None)
 

@@ -111,7 +111,7 @@ class Snapshot(Protocol):
     def cells(
         self, tablet: TabletSnapshot, max_value: int
     ) -> AsyncIterator[Sequence[SnapshotCell]]:
-        """Yield pages of the tablet's cells, with values truncated to `max_value` bytes."""
+        """Yield pages of the tablet's cells. Values above `max_value` bytes are truncated, or empty."""
         ...
 
     def changes(
@@ -233,7 +233,7 @@ class ClusterSnapshot:
     async def cells(
         self, tablet: TabletSnapshot, max_value: int
     ) -> AsyncIterator[Sequence[SnapshotCell]]:
-        """Yield all cells of a tablet in pages. Values are truncated to `max_value` bytes.
+        """Yield all cells of a tablet in pages. Values above `max_value` bytes are truncated, or empty.
 
         Raises SnapshotLost.
         """
@@ -272,6 +272,7 @@ class ClusterSnapshot:
             max_value=max_value,
             floor=floor,
             known=known,
+            reports_damage=True,
         )
         page = await self._read(tablet, call)
         while page.more:
@@ -286,15 +287,21 @@ class ClusterSnapshot:
         yield page.cells
 
     async def version(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> int:
-        page = await self._read(tablet, ReadCell(tablet.snapshot, tablet.id, row, col))
-        return page.cells[0].version if page.cells else 0
+        cell = await self._cell(tablet, row, col)
+        return 0 if cell is None else cell.version
 
     async def value(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> bytes:
-        """Return the complete value of a cell of the snapshot. Raises SnapshotLost."""
-        page = await self._read(tablet, ReadCell(tablet.snapshot, tablet.id, row, col))
-        if not page.cells:
+        """Return the complete value of a cell of the snapshot. Raises SnapshotLost, CellDamaged."""
+        cell = await self._cell(tablet, row, col)
+        if cell is None:
             raise SnapshotLost(f"tablet {tablet.id}: a cell of the snapshot is missing")
-        return page.cells[0].value
+        if (damaged := cell.damaged) is not None:
+            raise CellDamaged(damaged)
+        return cell.value
+
+    async def _cell(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> SnapshotCell | None:
+        call = ReadCell(tablet.snapshot, tablet.id, row, col, reports_damage=True)
+        return next(iter((await self._read(tablet, call)).cells), None)
 
     async def _read(self, tablet: TabletSnapshot, call: ReadSnapshot | ReadCell) -> SnapshotPage:
         try:

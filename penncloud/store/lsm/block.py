@@ -51,6 +51,8 @@ _REFERENCE: Final = 0xFFFFFFFE
 _TOMBSTONE_MARK: Final = b"\xff\xff\xff\xff"
 _REFERENCE_MARK: Final = b"\xfe\xff\xff\xff"
 _VALUE_LENGTH_AT: Final = 2
+_LOST: Final = 0x80000000
+_LOST_AT: Final = 5
 _REFERENCE_BYTES: Final = 16
 _CELL_HEADER: Final = Struct("<HIQ")
 _TRAILER: Final = Struct("<BI")
@@ -123,18 +125,49 @@ def references_in(content: bytes, cells: Sequence[bytes]) -> list[bytes]:
     return [reference for cell in cells if (reference := reference_of(cell)) is not None]
 
 
+def large_cells(cells: Iterable[RawCell]) -> list[tuple[bytes, LargeCell]]:
+    """Return the cells whose values are in value files, decoded."""
+    return [
+        (key, LargeCell(version_of(cell), reference))
+        for key, cell in cells
+        if (reference := reference_of(cell))
+    ]
+
+
+def with_lost_value(cell: bytes, size: int, crc32c: int) -> bytes:
+    """Return an encoded cell that stands for one with a damaged value, for another server.
+
+    It is as long as with the value. The length of the value has its highest bit set, and the value is the
+    checksum (4 bytes), followed by zeros. Tables never have such cells.
+    """
+    return _with_content(cell, _LOST | size, _COUNT.pack(crc32c).ljust(size, b"\0"))
+
+
+def lost_value_of(cell: bytes) -> tuple[int, int] | None:
+    """Return the size and checksum in a cell from `with_lost_value`, or None for other cells."""
+    if cell[_LOST_AT] != _LOST >> 24:
+        return None
+    return value_bytes_of(cell) - _LOST, _COUNT.unpack_from(value_of(cell))[0]
+
+
 def with_value(cell: bytes, value: bytes) -> bytes:
     """Return an encoded cell with `value` in place of its reference."""
-    key_bytes, _, version = _CELL_HEADER.unpack_from(cell)
-    key = cell[_CELL_HEADER_BYTES : _CELL_HEADER_BYTES + key_bytes]
-    return _CELL_HEADER.pack(key_bytes, len(value), version) + key + value
+    return _with_content(cell, len(value), value)
 
 
 def with_reference(cell: bytes, reference: bytes) -> bytes:
     """Return an encoded cell with a reference in place of its value."""
-    key_bytes, _, version = _CELL_HEADER.unpack_from(cell)
-    key = cell[_CELL_HEADER_BYTES : _CELL_HEADER_BYTES + key_bytes]
-    return _CELL_HEADER.pack(key_bytes, _REFERENCE, version) + key + reference
+    return _with_content(cell, _REFERENCE, reference)
+
+
+def _with_content(cell: bytes, length: int, content: bytes) -> bytes:
+    key = key_of(cell)
+    return _CELL_HEADER.pack(len(key), length, version_of(cell)) + key + content
+
+
+def key_of(cell: bytes) -> bytes:
+    """Return the key of an encoded cell."""
+    return cell[_CELL_HEADER_BYTES : _CELL_HEADER_BYTES + int.from_bytes(cell[:2], "little")]
 
 
 def value_bytes_of(cell: bytes) -> int:
@@ -161,7 +194,7 @@ def decode_cells(data: bytes) -> tuple[list[RawCell], int | None]:
         if key > len(data):
             raise StoreDamaged("a cell is incomplete")
         key_bytes, value_bytes, _ = _CELL_HEADER.unpack_from(data, offset)
-        end = key + key_bytes + value_bytes
+        end = key + key_bytes + (value_bytes & ~_LOST)
         if end > len(data):
             raise StoreDamaged("a cell is incomplete")
         cells.append((data[key : key + key_bytes], data[offset:end]))

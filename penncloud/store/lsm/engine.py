@@ -21,8 +21,8 @@ fail with Overloaded, and on a full disk with DiskFull.
 
 Modules: `appending` and `wal` write the log, `memtable` and `table` contain the cells, `tablet` reads them,
 `values` stores large values, `manifest` lists all files, `lifecycle` adds and removes tablets, `flush`,
-`compaction`, `value_collector`, `purge` and `scrub` work in the background, and `recovery` reads the log at
-startup.
+`compaction`, `value_collector`, `purge`, `scrub` and `damaged_values` work in the background, and `recovery`
+reads the log at startup.
 """
 
 from __future__ import annotations
@@ -37,15 +37,17 @@ from twisted.logger import Logger
 from penncloud.platform.disks.disk import Disk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.store.damage import DamagedRange
 from penncloud.store.lsm.appending import Appender
 from penncloud.store.lsm.block import RawCell
 from penncloud.store.lsm.compaction import Compactor, Merger
-from penncloud.store.lsm.entry import Entry, Void, encode
+from penncloud.store.lsm.damaged_values import DamagedValues
+from penncloud.store.lsm.entry import Entry, PutReference, Void, encode
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.flush import Flusher, IdleMemory
 from penncloud.store.lsm.lifecycle import TabletLifecycle, TabletRecovery
 from penncloud.store.lsm.manifest import Manifest, TabletState
-from penncloud.store.lsm.memtable import StoredCell
+from penncloud.store.lsm.memtable import LargeCell, StoredCell
 from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.lsm.purge import FilePurger
 from penncloud.store.lsm.recovery import Replay
@@ -57,7 +59,7 @@ from penncloud.store.lsm.tablet import ScannedCell
 from penncloud.store.lsm.tombstones import SEARCH_AFTER, TombstoneRemover, find_gaps
 from penncloud.store.lsm.transfer import CheckpointExport, CheckpointImport
 from penncloud.store.lsm.value_collector import ValueCollector
-from penncloud.store.lsm.values import with_values
+from penncloud.store.lsm.values import DamagedValue, with_values
 
 __all__ = ["Engine", "TabletRecovery"]
 
@@ -78,6 +80,7 @@ class Engine:
         """Set up the engine. `merger` executes large compactions; without it, they run in the reactor."""
         self._store = Store(disk, environment, options, registry)
         self._tablets = self._store.tablets
+        self.damaged_values = DamagedValues(self._store)
         self._appender = Appender(self._store)
         self._compactor = Compactor(self._store, merger, self._compacted)
         self._flusher = Flusher(self._store, self._appender, self._compactor)
@@ -100,17 +103,19 @@ class Engine:
         """
         store = self._store
         await store.open_manifest()
+        self.damaged_values.load()
         replay = Replay(store.manifest.tablets)
         damages = await store.wal.open(
             store.manifest.log_from, replay.read_record, replay.read_note
         )
         for damage in damages:
             self._log.critical("the log is damaged: {reason}", reason=damage.reason)
-        store.open_values()
+        store.open_values(each.entry for tail in replay.tails.values() for each in tail.entries)
         replay.finish(damages)
         recovered = [self._lifecycle.recover(tablet, tail) for tablet, tail in replay.tails.items()]
         self._compactor.check()
         self._scrubber.start()
+        self.damaged_values.check_files()
         return recovered
 
     async def close(self) -> None:
@@ -121,6 +126,7 @@ class Engine:
         """
         self._appender.close()
         await self._scrubber.close()
+        await self.damaged_values.close()
         await self._flusher.close()
         await self._compactor.close()
         await self._collector.close()
@@ -296,8 +302,18 @@ class Engine:
 
         If only some blocks are corrupt, reads of these blocks raise TabletDamaged, and everything else
         works. If unknown data is missing, all operations on the tablet fail (see `TabletRecovery.damaged`).
+        Damaged large values do not count, see `damaged_values`.
         """
         return self._store.tablet(tablet).damage
+
+    def damaged_ranges(self, server: str) -> tuple[DamagedRange, ...]:
+        """Return the damage of all tablets, as that of `server`."""
+        damaged = [tablet for tablet in self._tablets.values() if tablet.damage]
+        return tuple(DamagedRange(server, each.tablet, "", each.damage) for each in damaged)
+
+    def on_damaged_value(self, callback: Callable[[DamagedValue, bool], None]) -> None:
+        """Call `callback(value, is_wanted)` whenever a large value cannot be read. See `ValueReader`."""
+        self._store.values.on_damage = callback
 
     def report_damage(self, tablet: int, error: TableDamaged) -> None:
         """Record a corrupt block that the caller has found in a file of a tablet."""
@@ -361,6 +377,7 @@ class Engine:
         The owner's data and unfinished imports are left to the owner. If something may remain, it raises
         Overloaded, TabletDamaged, TableDamaged or DiskError.
         """
+        await self.damaged_values.purge()
         await self._purger.purge()
 
     @property
@@ -394,7 +411,17 @@ class Engine:
 
     def read_values(self, entries: Sequence[Entry]) -> tuple[Entry, ...]:
         """Return entries with values in place of references. Raises TableDamaged if one is missing."""
-        return tuple(with_values(entry, self._store.values.read) for entry in entries)
+        values = self._store.values
+        try:
+            return tuple(with_values(entry, values.read) for entry in entries)
+        except TableDamaged:
+            for entry in entries:
+                for each in entry.effects:
+                    if type(each) is PutReference:
+                        values.try_read(
+                            each.row, each.col, LargeCell(entry.version, each.reference)
+                        )
+            raise
 
     def evict_values(self, entries: Sequence[Entry]) -> None:
         """Remove the large values of entries that `append` has returned from the page cache."""
@@ -435,6 +462,10 @@ class Engine:
     def get(self, tablet: int, row: bytes, col: bytes) -> StoredCell | None:
         """Return a committed cell, or None. Raises NoSuchTablet, TabletDamaged, like all reads."""
         return (self._tablets.get(tablet) or self._store.tablet(tablet)).get(row, col)
+
+    def find(self, tablet: int, row: bytes, col: bytes) -> StoredCell | LargeCell | None:
+        """Return a committed cell like `get`, but without reading a large value."""
+        return (self._tablets.get(tablet) or self._store.tablet(tablet)).find(row, col)
 
     def get_many(
         self, tablet: int, row: bytes, cols: Iterable[bytes], max_value: int | None = None
@@ -496,6 +527,7 @@ def _register_gauges(registry: CollectorRegistry, store: Store, appender: Append
     gauge("table_bytes", "Size of the table files in use", lambda: store.table_bytes)
     gauge("stalled_appends", "Appends that wait for a flush", lambda: appender.waiting)
     gauge("value_files", "Files with large values", lambda: store.values.count)
+    gauge("damaged_values", "Large values that cannot be read", lambda: len(store.values.damaged))
     gauge("cache_hits", "Blocks found in the cache", lambda: cache.hits)
     gauge("cache_misses", "Blocks read from files", lambda: cache.misses)
     gauge("cache_bytes", "Size of the block cache", lambda: cache.size_bytes)

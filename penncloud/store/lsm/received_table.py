@@ -7,17 +7,26 @@ from typing import Final
 from twisted.internet.task import deferLater
 
 from penncloud.platform.errors import DiskError
+from penncloud.store.damage import DamagedCell
 from penncloud.store.lsm.background import Pacer
 from penncloud.store.lsm.block import (
     RawCell,
     is_tombstone,
+    lost_value_of,
+    reference_of,
     value_bytes_of,
     value_of,
+    version_of,
     with_reference,
+    with_value,
 )
+from penncloud.store.lsm.damaged_values import find_copy
+from penncloud.store.lsm.keys import unpack
+from penncloud.store.lsm.memtable import LargeCell
 from penncloud.store.lsm.store import TABLES, Store, table_path
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.table_writer import TableWriter
+from penncloud.store.lsm.values import REFERENCE
 
 # Limits the memory, and the time that a sync of the log has to wait.
 _SYNC_BYTES: Final = 1024 * 1024
@@ -45,6 +54,10 @@ class ReceivedTable:
 
     async def add(self, cells: list[RawCell]) -> None:
         """Write the next cells, which include their values."""
+        for index, (key, cell) in enumerate(cells):
+            if (lost := lost_value_of(cell)) is not None:
+                damaged = DamagedCell(*unpack(key), version_of(cell), *lost)
+                cells[index] = key, await self._replace_lost_value(cell, damaged)
         await self._move_large_values(cells)
         for start in range(0, len(cells), _RUN):
             if start:
@@ -55,17 +68,36 @@ class ReceivedTable:
             self._synced_bytes = self._writer.size_bytes
             await self._file.sync()
 
+    async def _replace_lost_value(self, cell: bytes, damaged: DamagedCell) -> bytes:
+        """Return a cell for one whose value the sender cannot read.
+
+        Unless this server has the value, it gets a place with zeros, and so is damaged here in the same way.
+        """
+        if (value := find_copy(self._store, damaged)) is not None:
+            return with_value(cell, value)
+        (written,) = await self._write_values([bytes(damaged.size)])
+        reference = REFERENCE.pack(*REFERENCE.unpack(written)[:3], damaged.crc32c)
+        self._store.values.try_read(damaged.row, damaged.col, LargeCell(damaged.version, reference))
+        return with_reference(cell, reference)
+
+    async def _write_values(self, values: list[bytes]) -> list[bytes]:
+        references = await self._store.values.write(values)
+        self._references += references
+        self._value_bytes += sum(map(len, values))
+        return references
+
     async def _move_large_values(self, cells: list[RawCell]) -> None:
         limit = self._store.options.large_value_bytes
         large = {
             index: value_of(cell)
             for index, (_key, cell) in enumerate(cells)
-            if len(cell) > limit and value_bytes_of(cell) >= limit and not is_tombstone(cell)
+            if len(cell) > limit
+            and value_bytes_of(cell) >= limit
+            and not is_tombstone(cell)
+            and reference_of(cell) is None
         }
         if large:
-            references = await self._store.values.write(list(large.values()))
-            self._references += references
-            self._value_bytes += sum(map(len, large.values()))
+            references = await self._write_values(list(large.values()))
             for index, reference in zip(large, references, strict=True):
                 key, cell = cells[index]
                 cells[index] = key, with_reference(cell, reference)

@@ -1,8 +1,8 @@
 """Scrubbing: reads all files periodically, to find damage while other servers still have intact replicas.
 
 Each round reads all tables, large values and meta files, at a limited rate. There is a pause before each
-round. A corrupt block or value is reported for every tablet that uses its table. A corrupt meta
-file is replaced by a new checkpoint, with what the owner has in memory.
+round. A corrupt block is reported for every tablet that uses its table, and a corrupt value for its cell (see
+`damaged_values`). A corrupt meta file is replaced by a new checkpoint, with what the owner has in memory.
 
 The automatic rate is so low that an idle server does about the same work with any usual amount of data. A
 round can then take days, so the manifest records how far it has come.
@@ -24,11 +24,12 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.errors import DiskError, PennCloudError
-from penncloud.store.lsm.block import Block, reference_of
+from penncloud.store.lsm.block import Block, large_cells
 from penncloud.store.lsm.entry import size_of
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.flush import Flusher
-from penncloud.store.lsm.keys import hash_key, hash_of
+from penncloud.store.lsm.keys import hash_key, hash_of, unpack
+from penncloud.store.lsm.memtable import LargeCell
 from penncloud.store.lsm.store import Store, read_blob
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.table_index import Place
@@ -107,6 +108,7 @@ class Scrubber:
         rate = store.options.scrub_bytes_per_s
         self._bytes_per_s = automatic_rate(self._stored_bytes()) if rate == "auto" else rate
         self._saved_at = store.clock.seconds()
+        store.values.close()  # An open file can be read even if it is missing.
         saved = store.manifest.scrubbed
         number, row_hash = (0, 0) if saved is msgspec.UNSET or self.rounds else saved
         while not self._closed:
@@ -172,18 +174,16 @@ class Scrubber:
         with self._reporting(table):
             for start, place in table.blocks(first, last):
                 yield max(start, first), place[1]
-                for key, reference in self._check_block(table, place):
+                for key, slot in self._check_block(table, place):
                     if first <= key < last:
-                        yield key, size_of(reference)
-                        with self._reporting(table):
-                            self._store.values.read(reference)
+                        yield key, size_of(slot.reference)
+                        self._store.values.try_read(*unpack(key), slot)
 
-    def _check_block(self, table: Table, place: Place) -> list[tuple[bytes, bytes]]:
-        """Verify a block, and return the keys and references of its large values."""
+    def _check_block(self, table: Table, place: Place) -> list[tuple[bytes, LargeCell]]:
+        """Verify a block, and return its cells with large values."""
         with self._reporting(table):
             if table.properties.values:
-                cells = Block(table.read_part(*place)).raw()
-                return [(key, found) for key, cell in cells if (found := reference_of(cell))]
+                return large_cells(Block(table.read_part(*place)).raw())
             table.check_block(place)
         return []
 
@@ -198,10 +198,7 @@ class Scrubber:
                     or memtable.get(key) is not cell
                 ):
                     continue
-                try:
-                    self._store.values.read(cell.reference)
-                except TableDamaged as error:
-                    tablet.add_corrupt_block(error)
+                self._store.values.try_read(*unpack(key), cell)
                 await self._limit_rate(size_of(cell.reference))
 
     @contextmanager

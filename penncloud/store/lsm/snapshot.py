@@ -16,7 +16,14 @@ from penncloud.store.lsm.keys import ABOVE_ALL, hash_key, pack, row_interval, un
 from penncloud.store.lsm.memtable import LargeCell, StoredCell
 from penncloud.store.lsm.merging import merged_runs
 from penncloud.store.lsm.store import Store
-from penncloud.store.lsm.tablet import ScannedCell, Source, TabletStore, get_slot, scan_cells
+from penncloud.store.lsm.tablet import (
+    ScannedCell,
+    Source,
+    TabletStore,
+    get_slot,
+    scan_cells,
+    whole_or_nothing,
+)
 
 
 class Snapshot:
@@ -41,7 +48,7 @@ class Snapshot:
 
     def get(self, row: bytes, col: bytes) -> StoredCell | None:
         slot = get_slot(self._memtables, self.tables, pack(row, col), self._tablet)
-        return self._tablet.cell_of(slot)
+        return self._tablet.cell_of(row, col, slot)
 
     def scan(
         self, row: bytes, start: bytes = b"", stop: bytes = b"", reverse: bool = False
@@ -53,10 +60,19 @@ class Snapshot:
     def scan_tablet(
         self, row: bytes = b"", col: bytes = b"", max_value: int | None = None
     ) -> Iterator[ScannedCell]:
-        """Return the cells from (row, col) on, in the order of keys. See `Engine.scan_tablet`."""
+        """Return the cells from (row, col) on, in the order of keys. See `Engine.scan_tablet`.
+
+        Large values that are longer than `max_value` are empty.
+        """
         first = max(pack(row, col), self._low) if row else self._low
         return scan_cells(
-            self._sources, first, self._high, False, self._tablet, max_value=max_value
+            self._sources,
+            first,
+            self._high,
+            False,
+            self._tablet,
+            max_value=max_value,
+            skips_longer=True,
         )
 
     @property
@@ -105,7 +121,7 @@ class Snapshot:
                         value = slot.value
                         yield ScannedCell(row, col, slot.version, value[:limit], len(value))
                     elif type(slot) is LargeCell:
-                        yield self._tablet.large_cell(row, col, slot, limit)
+                        yield self._tablet.large_cell(row, col, slot, whole_or_nothing(slot, limit))
                     else:
                         yield ScannedCell(row, col, slot.version, b"", -1)
         except TableDamaged as error:

@@ -6,7 +6,7 @@ The modules that append, flush, compact and transfer data share one `Store`.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -22,7 +22,7 @@ from penncloud.store.lsm.background import Pacer
 from penncloud.store.lsm.block import RawCell
 from penncloud.store.lsm.cache import BlockCache
 from penncloud.store.lsm.cleared import Clearing
-from penncloud.store.lsm.entry import Entry, encode_note
+from penncloud.store.lsm.entry import Entry, PutReference, encode_note
 from penncloud.store.lsm.errors import NoSuchTablet, StoreDamaged, TableDamaged
 from penncloud.store.lsm.legacy import OLD_DIRECTORIES
 from penncloud.store.lsm.manifest import (
@@ -38,7 +38,7 @@ from penncloud.store.lsm.record import decode, encode
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.table_writer import TableWriter
 from penncloud.store.lsm.tablet import TabletStore
-from penncloud.store.lsm.values import ValueFiles
+from penncloud.store.lsm.values import ValueFiles, file_of
 from penncloud.store.lsm.wal import WriteAheadLog, close_quietly
 
 ROOT: Final = "lsm"
@@ -98,6 +98,7 @@ class Counters:
         self.flushed_bytes = counter("flushed_bytes", "Bytes written by flushes")
         self.compacted_bytes = counter("compacted_bytes", "Bytes written by compactions")
         self.logged_bytes = counter("logged_bytes", "Bytes written to the log")
+        self.repaired_values = counter("repaired_values", "Damaged values repaired from a replica")
 
 
 class Store:
@@ -171,10 +172,13 @@ class Store:
         self.disk.makedirs(VALUES)
         await self.disk.sync_dir(ROOT)
 
-    def open_values(self) -> None:
-        """Register the existing value files. The log must be open."""
+    def open_values(self, logged: Iterable[Entry]) -> None:
+        """Register the existing value files. The log must be open, and has the entries `logged`."""
         numbers = [int(name.partition(".")[0], 16) for name in self.disk.listdir(VALUES)]
         self.values.open(numbers, self.wal.position - 1)
+        # The number of a missing file must not be used again, because its values are repaired in place.
+        effects = (effect for entry in logged for effect in entry.effects)
+        numbers += [file_of(each.reference) for each in effects if type(each) is PutReference]
         self._next_file = max([self._next_file, *(number + 1 for number in numbers)])
 
     def _remove_unused_files(self) -> None:

@@ -21,7 +21,7 @@ from penncloud.store.lsm.manifest import TabletState
 from penncloud.store.lsm.memtable import LargeCell, Memtable, Slot, StoredCell, Tombstone
 from penncloud.store.lsm.merging import merged_runs
 from penncloud.store.lsm.table import Table
-from penncloud.store.lsm.values import ValueReader
+from penncloud.store.lsm.values import ValueDamaged, ValueReader
 
 # Corrupt blocks of a tablet that are logged.
 _MAX_REPORTED: Final = 100
@@ -225,14 +225,24 @@ class TabletStore:
         slot = self.active.get(key)
         if slot is None:
             slot = get_slot(self.frozen, self.tables, key, self)
-        return slot if type(slot) is StoredCell else self.cell_of(slot)
+        return slot if type(slot) is StoredCell else self.cell_of(row, col, slot)
+
+    def find(self, row: bytes, col: bytes) -> StoredCell | LargeCell | None:
+        """Return a committed cell without reading a large value, or None. Raises TabletDamaged."""
+        if self.damaged:
+            self.check()
+        key = pack(row, col)
+        slot = self.active.get(key)
+        if slot is None:
+            slot = get_slot(self.frozen, self.tables, key, self)
+        return None if isinstance(slot, Tombstone) else slot
 
     def get_many(
         self, row: bytes, cols: Iterable[bytes], max_value: int | None
     ) -> Iterator[ScannedCell]:
         """Return the requested cells that exist.
 
-        Only the first `max_value` bytes of large values are read.
+        Large values are truncated to `max_value` bytes.
         """
         self.check()
         memtables, prefix = self.memtables, pack(row, b"")
@@ -246,25 +256,23 @@ class TabletStore:
     def large_cell(
         self, row: bytes, col: bytes, slot: LargeCell, max_value: int | None
     ) -> ScannedCell:
-        """Read the first `max_value` bytes of a large value. Raises TabletDamaged."""
+        """Read the first `max_value` bytes of a large value. Raises ValueDamaged."""
         size = size_of(slot.reference)
         try:
             value = self.values.read_start(slot.reference, size if max_value is None else max_value)
         except TableDamaged as error:
-            raise self.add_corrupt_block(error) from error
+            damaged = self.values.report(row, col, slot, error, is_wanted=True)
+            raise ValueDamaged(self.tablet, damaged) from error
         return ScannedCell(row, col, slot.version, value, size)
 
-    def cell_of(self, slot: Slot | None) -> StoredCell | None:
+    def cell_of(self, row: bytes, col: bytes, slot: Slot | None) -> StoredCell | None:
         """Return a lookup result as a cell, reading a large value from its file. None if it was deleted.
 
-        Raises TabletDamaged.
+        Raises ValueDamaged.
         """
         if type(slot) is not LargeCell:
             return slot if type(slot) is StoredCell else None
-        try:
-            return StoredCell(slot.version, self.values.read(slot.reference))
-        except TableDamaged as error:
-            raise self.add_corrupt_block(error) from error
+        return StoredCell(slot.version, self.large_cell(row, col, slot, None).value)
 
     def scan(
         self,
@@ -349,13 +357,20 @@ def scan_cells(
     owner: TabletStore,
     *,
     max_value: int | None = None,
+    skips_longer: bool = False,
 ) -> Iterator[ScannedCell]:
     """Return the cells with first <= key < last.
 
-    Only the first `max_value` bytes of large values are read. Raises TabletDamaged.
+    Large values are truncated to `max_value` bytes. With `skips_longer`, those that would be are not read
+    at all. Raises TabletDamaged.
     """
     runs = merged_runs([source.runs(first, last, reverse) for source in sources], reverse)
-    return chain.from_iterable(_cells_of(runs, owner, max_value, None))
+    return chain.from_iterable(_cells_of(runs, owner, max_value, None, skips_longer))
+
+
+def whole_or_nothing(slot: LargeCell, max_value: int | None) -> int | None:
+    """Return 0 if a value is longer than `max_value`. Verifying its beginning would read all of it."""
+    return 0 if max_value is not None and size_of(slot.reference) > max_value else None
 
 
 def has_cells(run: list[tuple[bytes, Slot]]) -> bool:
@@ -368,6 +383,7 @@ def _cells_of(
     owner: TabletStore,
     max_value: int | None,
     on_tombstones: OnTombstones | None,
+    skips_longer: bool = False,
 ) -> Iterator[list[ScannedCell]]:
     row, prefix, length = b"", ABOVE_ALL, 0
     tombstones = 0
@@ -388,7 +404,8 @@ def _cells_of(
                 elif type(slot) is LargeCell:
                     # The value is read only when the caller wants this cell.
                     yield cells
-                    cells = [owner.large_cell(row, key[length:], slot, max_value)]
+                    limit = whole_or_nothing(slot, max_value) if skips_longer else max_value
+                    cells = [owner.large_cell(row, key[length:], slot, limit)]
             if tombstones >= MANY_TOMBSTONES and on_tombstones is not None:
                 on_tombstones(owner, tombstones)
                 tombstones = 0

@@ -8,6 +8,8 @@ The pieces contain cells, not files, so they depend only on the content of the c
                 with the cell that reaches `PIECE_BYTES`
     end         after the last cell: two zero bytes, and the number of cells (8 bytes, little-endian)
 
+A damaged value is sent as its size and checksum, see `block.with_lost_value`.
+
 Offsets count the bytes of all pieces. The sender can start at any piece, so an interrupted transfer
 continues.
 
@@ -42,9 +44,12 @@ from penncloud.store.lsm.block import (
     RawCell,
     decode_cells,
     is_tombstone,
+    key_of,
+    lost_value_of,
     reference_of,
     references_in,
     version_of,
+    with_lost_value,
     with_value,
 )
 from penncloud.store.lsm.bloom import probe_of
@@ -59,13 +64,14 @@ from penncloud.store.lsm.cleared import Cleared
 from penncloud.store.lsm.entry import size_of
 from penncloud.store.lsm.errors import Overloaded, StoreDamaged
 from penncloud.store.lsm.history import History
-from penncloud.store.lsm.keys import hash_key
+from penncloud.store.lsm.keys import hash_key, unpack
 from penncloud.store.lsm.manifest import IncomingTablet, Manifest, TableRef, TabletState
 from penncloud.store.lsm.memtable import LargeCell, StoredCell
 from penncloud.store.lsm.merge_job import surviving
 from penncloud.store.lsm.received_table import ReceivedTable
 from penncloud.store.lsm.store import Store, meta_path, read_blob, reference
 from penncloud.store.lsm.table import Table
+from penncloud.store.lsm.values import REFERENCE
 
 PIECE_BYTES: Final = 256 * 1024
 # The smallest table of the receiver, with its large values, that is finished before the end.
@@ -78,6 +84,8 @@ _HEADER: Final = Struct("<7Q")
 _BASE: Final = Struct("<2Q")
 _END_MARK: Final = b"\0\0"
 _END_BYTES: Final = 10
+# Precedes changes with a damaged value. It is invalid in msgpack, so 0.8 does not store them as intact.
+_LOST_MARK: Final = b"\xc1"
 # Known offsets of pieces. Others are found by reading the cells after the nearest one.
 _MAX_OFFSETS: Final = 1000
 # Cells that are read in one turn of the reactor. A block counts as at least `_BLOCK_CELLS`.
@@ -232,7 +240,10 @@ class CheckpointExport:
         changes = await self._find_changes(wanted)
         if changes.high is None:
             changes.history = self._state.history
-        return Piece(msgspec.msgpack.encode(changes), changes.high is None, changes.high or b"")
+        data = msgspec.msgpack.encode(changes)
+        if any(lost_value_of(cell) for _, cell in changes.cells):
+            data = _LOST_MARK + data
+        return Piece(data, changes.high is None, changes.high or b"")
 
     async def _find_changes(self, wanted: ChangesWanted) -> Changes:
         base = wanted.version
@@ -286,8 +297,14 @@ class CheckpointExport:
             raise ValueError("the transfer was closed")
 
     def _with_value(self, cell: bytes) -> bytes:
-        value = reference_of(cell)
-        return cell if value is None else with_value(cell, self._store.values.read(value))
+        reference = reference_of(cell)
+        if reference is None:
+            return cell
+        slot = LargeCell(version_of(cell), reference)
+        value = self._store.values.try_read(*unpack(key_of(cell)), slot)
+        if value is None:
+            return with_lost_value(cell, *REFERENCE.unpack(reference)[2:])
+        return with_value(cell, value)
 
     def _remember(self, start: _PieceStart) -> None:
         if start.offset <= self._starts[-1].offset:
@@ -537,7 +554,7 @@ class ChangesImport(CheckpointImport):
 
     async def _write_cells(self, data: bytes) -> None:
         try:
-            changes = msgspec.msgpack.decode(data, type=Changes)
+            changes = msgspec.msgpack.decode(data.removeprefix(_LOST_MARK), type=Changes)
         except msgspec.DecodeError as error:
             raise StoreDamaged(f"invalid changes: {error}") from error
         if changes.low != self._next_key:

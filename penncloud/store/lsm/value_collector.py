@@ -99,8 +99,7 @@ class ValueCollector:
             raise Overloaded("unfinished writes keep a file with large values")
 
     def _stored_bytes(self, number: int) -> int:
-        store = self._store
-        return self._kept_bytes.get(number) or store.disk.size_bytes(store.values.path(number))
+        return self._kept_bytes.get(number) or self._store.values.size_bytes(number)
 
     def _may_collect(self) -> bool:
         """Return whether collecting is safe: the open tables contain all references that are in use."""
@@ -134,10 +133,11 @@ class ValueCollector:
             if not ranges:
                 self._remove(number)
                 continue
-            path = self._store.values.path(number)
-            await self._store.disk.punch_holes(
-                path, _between(ranges, self._store.disk.size_bytes(path))
-            )
+            values = self._store.values
+            if size_bytes := values.size_bytes(number):
+                await self._store.disk.punch_holes(
+                    values.path(number), _between(ranges, size_bytes)
+                )
             self._kept_bytes[number] = sum(end - start for start, end in set(ranges))
 
     def _remove(self, number: int) -> None:

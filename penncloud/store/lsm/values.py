@@ -6,41 +6,95 @@ the value.
 
 A reference has 16 bytes: number of the file, offset, size and CRC-32C of the value (4 bytes each,
 little-endian). Value files contain only values. `value_collector` frees the space of values without
-references.
+references. `damaged_values` deals with those that cannot be read.
 """
 
 from __future__ import annotations
 
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from struct import Struct
 from typing import Final
 
 import google_crc32c
+import msgspec
 from twisted.internet.defer import DeferredLock
 
 from penncloud.platform.disks.disk import AppendFile, Disk, ReadFile
 from penncloud.platform.errors import DiskError
+from penncloud.store.damage import DamagedCell
 from penncloud.store.lsm.entry import Entry, PutEffect, PutReference, size_of
-from penncloud.store.lsm.errors import TableDamaged
+from penncloud.store.lsm.errors import TableDamaged, TabletDamaged
+from penncloud.store.lsm.memtable import LargeCell
 
 REFERENCE: Final = Struct("<IIII")
 # Files that are kept open for reading.
 _MAX_OPEN: Final = 64
+# Damaged values that are remembered. Others are found again when these are repaired or deleted.
+MAX_DAMAGED: Final = 100_000
+# Beginnings of values whose checksums are remembered.
+_MAX_STARTS: Final = 4096
 
 
 def path_of(directory: str, number: int) -> str:
     return f"{directory}/{number:08x}.values"
 
 
+def file_of(reference: bytes) -> int:
+    """Return the number of the file with a value."""
+    return int.from_bytes(reference[:4], "little")
+
+
+class DamagedValue(msgspec.Struct, eq=False):
+    """A cell's value that this server could not read, and the state of its repair.
+
+    `is_read_error`: the disk gave an error instead of wrong data, which may pass.
+    """
+
+    row: bytes
+    col: bytes
+    version: int
+    reference: bytes
+    reason: str = ""
+    is_read_error: bool = False
+    failed_attempts: int = 0
+    attempted_at: float = float("-inf")
+    is_file_checked: bool = False
+
+    @property
+    def slot(self) -> LargeCell:
+        return LargeCell(self.version, self.reference)
+
+    @property
+    def cell(self) -> DamagedCell:
+        _, _, size, crc = REFERENCE.unpack(self.reference)
+        return DamagedCell(self.row, self.col, self.version, size, crc)
+
+
+class ValueDamaged(TabletDamaged):
+    """One large value cannot be read. The rest of its tablet is not affected."""
+
+    def __init__(self, tablet: int, value: DamagedValue) -> None:
+        super().__init__(tablet, value.reason)
+        self.args = (f"a value in tablet {tablet} is damaged: {value.reason}",)
+        self.value = value
+
+
 class ValueReader:
-    """Reads values by their references."""
+    """Reads values by their references.
+
+    `damaged` has the values that were reported and not read since, by reference. `on_damage` is called with
+    each report, and with whether a client wants the value.
+    """
 
     def __init__(self, disk: Disk, directory: str) -> None:
         self._disk = disk
         self._directory = directory
         self._open: OrderedDict[int, ReadFile] = OrderedDict()
+        self._start_checksums: dict[tuple[bytes, int], int] = {}
+        self.damaged: dict[bytes, DamagedValue] = {}
+        self.on_damage: Callable[[DamagedValue, bool], None] = lambda _value, _is_wanted: None
 
     def path(self, number: int) -> str:
         return path_of(self._directory, number)
@@ -54,28 +108,75 @@ class ValueReader:
             raise TableDamaged(self.path(number), offset, "missing") from None
         except DiskError as error:
             raise TableDamaged(self.path(number), offset, str(error)) from error
+        if len(data) != size:
+            raise TableDamaged(self.path(number), offset, "the file is too short")
         if google_crc32c.value(data) != crc:
             raise TableDamaged(self.path(number), offset, "the checksum of a value does not match")
+        if self.damaged:
+            self.damaged.pop(reference, None)
         return data
 
     def read_start(self, reference: bytes, size_bytes: int) -> bytes:
-        """Return the first bytes of a value. Without all of it, the checksum cannot be verified."""
+        """Return the first bytes of a value. Raises TableDamaged.
+
+        The checksum covers the whole value, so the first call reads all of it.
+        """
         if size_bytes >= size_of(reference):
             return self.read(reference)
-        number, offset, _, _ = REFERENCE.unpack(reference)
+        if not size_bytes:
+            return b""
+        checksums = self._start_checksums
+        if (crc := checksums.get((reference, size_bytes))) is not None:
+            number, offset, _, _ = REFERENCE.unpack(reference)
+            with suppress(TableDamaged):
+                return self.read(REFERENCE.pack(number, offset, size_bytes, crc))
+        start = self.read(reference)[:size_bytes]
+        if len(checksums) >= _MAX_STARTS:
+            checksums.clear()
+        checksums[reference, size_bytes] = google_crc32c.value(start)
+        return start
+
+    def try_read(self, row: bytes, col: bytes, slot: LargeCell) -> bytes | None:
+        """Return the value of a cell, or report it as damaged and return None."""
         try:
-            return self._file(number).pread(offset, size_bytes) if size_bytes else b""
-        except (FileNotFoundError, DiskError) as error:
-            raise TableDamaged(self.path(number), offset, str(error)) from error
+            return self.read(slot.reference)
+        except TableDamaged as error:
+            self.report(row, col, slot, error)
+            return None
+
+    def report(
+        self, row: bytes, col: bytes, slot: LargeCell, error: TableDamaged, is_wanted: bool = False
+    ) -> DamagedValue:
+        """Record that the value of a cell cannot be read."""
+        value = self.damaged.get(slot.reference)
+        if value is None:
+            value = DamagedValue(row, col, slot.version, slot.reference)
+            if len(self.damaged) >= MAX_DAMAGED:
+                if not is_wanted:
+                    return value
+                self.damaged.popitem()
+            self.damaged[slot.reference] = value
+        value.reason = str(error)
+        value.is_read_error = isinstance(error.__cause__, DiskError)
+        self.on_damage(value, is_wanted)
+        return value
 
     def evict(self, entries: Sequence[Entry]) -> None:
         """Remove the large values of entries from the page cache."""
         for entry in entries:
             for effect in entry.effects:
                 if type(effect) is PutReference:
-                    number, offset, size, _ = REFERENCE.unpack(effect.reference)
-                    with suppress(FileNotFoundError, DiskError):  # The next read reports it.
-                        self._file(number).evict(offset, size)
+                    self._evict(effect.reference)
+
+    def _evict(self, reference: bytes) -> None:
+        number, offset, size, _ = REFERENCE.unpack(reference)
+        with suppress(FileNotFoundError, DiskError):  # The next read reports it.
+            self._file(number).evict(offset, size)
+
+    def reopen(self, reference: bytes) -> None:
+        """Make the next read of a value use the disk, and the file that has its path now."""
+        self.forget(file_of(reference))
+        self._evict(reference)
 
     def _file(self, number: int) -> ReadFile:
         file = self._open.get(number)
@@ -185,8 +286,22 @@ class ValueFiles(ValueReader):
         The references are now in the log up to `position`, in a table, or abandoned.
         """
         for reference in references:
-            number = int.from_bytes(reference[:4], "little")
+            number = file_of(reference)
             self._used_until[number] = max(self._used_until[number], position)
+            self._pins[number] -= 1
+
+    def is_pinned(self, number: int) -> bool:
+        """Return whether a file has new values whose references are not yet stored."""
+        return self._pins[number] > 0
+
+    async def overwrite(self, reference: bytes, value: bytes, log_position: int) -> None:
+        """Write a damaged value to its place again, even if its file is missing. Raises DiskError."""
+        number, offset, _, _ = REFERENCE.unpack(reference)
+        self._used_until.setdefault(number, log_position)
+        self._pins[number] += 1
+        try:
+            await self._disk.overwrite(self.path(number), offset, value)
+        finally:
             self._pins[number] -= 1
 
     def relocated(self, entries: Sequence[Entry], position: int) -> None:
@@ -194,8 +309,8 @@ class ValueFiles(ValueReader):
         for entry in entries:
             for effect in entry.effects:
                 if type(effect) is PutReference:
-                    number = int.from_bytes(effect.reference[:4], "little")
-                    self._used_until[number] = max(self._used_until[number], position)
+                    number = file_of(effect.reference)
+                    self._used_until[number] = max(self._used_until.get(number, 0), position)
 
     def unused_by_log(self, needed_from: int) -> list[int]:
         """Return the files to which no entry at or above a log position refers, or will refer."""
@@ -206,7 +321,18 @@ class ValueFiles(ValueReader):
         ]
 
     def allocated_bytes(self, number: int) -> int:
-        return self._disk.allocated_bytes(self.path(number))
+        """Return the space that a file takes, or 0 if it is missing."""
+        try:
+            return self._disk.allocated_bytes(self.path(number))
+        except FileNotFoundError:
+            return 0
+
+    def size_bytes(self, number: int) -> int:
+        """Return the size of a file, or 0 if it is missing."""
+        try:
+            return self._disk.size_bytes(self.path(number))
+        except FileNotFoundError:
+            return 0
 
     def remove(self, number: int) -> None:
         """Remove a file without references. Raises DiskError."""
@@ -214,6 +340,11 @@ class ValueFiles(ValueReader):
         self._disk.remove(self.path(number))
         del self._used_until[number]
         self._pins.pop(number, None)
+
+    async def stop_appending_to(self, numbers: Collection[int]) -> None:
+        """Write no more values to these damaged files. Raises DiskError."""
+        if self._active_number in numbers:
+            await self.close_active()
 
     async def close_active(self) -> None:
         """Start a new file with the next value."""

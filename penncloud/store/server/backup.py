@@ -6,17 +6,20 @@ Holds and snapshots expire, so that a backup that was killed does not delay writ
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from attrs import define
+from twisted.internet.defer import succeed
 from twisted.logger import Logger
 
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
+from penncloud.store.damage import DAMAGED
 from penncloud.store.lsm.engine import Engine
 from penncloud.store.lsm.errors import NoSuchTablet
 from penncloud.store.lsm.memtable import StoredCell
 from penncloud.store.lsm.snapshot import Snapshot
+from penncloud.store.lsm.values import DamagedValue, ValueDamaged
 from penncloud.store.server.backup_messages import (
     HELD,
     HOLD_ENDED,
@@ -35,6 +38,7 @@ from penncloud.store.server.backup_messages import (
     SnapshotTaken,
     TakeSnapshots,
 )
+from penncloud.store.server.repair import ATTEMPTS
 from penncloud.store.server.router import RequestRouter
 from penncloud.store.wire.limits import MAX_SCAN_BYTES, MAX_SCAN_CELLS, MAX_VALUE_BYTES
 
@@ -46,6 +50,8 @@ MAX_HOLD_S: Final = 2.0
 EXPIRY_S: Final = 120.0
 # Backups at the same time. Allows for some that were killed and have not expired.
 MAX_BACKUPS: Final = 4
+
+_Read = TypeVar("_Read", ReadSnapshot, ReadCell)
 
 
 @define
@@ -73,16 +79,20 @@ class BackupServer:
         router: RequestRouter,
         find_tablets: Callable[[], Sequence[HeldTablet]],
         give_way: Callable[[], Awaitable[None]],
+        *,
+        settle: Callable[[DamagedValue], Awaitable[bool]] = lambda _value: succeed(False),
     ) -> None:
         """Set up the handlers.
 
         `find_tablets` returns the tablets of which this server is primary. `clock` provides IReactorTime.
+        `settle` waits for the repair of a value, and returns whether to read it again.
         """
         self._clock = clock
         self._engine = engine
         self._router = router
         self._find_tablets = find_tablets
         self._give_way = give_way
+        self._settle = settle
         # Number of the latest hold, and its end if it is active.
         self._hold = 0
         self._hold_expiry: Any = None
@@ -175,29 +185,54 @@ class BackupServer:
     async def _read_snapshot(self, connection: RpcProtocol, call: ReadSnapshot) -> SnapshotPage:
         if not 0 < call.limit <= MAX_SCAN_CELLS or call.max_value < 0:
             raise CallFailed("FORMAT", f"the limit must be 1 to {MAX_SCAN_CELLS}")
+        return await self._read(self._page, call)
+
+    async def _read_cell(self, connection: RpcProtocol, call: ReadCell) -> SnapshotPage:
+        return await self._read(self._cell, call)
+
+    async def _read(self, execute: Callable[[_Read], SnapshotPage], call: _Read) -> SnapshotPage:
+        """Execute a read. If it begins with a value that cannot be repaired, return only that cell."""
         await self._give_way()
+        for _ in range(ATTEMPTS):
+            try:
+                return execute(call)
+            except ValueDamaged as error:
+                value = error.value
+            if not await self._settle(value):
+                break
+        if not call.reports_damage:
+            raise CallFailed(DAMAGED, value.reason)
+        lost = value.cell
+        cell = SnapshotCell(lost.row, lost.col, lost.version, lost.size, b"", lost.crc32c)
+        return SnapshotPage([cell], isinstance(call, ReadSnapshot))
+
+    def _page(self, call: ReadSnapshot) -> SnapshotPage:
         cells: list[SnapshotCell] = []
         size = 0
         snapshot = self._find_snapshot(call.snapshot, call.tablet)
         if call.wants_cleared:
             return SnapshotPage([], False, snapshot.cleared(call.known))
         place = call.row, call.col, call.max_value
-        for cell in (
-            snapshot.scan_tablet(*place)
-            if call.floor is None
-            else snapshot.scan_changes(call.floor, call.known, *place)
-        ):
-            value = cell.value[: call.max_value]
-            if len(cells) == call.limit:
-                return SnapshotPage(cells, True)
-            cells.append(SnapshotCell(cell.row, cell.col, cell.version, cell.size_bytes, value))
-            size += len(value)
-            if size > MAX_SCAN_BYTES - MAX_VALUE_BYTES:  # The next value might be read in vain.
-                return SnapshotPage(cells, True)
+        if call.floor is None:
+            scanned = snapshot.scan_tablet(*place)
+        else:
+            scanned = snapshot.scan_changes(call.floor, call.known, *place)
+        try:
+            for cell in scanned:
+                value = cell.value[: call.max_value]
+                if len(cells) == call.limit:
+                    return SnapshotPage(cells, True)
+                cells.append(SnapshotCell(cell.row, cell.col, cell.version, cell.size_bytes, value))
+                size += len(value)
+                if size > MAX_SCAN_BYTES - MAX_VALUE_BYTES:  # The next value might be read in vain.
+                    return SnapshotPage(cells, True)
+        except ValueDamaged:
+            if not cells:
+                raise
+            return SnapshotPage(cells, True)
         return SnapshotPage(cells, False)
 
-    async def _read_cell(self, connection: RpcProtocol, call: ReadCell) -> SnapshotPage:
-        await self._give_way()
+    def _cell(self, call: ReadCell) -> SnapshotPage:
         found: StoredCell | None
         found = self._find_snapshot(call.snapshot, call.tablet).get(call.row, call.col)
         if found is None:

@@ -37,8 +37,8 @@ from penncloud.store.wire.messages import (
     appended_column,
 )
 
-# Version and value of a cell.
-CellState: TypeAlias = tuple[int, bytes | None]
+# Version and value of a cell. A function stands for a large value, which is read only if it is needed.
+CellState: TypeAlias = tuple[int, bytes | Callable[[], bytes | None] | None]
 ReadCell: TypeAlias = Callable[[bytes], CellState]
 MutationReply: TypeAlias = Ok | Missing | Mismatch | OutOfRange | Error
 
@@ -100,12 +100,17 @@ def _check_conditions(operations: tuple[SubOperation, ...], read_cell: ReadCell)
         if type(operation) is IfVersion:
             cell = read_cell(operation.col)
             if cell[0] != operation.version:
-                return Decision(Mismatch(*cell), (), operation.col)
+                return Decision(Mismatch(cell[0], _value_of(cell)), (), operation.col)
         elif type(operation) is IfValue:
             cell = read_cell(operation.col)
-            if cell[1] != operation.value:
-                return Decision(Mismatch(*cell), (), operation.col)
+            if (value := _value_of(cell)) != operation.value:
+                return Decision(Mismatch(cell[0], value), (), operation.col)
     return None
+
+
+def _value_of(cell: CellState) -> bytes | None:
+    value = cell[1]
+    return value() if callable(value) else value
 
 
 def _change(
@@ -123,7 +128,7 @@ def _change(
             changes[operation.col] = None
         elif type(operation) is AddToCell:
             col = operation.col
-            total = _add(operation, changes[col] if col in changes else read_cell(col)[1])
+            total = _add(operation, changes[col] if col in changes else _value_of(read_cell(col)))
             if not isinstance(total, int):
                 return Decision(total, (), col)
             changes[col] = b"%d" % total

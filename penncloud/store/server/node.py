@@ -43,6 +43,7 @@ from penncloud.store.server.peers import Peers
 from penncloud.store.server.proposals import Proposals
 from penncloud.store.server.purger import Purger
 from penncloud.store.server.quarantine import Quarantine
+from penncloud.store.server.repair import ValueRepair
 from penncloud.store.server.replica_metadata import CorruptMetadata, ReplicaMetadataFile
 from penncloud.store.server.replicas import Replicas
 from penncloud.store.server.restore import RestoreServer
@@ -136,8 +137,14 @@ class StorageNode:
         policy = SplitPolicy(role.split_bytes, options.reserve_bytes)
         self._splitter = Splitter(context, self._replicas, policy)
         self._router = RequestRouter(self._replicas, context)
+        self._repair = ValueRepair(context, self._replicas)
         self._backup = BackupServer(
-            clock, self._engine, self._router, self._find_led_tablets, environment.give_way
+            clock,
+            self._engine,
+            self._router,
+            self._find_led_tablets,
+            environment.give_way,
+            settle=self._repair.settle,
         )
         self._connections = KeyValueFactory(
             clock, self._router, role.pipeline_depth, slow_s=role.slow_s
@@ -209,6 +216,7 @@ class StorageNode:
         await self._listen()
         self._follow_assignment()
         self._replicas.start()
+        self._repair.start()
         self._registration = Registration(
             self._environment,
             self._cluster,
@@ -226,6 +234,7 @@ class StorageNode:
         calls = Calls()
         peers.serve(calls)
         self._backup.serve(calls)
+        self._repair.serve(calls)
         RestoreServer(self._router, self._splitter).serve(calls)
         self._purger.serve(calls)
         self._context.tracer.serve(calls)
@@ -262,6 +271,7 @@ class StorageNode:
         if self._registration is not None:
             await self._registration.stop()
         self._backup.stop()
+        self._repair.stop()
         await _wait(clock, ANSWER_TIMEOUT_S, lambda: not self._replicas.in_flight)
         self._replicas.stop()
         self._local.stop()

@@ -10,7 +10,7 @@ from the newest connection of a sender, so that late ones of an older connection
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Final, Protocol
 
@@ -87,6 +87,14 @@ class Peers:
         self._outranked: dict[str, tuple[int, int]] = {}
         self._connections_made = 0
         self._is_stopped = False
+        # Called after each new connection.
+        self.on_connected: Callable[[], None] = lambda: None
+
+    @property
+    def connections(self) -> dict[str, RpcProtocol]:
+        """Our established connections, by id of the server."""
+        clients = {server_id: link.client for server_id, link in self._links.items()}
+        return {key: client.connection for key, client in clients.items() if client.connection}
 
     # -- sending ------------------------------------------------------------------------------
 
@@ -138,6 +146,7 @@ class Peers:
         if link is not None:
             link.messages.clear()
             self._receiver.reconnected(server_id)
+            self.on_connected()
 
     def send(self, message: Message) -> None:
         """Send a message with the next `flush`."""

@@ -116,7 +116,7 @@ class Quarantine:
                 await disk.sync_dir("")
             number = 1 + max((_number(name) for name in names), default=0)
             path = f"{DIRECTORY}/{tablet:08x}-{number:08x}.entries"
-            entries = self._with_values(entries)
+            entries = list(map(self._with_values, entries))
             first, last = positions[0][0], positions[-1][0]
             header = Header(tablet, why, self._now(), first, last, answered=self._answers_early)
             data = _encode(header, entries)
@@ -150,12 +150,12 @@ class Quarantine:
                 await self._disk.sync_dir(DIRECTORY)
             return bool(_names(self._disk))
 
-    def _with_values(self, entries: Sequence[Entry]) -> Sequence[Entry]:
+    def _with_values(self, entry: Entry) -> Entry:
         try:
-            return self._read_values(entries)
+            return self._read_values([entry])[0]
         except TableDamaged as error:
             self._log.error("large values of removed entries are lost: {error}", error=error)
-            return entries
+            return entry
 
     def _make_room(self, names: list[str], size: int) -> None:
         sizes = {name: self._disk.size_bytes(f"{DIRECTORY}/{name}") for name in names}

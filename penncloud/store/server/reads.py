@@ -12,6 +12,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 from twisted.internet.defer import Deferred
 
 from penncloud.store.lsm.tablet import ScannedCell
+from penncloud.store.lsm.values import ValueDamaged
 from penncloud.store.replication.primary import NotAccepted
 from penncloud.store.replication.replica import Replica
 from penncloud.store.wire.limits import MAX_SCAN_BYTES
@@ -91,13 +92,21 @@ class LinearizableReads:
 
 
 def page(cells: Iterator[ScannedCell], limit: int, max_value: int | None) -> Cells:
-    """Return the first cells of a scan, up to `limit` and MAX_SCAN_BYTES, but at least one."""
+    """Return the first cells of a scan, up to `limit` and MAX_SCAN_BYTES, but at least one.
+
+    A page ends before a damaged value. If it would begin with one, it raises ValueDamaged.
+    """
     lines: list[CellLine] = []
     size = 0
-    for cell in cells:
-        value = cell.value if max_value is None else cell.value[:max_value]
-        if len(lines) == limit or (lines and size + len(value) > MAX_SCAN_BYTES):
-            return Cells(tuple(lines), True)
-        lines.append(CellLine(cell.row, cell.col, cell.version, cell.size_bytes, value))
-        size += len(value)
+    try:
+        for cell in cells:
+            value = cell.value if max_value is None else cell.value[:max_value]
+            if len(lines) == limit or (lines and size + len(value) > MAX_SCAN_BYTES):
+                return Cells(tuple(lines), True)
+            lines.append(CellLine(cell.row, cell.col, cell.version, cell.size_bytes, value))
+            size += len(value)
+    except ValueDamaged:
+        if not lines:
+            raise
+        return Cells(tuple(lines), True)
     return Cells(tuple(lines), False)

@@ -357,6 +357,10 @@ class ReplicaDriver:
                 message = msgspec.structs.replace(message, entries=engine.read_values(entries))
             except TableDamaged:
                 self.replica.on_entries_deleted(message.to, self._context.clock.seconds())
+                log = self.replica.log
+                if log.checkpoint.version < min(entries[-1].version, log.committed):
+                    # Only a checkpoint can carry a damaged value. The disk itself reports failures.
+                    engine.checkpoint(self.id).addErrback(lambda _failure: None)
                 return
         if self._context.tracer.is_on:
             trace_sent(self._context.tracer, self, message)

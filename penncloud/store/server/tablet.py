@@ -31,6 +31,7 @@ from twisted.logger import Logger
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.entry import Effect, Entry
 from penncloud.store.lsm.errors import TabletDamaged
+from penncloud.store.lsm.memtable import StoredCell
 from penncloud.store.placement.tablets import row_hash
 from penncloud.store.replication.messages import Ready
 from penncloud.store.replication.primary import NotAccepted, Primary
@@ -337,8 +338,12 @@ class Tablet:
         cell = self._uncommitted.cell(row, col)
         if cell is not None:
             return cell
-        stored = self._engine.get(self.id, row, col)
-        return NO_CELL if stored is None else (stored.version, stored.value)
+        stored = self._engine.find(self.id, row, col)
+        if stored is None:
+            return NO_CELL
+        if isinstance(stored, StoredCell):
+            return stored.version, stored.value
+        return stored.version, lambda: self._mismatch(row, col).value
 
     def _respond_after(self, version: int, reply: Reply, respond: Respond) -> None:
         """Reply to a failed comparison once the cells that it read, up to `version`, are committed."""

@@ -303,6 +303,7 @@ class ReplicationInvariants:
             return False
         engine = host.node.engine
         is_damaged = any(engine.damage(t) for t in replicas_on(host) if engine.has(t))
+        is_damaged |= bool(engine.damaged_values.found)
         known = self._scrubs.get(host.name)
         if is_damaged or known is None or known[0] is not engine:
             self._scrubs[host.name] = engine, engine.scrubs

@@ -80,9 +80,9 @@ class DamageTests(SynchronousTestCase):
         machine.disk.flip_bit(path, 8 * machine.disk.size_bytes(path) - 1)
         for _ in range(8):
             machine.settle(100)
-            if not self.reported:
-                machine.run(machine.engine.compact(2))
-        self.assertIn("checksum of a value", machine.engine.damage(2))
+            machine.run(machine.engine.compact(2))
+        [found] = machine.engine.damaged_values.found.values()
+        self.assertIn("checksum of a value", found.reason)
 
     def test_automatic_rate_grows_only_to_end_a_round_in_time(self) -> None:
         self.assertEqual({automatic_rate(10**8), automatic_rate(10**11)}, {MIN_BYTES_PER_S})

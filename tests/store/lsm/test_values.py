@@ -6,10 +6,10 @@ from attrs import evolve
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import DiskFull
-from penncloud.store.lsm.errors import TabletDamaged
+from penncloud.store.lsm.errors import TableDamaged, TabletDamaged
 from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.store import LOG, TABLES, VALUES
-from tests.harness.memory_disk import Fault
+from tests.harness.memory_disk import Decay, Fault
 from tests.store.lsm.machine import SMALL, Machine, delete, put
 
 _SIZE = 2000
@@ -185,7 +185,46 @@ class ValueTests(SynchronousTestCase):
         with self.assertRaisesRegex(TabletDamaged, name):
             self.machine.engine.get(1, b"row1", b"c")
         self.assertIsNotNone(self.machine.engine.get(1, b"row2", b"c"))
-        self.assertIn(name, self.machine.engine.damage(1))
+        self._assert_only_damage(name)
+
+    def _assert_only_damage(self, name: str) -> None:
+        [found] = self.machine.engine.damaged_values.found.values()
+        self.assertEqual(found.row, b"row1")
+        self.assertIn(name, found.reason)
+        self.assertEqual(self.machine.engine.damage(1), "")
+
+    def test_beginning_of_a_value_is_verified(self) -> None:
+        self._write(2)
+        engine, disk = self.machine.engine, self.machine.disk
+        for _ in range(2):
+            [cell] = engine.get_many(1, b"row1", [b"c"], 20)
+            self.assertEqual(cell.value, value(1)[:20])
+        disk.flip_bit(f"{VALUES}/{disk.listdir(VALUES)[0]}", 100)
+        for size in (20, 21):
+            with self.assertRaises(TabletDamaged):
+                list(engine.get_many(1, b"row1", [b"c"], size))
+
+    def test_number_of_a_missing_file_is_not_used_again(self) -> None:
+        """A repair would otherwise overwrite the values of the new file."""
+        machine = self.machine
+        self._write(2)
+        [name] = machine.disk.listdir(VALUES)
+        machine.disk.damage(f"{VALUES}/{name}", Decay.REMOVE, 0)
+        machine.reopen(crash=True)
+        machine.write(1, 3, put("new", "c", value(3)))
+        self.assertNotIn(name, machine.disk.listdir(VALUES))
+
+    def test_mark_that_0_8_gave_the_tablet_is_replaced_by_the_damaged_value(self) -> None:
+        machine = self.machine
+        self._write(2)
+        machine.run(machine.engine.checkpoint(1))
+        [name] = machine.disk.listdir(VALUES)
+        machine.disk.flip_bit(f"{VALUES}/{name}", 100)
+        machine.engine.report_damage(1, TableDamaged(f"{VALUES}/{name}", 0, "missing"))
+        machine.settle()
+        machine.reopen()
+        machine.settle()
+        self._assert_only_damage(name)
 
     def test_values_are_scrubbed(self) -> None:
         self._check_scrub(is_flushed=True)
@@ -206,4 +245,4 @@ class ValueTests(SynchronousTestCase):
         name = disk.listdir(VALUES)[0]
         disk.flip_bit(f"{VALUES}/{name}", 100)
         self.machine.settle(5)
-        self.assertIn(name, self.machine.engine.damage(1))
+        self._assert_only_damage(name)

@@ -173,6 +173,8 @@ class MemoryEngine:
         found: StoredCell | None = self.tablets[tablet].cells.get((row, col))
         return found
 
+    find = get
+
     def get_many(self, tablet, row, cols, max_value=None) -> Iterator[ScannedCell]:
         self._check()
         cells = self.tablets[tablet].cells

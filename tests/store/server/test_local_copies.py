@@ -83,12 +83,12 @@ class LocalCopyTests(SynchronousTestCase):
         self.primary.kill(power=True)
         self.assertEqual(self.call(self.secondary, "get").value, CHUNK)
 
-    def test_damaged_copy_is_reported_and_replaced(self):
+    def test_damaged_copy_is_repaired(self):
         disk = self.secondary.disk
         [path] = disk.files_with(CHUNK[:32])
         disk.flip_bit(path, 8000)
         self.assertEqual(self.call(self.secondary, "get").value, CHUNK)
-        self.assertIn("checksum", "".join(self.world.errors))
-        self.world.run(10)
+        self.world.run(1)
+        self.assertEqual(disk.files_with(CHUNK), [path])
         self.traffic.clear()
         self.test_chunk_does_not_cross_the_network()
