@@ -7,6 +7,7 @@ import smtplib
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.deploy.data_directory.exchange import aside_directory
 from tests.harness.memory_disk import has_marker
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
@@ -60,6 +61,13 @@ class PurgeTests(SynchronousTestCase):
         self.assertIn(b"is gone", purged.stdout)
         self.assertEqual(self.found(cluster), set())
         self.assertTrue(bob.download("kept") == noise)
+
+        (aside := aside_directory(cluster.layout, 0)).mkdir()
+        purged = cluster.penncloud("purge", _TIMEOUT)
+        self.assertIn(f"{aside} on machine-1".encode(), purged.stdout)
+        self.assertNotIn(b"is gone", purged.stdout)
+        findings = json.loads(cluster.penncloud("doctor", "--json", _TIMEOUT).stdout)["findings"]
+        self.assertEqual([x["level"] for x in findings if str(aside) in x["text"]], ["warn"])
 
         cluster.penncloud("node", "stop", "storage-3")
         self.assertIn(

@@ -9,8 +9,10 @@ from typing import Any, Final
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options
 from penncloud.cli._command import DONE, FAILED, actor, add_command, format_time
+from penncloud.deploy.data_directory.exchange import ASIDE_PREFIX
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.cloud import Cloud
+from penncloud.services.health.leftovers import survey_leftovers
 from penncloud.services.leaving.purge import purge_now
 from penncloud.store.client.purge import purge_store
 
@@ -28,7 +30,8 @@ def add_to(commands: Any) -> None:
         _purge,
         details="The cloud does this automatically within `purge_hours`. The command returns when all"
         " servers have done it, and fails if one could not. It does not affect backups, or what can"
-        " still be restored: the trash, and the kept data of deleted users and groups, which it names.",
+        " still be restored: the trash, and the kept data of deleted users and groups, which it names."
+        " It also names the leftovers of rollbacks, upgrades and removed servers, which you delete yourself.",
     )
     parser.add_argument(
         "--empty-trash",
@@ -59,6 +62,18 @@ async def _print_kept(cloud: Cloud) -> None:
             )
 
 
+async def _print_leftovers(cloud: Cloud) -> bool:
+    """Name the earlier data that was set aside on the machines. Return whether there may be any."""
+    assert cloud.directory is not None
+    survey = await survey_leftovers(cloud.environment, await cloud.directory.view())
+    findings = survey.findings()
+    for each in findings:
+        print(f"{each.text}, and was not purged. Delete it when you no longer need it.")
+    for machine in survey.unchecked:
+        print(f"{machine} could not be checked for leftovers, such as {ASIDE_PREFIX}TIME.")
+    return bool(findings or survey.unchecked)
+
+
 def _purge(arguments: argparse.Namespace) -> int:
     if arguments.empty_trash and not arguments.yes:
         _confirm_emptying()
@@ -77,6 +92,7 @@ def _purge(arguments: argparse.Namespace) -> int:
             empties_trash=arguments.empty_trash,
         )
         await _print_kept(cloud)
+        has_leftovers = await _print_leftovers(cloud)
         for name, reason in problems.items():
             print(f"Not purged: {name}: {reason}", file=sys.stderr)
         if problems:
@@ -84,6 +100,10 @@ def _purge(arguments: argparse.Namespace) -> int:
             return FAILED
         if cloud.cluster.store.url:
             print("The deleted data is in no row of PostgreSQL, but can still be in its files.")
+        elif has_leftovers:
+            print(
+                "The servers have purged their current files. Leftovers can still have the deleted data."
+            )
         else:
             print("The deleted data is gone from the files of all servers.")
         if cloud.cluster.store.blobs:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import shutil
+import socket
 import tempfile
 from contextlib import suppress
 from pathlib import Path
@@ -20,6 +21,7 @@ from penncloud.cli._command import DONE, FAILED, actor, add_command, add_json_op
 from penncloud.cli.backups._source import examine_disk
 from penncloud.cli.running._stolen import public_dns, thefts_of
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.leftovers import find_leftovers, kept_originals
 from penncloud.platform.config import SECTIONS, Cluster, Http, read_file, section
 from penncloud.platform.disks.disk_encryption import DiskEncryption
 from penncloud.platform.environment import Environment
@@ -29,7 +31,7 @@ from penncloud.rpc.endpoints import address_text, client_endpoint, connect
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.findings import Finding
 from penncloud.services.cloud import Cloud
-from penncloud.services.health import server_findings, thefts
+from penncloud.services.health import leftovers, server_findings, thefts
 from penncloud.services.health.checks import Checks
 from penncloud.services.health.help_sections import with_help
 from penncloud.services.health.reports import TIMEOUT_S, is_running
@@ -84,7 +86,7 @@ def run(arguments: argparse.Namespace) -> int:
         if is_stolen and not arguments.coordinators:
             await _check_thefts(arguments, cloud)
             status = await health.status()
-        status = status.including([*ports, *own])
+        status = status.including([*ports, *own, *_local_leftovers(arguments, status)])
         _print(arguments, status, http.lb_url if http else "")
         return FAILED if status.level == "bad" else DONE
 
@@ -180,6 +182,21 @@ def _check_host(
     certificates = sorted(Path(cluster.tls_dir).glob("*.pem")) if cluster.tls_dir else []
     validities = [_check_certificate(path, environment.now()) for path in certificates]
     return with_help("disks", findings) + with_help("certificates", validities)
+
+
+def _local_leftovers(arguments: argparse.Namespace, status: Status) -> list[Finding]:
+    """Return the leftovers on this host that no agent has reported, for example because it is stopped."""
+    found = []
+    with suppress(OSError):  # The check of the disk reports that.
+        if arguments.config:
+            found = kept_originals([Path(arguments.config).resolve()])
+        elif not arguments.coordinators:
+            found = find_leftovers(Layout.at(arguments.data))
+    reported = {each.id.split(":", 2)[-1] for each in status.findings}
+    findings = (
+        leftovers.finding_of(x, socket.gethostname()) for x in found if x.path not in reported
+    )
+    return with_help("leftovers", findings)
 
 
 def _check_disk(environment: Environment, path: str) -> Finding:

@@ -49,6 +49,7 @@ from penncloud.deploy.data_directory.configuration import (
     write_configuration,
 )
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.leftovers import find_leftovers
 from penncloud.deploy.data_directory.topology import (
     Server,
     Topology,
@@ -69,6 +70,7 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import DATA_VERSION, Identity, Registration
 from penncloud.rpc.server import RpcServerFactory
+from penncloud.services.cluster.agent_calls import Leftovers, ListLeftovers
 from penncloud.store.client.directory import CoordinatorClient, NodeInfo
 from penncloud.store.client.table_directory import TableDirectory
 from penncloud.store.coordinator.admission_messages import InvitationList, ListInvitations
@@ -284,6 +286,7 @@ class SupervisingAgent:
         self.calls.on_call(AddServer, self._add, SCALING_ROLES)
         self.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
         self.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
+        self.calls.on_call(ListLeftovers, lambda *_: Leftovers(find_leftovers(layout)))
         BackupProcess(environment, [f"--data={layout.root}"]).serve(self.calls)
         NetworkCalls(environment, layout, self.cloud, self.check_password).serve(self.calls)
         self._plan_protection = PlanProtection(environment, BackupHost(cluster, layout))

@@ -24,6 +24,7 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.resources import worker_count
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import RpcProtocol
+from penncloud.services.cluster.agent_calls import Leftovers, ListLeftovers
 
 SYSTEMCTL: Final = "/bin/systemctl"
 # `systemctl stop` returns when the unit is down: longer than TimeoutStopSec of our units.
@@ -146,6 +147,8 @@ class SystemdAgent(HostAgent):
             advertise=config.advertise,
             port=config.port,
         )
+        # On a host that is configured by hand, no rollback or removal sets data aside.
+        self.calls.on_call(ListLeftovers, lambda *_: Leftovers([]))
         self.calls.on_call(AddServer, self._refuse)
         self.calls.on_call(RemoveServer, self._refuse)
 

@@ -15,6 +15,7 @@ from typing import Final
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.disks.plain_files import as_owner_of, replace_file, sync_directory
 
+ASIDE_PREFIX: Final = "before-rollback-"
 _SERVER: Final = re.compile(r"(coordinator|storage)-[0-9]+")
 
 
@@ -24,7 +25,7 @@ def temporary_layout(layout: Layout) -> Layout:
 
 def aside_directory(layout: Layout, unix_s: float) -> Path:
     """Return the directory that keeps the data which a rollback replaces at this time."""
-    return layout.root / f"before-rollback-{datetime.fromtimestamp(unix_s, UTC):%Y%m%dT%H%M%SZ}"
+    return layout.root / f"{ASIDE_PREFIX}{datetime.fromtimestamp(unix_s, UTC):%Y%m%dT%H%M%SZ}"
 
 
 def begin_exchange(layout: Layout, aside: Path) -> None:
@@ -48,11 +49,11 @@ def complete_exchange(layout: Layout) -> None:
     root, temporary = layout.root, temporary_layout(layout).root
     with as_owner_of(root):
         aside = root / _marker(layout).read_text()
-        for present in _servers(root):
+        for present in server_directories(root):
             if not (aside / present.name).exists():
                 present.rename(aside / present.name)
         sync_directory(aside)
-        for restored in _servers(temporary):
+        for restored in server_directories(temporary):
             (aside / restored.name).mkdir(exist_ok=True)  # so that a repetition leaves it in place
             restored.rename(root / restored.name)
         sync_directory(root)
@@ -68,12 +69,12 @@ def copy_settings(layout: Layout, target: Path) -> None:
 
 def has_own_disks(layout: Layout) -> bool:
     """Return whether a server's directory is a link or mount point, which a restore cannot swap out."""
-    return any(each.is_symlink() or each.is_mount() for each in _servers(layout.root))
+    return any(each.is_symlink() or each.is_mount() for each in server_directories(layout.root))
 
 
 def _marker(layout: Layout) -> Path:
     return temporary_layout(layout).root / "exchange"
 
 
-def _servers(root: Path) -> list[Path]:
+def server_directories(root: Path) -> list[Path]:
     return sorted(each for each in root.iterdir() if _SERVER.fullmatch(each.name))

@@ -38,6 +38,21 @@ class NetworkFindings(msgspec.Struct, tag="agent-network-findings", frozen=True)
     findings: list[Finding]
 
 
+class ListLeftovers(msgspec.Struct, tag="agent-list-leftovers", frozen=True):
+    """RPC request: list the earlier data that was set aside on the machine."""
+
+
+class Leftover(msgspec.Struct, frozen=True):
+    """A file or directory that no purge reaches. `contents` is a noun phrase."""
+
+    path: str
+    contents: str
+
+
+class Leftovers(msgspec.Struct, tag="agent-leftovers", frozen=True):
+    leftovers: list[Leftover]
+
+
 def live_agents(view: ClusterView) -> list[NodeInfo]:
     return [each for each in view.nodes if each.role == "agent" and each.state != "dead"]
 

@@ -7,10 +7,11 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from penncloud.platform.i18n import Listed, Number, Wording, tr, trc, trn
+from penncloud.platform.i18n import Listed, Number, Size, Wording, tr, trc, trn
 from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.base.findings import LEVELS, Finding, Level
 from penncloud.services.cluster.history import DiskUse
+from penncloud.services.health import leftovers
 from penncloud.services.health.container_advice import BUILD, or_in_container
 from penncloud.services.health.reports import ServerReport
 from penncloud.store.client.compatibility import below_floor
@@ -85,6 +86,7 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
         *_check_confinement(complete),
         *_check_libreoffice(complete),
         *_check_open_files(complete),
+        *_check_quarantines(complete),
     ]
 
 
@@ -193,6 +195,18 @@ def _check_libraries(reports: Sequence[ServerReport]) -> Iterable[Finding]:
             tr("older than the tested versions: {text}", text=text),
             advice,
         )
+
+
+def _check_quarantines(reports: Sequence[ServerReport]) -> Iterable[Finding]:
+    """Name the quarantines that have data. That is usual after a failover, so it is no warning."""
+    for report in reports:
+        if size_bytes := int(report.highest("penncloud_storage_quarantine_bytes")):
+            text = tr(
+                "{server} has {size} of earlier writes in quarantine: see `penncloud lsm quarantine`",
+                server=report.id,
+                size=Size(size_bytes),
+            )
+            yield Finding("ok", leftovers.SUBJECT, text, key=report.id)
 
 
 def _check_open_files(reports: Sequence[ServerReport]) -> Iterable[Finding]:
