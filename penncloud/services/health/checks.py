@@ -38,6 +38,7 @@ from penncloud.services.common import Common
 from penncloud.services.health import (
     cluster_findings,
     data_findings,
+    leftovers,
     load_findings,
     mail_findings,
     network_findings,
@@ -135,6 +136,7 @@ class Checks:
             Check("machines", cluster_findings.MACHINES, self._check_machines),
             Check("reports", tr("clocks and versions"), self._check_reports, _REPORTS_KEPT_S),
             Check("hosts", tr("disks and certificates"), self._check_hosts, _REPORTS_KEPT_S),
+            Check("leftovers", leftovers.SUBJECT, self._check_leftovers, 5, _HOUR_S),
             Check("features", tr("backups and settings"), self._check_features),
             Check("certificate", tr("the public certificate"), self._check_certificate, 5, _HOUR_S),
             Check("data", tr("the version of the data"), self._check_data, 0, _HOUR_S),
@@ -349,6 +351,10 @@ class Checks:
         findings += mail_findings.check_resolvers(list(answers.values()))
         is_known = findings or all(node.id in answers for node in nodes if node.role == "smtp")
         return Result(findings, () if is_known else [mail_findings.INCOMING])
+
+    async def _check_leftovers(self) -> Result:
+        survey = await leftovers.survey_leftovers(self._common.environment, await self.view())
+        return Result(survey.findings(), [leftovers.SUBJECT] if survey.unchecked else [])
 
     async def _check_networks(self) -> Result:
         await self.view()  # Its failure must not be kept for as long as a result.

@@ -41,6 +41,8 @@ SECTIONS: Final = {
     "reports:unreachable": "running/machines#open-the-firewall-between-machines",
     "reports:versions": "running/upgrade#install-the-new-release",
     "reports:workers": "running/repair#a-worker-keeps-dying",
+    "leftovers": "running/deleted-data#delete-leftovers",
+    "reports:leftovers": "running/deleted-data#delete-leftovers",
     "certificate": "running/certificates",
     "data": "running/upgrade#finalize-an-upgrade",
     "password": "running/security#before-you-open-a-cloud-to-the-internet",
