@@ -17,6 +17,16 @@ from tests.harness.chat import latest, say
 from tests.services.leaving_world import KeptCase
 
 
+class PreviewTests(KeptCase):
+    def test_the_preview_says_what_the_new_owner_does_not_get(self):
+        action = Action("delete", "leavy", new_owner="heir")
+        preview = self.do(self.cloud.previews.of(action, actor="admin"))
+        [text] = [each.text for each in preview.consequences if each.kind == "data"]
+        exceptions = text.partition("goes to heir, except: ")[2]
+        for each in ("private events", "the Trash page", "trash of files", "Trash and Junk"):
+            self.assertIn(each, exceptions)
+
+
 class TeamFolderTests(KeptCase):
     def setUp(self):
         super().setUp()

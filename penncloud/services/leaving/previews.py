@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Size, account_name, tr
+from penncloud.platform.i18n import Listed, Size, account_name, tr
 from penncloud.services.base.consequences import Action, Consequence, Preview
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import check_not_foreign
@@ -54,10 +54,11 @@ class Previews:
             size = Size((await self._common.quotas.usage(name)).total)
             if new_owner:
                 text = tr(
-                    "The data of {name} ({size}) goes to {new_owner}.",
+                    "The data of {name} ({size}) goes to {new_owner}, except: {deleted}.",
                     name=account_name(name),
                     size=size,
                     new_owner=account_name(new_owner),
+                    deleted=Listed.of(self._deletions.inheritance().deleted, "; "),
                 )
             elif action.is_group:
                 text = tr(
