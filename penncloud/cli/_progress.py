@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import re
 import sys
+import time
+from collections import deque
+from collections.abc import Callable
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self
 
@@ -20,13 +24,23 @@ _WITHOUT_BAR: Final = "{desc}"
 
 # The most lines about skipped items. A directory can have thousands of such files.
 _MAX_NOTES: Final = 100
+_LOG_EVERY_S: Final = 60.0
+# An estimate needs so much time, and uses at most so many samples, which are a second apart.
+_MIN_ESTIMATE_S: Final = 5.0
+_ESTIMATE_SAMPLES: Final = 120
 
 
 class Progress:
-    """A progress line that is shown only on a terminal, and removed at the end of the `with` block."""
+    """A progress line that is shown only on a terminal, and removed at the end of the `with` block.
 
-    def __init__(self) -> None:
+    Without a terminal, `logs` prints it to stderr once a minute.
+    """
+
+    def __init__(self, *, logs: bool = False, clock: Callable[[], float] = time.monotonic) -> None:
         self._is_terminal = sys.stdout.isatty()
+        self._clock = clock
+        self._log_at = clock() + _LOG_EVERY_S if logs else math.inf
+        self._estimate = _Estimate()
         self._line: tqdm | None = None
 
     def __enter__(self) -> Self:
@@ -39,10 +53,16 @@ class Progress:
 
     def show(self, text: str, part: float | None = None) -> None:
         """Show the current activity and the fraction done, from 0 to 1. Safe to call often."""
-        if not self._is_terminal:
+        now = self._clock()
+        left = self._estimate.update(now, part)
+        if not self._is_terminal and now < self._log_at:
             return
-        text = printable(text)
+        text = printable(text) + left
         percent = round(100 * min(max(part or 0, 0), 1))
+        if not self._is_terminal:
+            self._log_at = now + _LOG_EVERY_S
+            print(text if part is None else f"{percent}% {text}", file=sys.stderr, flush=True)
+            return
         layout = _WITHOUT_BAR if part is None else _WITH_BAR
         line = self._line
         if line is None:
@@ -61,6 +81,29 @@ class Progress:
         line, self._line = self._line, None
         if line is not None:
             line.close()
+
+
+class _Estimate:
+    """Estimates the remaining time from the recent speed, which ignores work that a command has resumed."""
+
+    def __init__(self) -> None:
+        self._samples: deque[tuple[float, float]] = deque(maxlen=_ESTIMATE_SAMPLES)
+
+    def update(self, now: float, part: float | None) -> str:
+        """Record the fraction done, and return a text to append to the activity, or ""."""
+        samples = self._samples
+        if part is None or (samples and part < samples[-1][1]):  # Another step has begun.
+            samples.clear()
+        if part is None:
+            return ""
+        if not samples or now >= samples[-1][0] + 1:
+            samples.append((now, part))
+        since, earlier = samples[0]
+        if now - since < _MIN_ESTIMATE_S or not earlier < part < 1:
+            return ""
+        minutes = math.ceil((1 - part) * (now - since) / (part - earlier) / 60)
+        hours = f"{minutes // 60} h " if minutes >= 60 else ""
+        return f", about {hours}{minutes % 60} min left"
 
 
 def _start_line(text: str, percent: int, layout: str) -> tqdm:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import argparse
+import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 
+from penncloud.cli._backup_target import newest_with_later_key
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups._source import warn
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import CallFailed
-from penncloud.services.backups.plan.state import Made, StoredPlan
+from penncloud.services.backups.plan.state import Made, StoredPlan, is_in_future
 from penncloud.services.backups.storage.contents import ContentsMissing, Gap, describe_gaps
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import CellName
@@ -18,6 +20,39 @@ from penncloud.services.backups.storage.planned import made_of
 from penncloud.services.backups.storage.repository import Manifest, NoSuchBackup, Repository
 from penncloud.services.base.access_rules import Choices
 from penncloud.services.cloud import Cloud
+
+
+def select_backup(arguments: argparse.Namespace, repository: Repository) -> Manifest:
+    """Return the backup that `--name` selects, or the latest one if that is certain."""
+    manifest = _find_manifest(repository, arguments.name)
+    if repository.key and not arguments.name:
+        _check_no_later_key(arguments.target, repository.key.id, manifest)
+    return manifest
+
+
+def _find_manifest(repository: Repository, name: str | None) -> Manifest:
+    try:
+        manifest = repository.manifest(name) if name else repository.latest()
+    except BackupDamaged as error:
+        raise BackupDamaged(
+            f"{error}\nNothing was changed. --name selects another backup."
+        ) from error
+    if not name and is_in_future(manifest.at, time.time()) and len(repository.names()) > 1:
+        raise ConfigurationError(
+            f"{manifest.name} is dated in the future, so it may not be the latest backup. Correct this"
+            " machine's clock, or select a backup with --name"
+        )
+    return manifest
+
+
+def _check_no_later_key(target: str, key_id: str, manifest: Manifest) -> None:
+    """Refuse to take the last backup with a replaced recovery key for the latest one."""
+    name, needed_id = newest_with_later_key(target) or ("", key_id)
+    if needed_id != key_id and name > manifest.name:
+        raise ConfigurationError(
+            f"this recovery key has been replaced. The latest backup, {name}, needs the key with the ID"
+            f" {needed_id}. To restore the last one that this key opens, add --name {manifest.name}"
+        )
 
 
 @contextmanager

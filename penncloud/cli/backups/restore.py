@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import json
 import sys
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, Final
@@ -15,7 +14,6 @@ from attrs import evolve
 from penncloud.cli._backup_target import (
     add_target_options,
     get_host,
-    newest_with_later_key,
     open_repository,
     plan_target,
 )
@@ -50,6 +48,7 @@ from penncloud.cli.backups._restore_steps import (
     adopt_plan,
     choices_of,
     naming_damage,
+    select_backup,
     use_up_final,
 )
 from penncloud.cli.backups._source import open_confirmations, shares_disk
@@ -60,7 +59,7 @@ from penncloud.deploy.data_directory import cloud_configuration as shared
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.services.backups.plan.state import StoredPlan, is_in_future
+from penncloud.services.backups.plan.state import StoredPlan
 from penncloud.services.backups.storage.access import (
     CREDENTIALS_LOST,
     AccessCells,
@@ -74,7 +73,6 @@ from penncloud.services.backups.storage.contents import (
     verify_backup,
 )
 from penncloud.services.backups.storage.create import get_cluster_id
-from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import (
@@ -161,12 +159,10 @@ def add_to(commands: Any) -> None:
 
 def run_restore(arguments: argparse.Namespace) -> int:
     check_owner_options(arguments)
-    with open_repository(arguments) as repository, Progress() as progress:
+    with open_repository(arguments) as repository, Progress(logs=True) as progress:
         if arguments.access_only:
             return restore_access(arguments, repository)
-        manifest = _find_manifest(repository, arguments.name)
-        if repository.key and not arguments.name:
-            _check_no_later_key(arguments.target, repository.key.id, manifest)
+        manifest = select_backup(arguments, repository)
         if arguments.user is not None:
             return restore_owner(arguments, repository, manifest, progress)
         is_new = _restore_new.is_new(arguments)
@@ -255,31 +251,6 @@ def _report_withheld(setup: SavedSetup, progress: Progress) -> None:
         progress.print(
             f"The backup lacks {', '.join(setup.withheld)}, because its plan was not confirmed. Set them with"
             " `penncloud settings`: passwords with --secret KEY, files with --set KEY=FILE."
-        )
-
-
-def _find_manifest(repository: Repository, name: str | None) -> Manifest:
-    try:
-        manifest = repository.manifest(name) if name else repository.latest()
-    except BackupDamaged as error:
-        raise BackupDamaged(
-            f"{error}\nNothing was changed. --name selects another backup."
-        ) from error
-    if not name and is_in_future(manifest.at, time.time()) and len(repository.names()) > 1:
-        raise ConfigurationError(
-            f"{manifest.name} is dated in the future, so it may not be the latest backup. Correct this"
-            " machine's clock, or select a backup with --name"
-        )
-    return manifest
-
-
-def _check_no_later_key(target: str, key_id: str, manifest: Manifest) -> None:
-    """Refuse to take the last backup with a replaced recovery key for the latest one."""
-    name, needed_id = newest_with_later_key(target) or ("", key_id)
-    if needed_id != key_id and name > manifest.name:
-        raise ConfigurationError(
-            f"this recovery key has been replaced. The latest backup, {name}, needs the key with the ID"
-            f" {needed_id}. To restore the last one that this key opens, add --name {manifest.name}"
         )
 
 

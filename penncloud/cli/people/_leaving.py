@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import argparse
-import os
+import sqlite3
 import sys
-import tempfile
-from collections.abc import AsyncGenerator, Callable
-from contextlib import aclosing
 from pathlib import Path
 from typing import Any, Final
 
@@ -29,7 +26,7 @@ from penncloud.cli._preview import (
     print_preview,
 )
 from penncloud.cli._progress import Progress
-from penncloud.platform.disks.plain_files import sync_directory
+from penncloud.cli.exporting.zip_file import export_zip
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.i18n import account_name
 from penncloud.platform.text.sizes import size_text
@@ -75,7 +72,8 @@ def add_user_commands(actions: Any) -> None:
         "export all data of a user or group to a zip file",
         _export,
         details="It contains the files, the mail as mbox, calendars as iCalendar, contacts as vCard,"
-        " and everything else as JSON. Only you can read it.",
+        " and everything else as JSON. Only you can read it. If the command is interrupted, run it"
+        " again within a day to continue.",
         example="penncloud user export ada ada.zip",
     )
     delete = add_command(
@@ -137,24 +135,16 @@ def add_delete_options(parser: argparse.ArgumentParser) -> None:
 
 def _export(arguments: argparse.Namespace) -> int:
     typed, path = get_user_name(arguments, arguments.name), arguments.file.expanduser()
-    is_complete, progress = True, Progress()
-
-    def report(line: str) -> None:
-        nonlocal is_complete
-        is_complete = False
-        progress.clear()
-        print(line, file=sys.stderr)
 
     async def run(cloud: Cloud) -> int:
-        name = cloud.renamed.key(typed)
-        pieces = cloud.exports.zip(name, actor=actor(), on_missing=report)
         try:
-            with progress:
-                written = await _write_file(path, pieces, progress, may_replace=lambda: is_complete)
+            with Progress(logs=True) as progress:
+                written, losses = await export_zip(cloud, cloud.renamed.key(typed), path, progress)
             size = size_text(written.stat().st_size)
-        except OSError as error:
-            raise CannotWrite(f"cannot write {path}: {error.strerror or error}") from error
-        if is_complete:
+        except (OSError, sqlite3.Error) as error:
+            reason = getattr(error, "strerror", None) or error
+            raise CannotWrite(f"cannot write {path}: {reason}") from error
+        if not losses:
             print(f"Exported {typed} to {path} ({size}).")
             return DONE
         print(
@@ -165,34 +155,6 @@ def _export(arguments: argparse.Namespace) -> int:
         return FAILED
 
     return with_cloud(arguments, run)
-
-
-async def _write_file(
-    path: Path,
-    pieces: AsyncGenerator[bytes, None],
-    progress: Progress,
-    may_replace: Callable[[], bool],
-) -> Path:
-    """Write a private file, which gets its name when it is complete and durable. Return its path."""
-    path = path.resolve()
-    if path.exists() and not path.is_file():
-        raise OSError("it is not a regular file; give the name of the zip file")
-    with tempfile.TemporaryDirectory(dir=path.parent, prefix=".penncloud-export-") as unfinished:
-        part = Path(unfinished, "part")
-        part.touch(0o600)
-        with part.open("wb") as file:
-            async with aclosing(pieces):
-                async for piece in pieces:
-                    file.write(piece)
-                    progress.show(f"Exporting: {size_text(file.tell())}")
-            file.flush()
-            os.fsync(file.fileno())
-        if path.exists() and not may_replace():
-            # An earlier export may have the last copy of what is lost.
-            path = path.with_suffix(".incomplete.zip")
-        part.replace(path)
-    sync_directory(path.parent)
-    return path
 
 
 async def show_preview(cloud: Cloud, action: Action, arguments: argparse.Namespace) -> bool:

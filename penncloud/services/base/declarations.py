@@ -22,7 +22,8 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
+from contextlib import aclosing
 from typing import ClassVar, Final, Self, final
 
 import msgspec
@@ -58,17 +59,41 @@ class LostContent:
 
 
 @frozen
+class Bookmark:
+    """A place in the content of an exported file, at which an interrupted export can continue."""
+
+    position: int
+
+
+@frozen
 class ExportedFile:
     """A file in the export of an owner. A folder has no `content`.
 
     path: relative to the feature's folder, with slashes. modified: Unix seconds; None for the present.
     size: in bytes, if it is known exactly.
+    read_from: for a large file, yields the content from the position of a bookmark (0: all), with bookmarks.
     """
 
     path: str
     content: AsyncIterator[bytes | LostContent] | None
     modified: float | None = None
     size: int | None = None
+    read_from: Callable[[int], AsyncIterator[bytes | LostContent | Bookmark]] | None = None
+
+
+def large_file(
+    path: str, read: Callable[[int], AsyncGenerator[bytes, None]], modified: float | None, size: int
+) -> ExportedFile:
+    """Return a file whose content `read` yields from an offset."""
+
+    async def read_from(offset: int) -> AsyncIterator[bytes | Bookmark]:
+        async with aclosing(read(offset)) as pieces:
+            async for piece in pieces:
+                yield piece
+                offset += len(piece)
+                yield Bookmark(offset)
+
+    return ExportedFile(path, read(0), modified, size, read_from)
 
 
 def json_file(path: str, value: object) -> ExportedFile:
@@ -244,8 +269,8 @@ class Feature:
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         """Yield all data of an owner. By default, each row becomes a JSON object of its cells.
 
-        Each content is read to its end before the next file is asked for. One that raises an error for
-        which `blobs.is_lost` holds is named in the archive; any other error ends the export.
+        Each content is read to its end, or not at all, before the next file is asked for. One that raises an
+        error for which `blobs.is_lost` holds is named in the archive; any other error ends the export.
         """
         for kind in self.rows:
             if kind.is_owned:

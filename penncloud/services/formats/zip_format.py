@@ -29,6 +29,7 @@ from tempfile import SpooledTemporaryFile
 from typing import Final
 from urllib.parse import unquote
 
+import msgspec
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
@@ -127,41 +128,78 @@ async def zip_pieces(members: AsyncIterable[Member]) -> AsyncGenerator[bytes, No
         yield b"".join(pending)
 
 
+class Encoded(msgspec.Struct):
+    """The offset of a member's header, and the checksum and sizes of the content that is written so far."""
+
+    offset: int
+    crc: int = 0
+    size: int = 0
+    packed_size: int = 0
+
+
+class MemberEncoder:
+    """Encodes one member, whose `content` it does not read. It can continue from an earlier `encoded`.
+
+    The methods raise BadMember.
+    """
+
+    def __init__(self, given: Member, encoded: Encoded) -> None:
+        self._member = member = evolve(given, path=safe_path(given.path))
+        self._comment = b"" if member.path == given.path else given.path.encode()
+        if max(len(member.path.encode()), len(self._comment)) > MAX_PATH_BYTES:
+            raise BadMember(f"“{member.path[:100]}…” is nested too deeply for a zip file")
+        self.encoded = encoded
+
+    def header(self) -> bytes:
+        return _local_header(self._member)
+
+    def blocks(self, piece: bytes) -> list[bytes | memoryview]:
+        encoded = self.encoded
+        blocks = _blocks(piece, encoded.size, self._member.size)
+        encoded.crc = zlib.crc32(piece, encoded.crc)
+        encoded.size += len(piece)
+        encoded.packed_size += sum(map(len, blocks))
+        return blocks
+
+    def end(self) -> bytes:
+        """Return what follows the content."""
+        member, encoded = self._member, self.encoded
+        if not member.has_descriptor:
+            return b""
+        if member.size not in (None, encoded.size):
+            raise BadMember(f"“{member.path}” has {encoded.size} instead of {member.size} bytes")
+        last_block = _BLOCK.pack(True, 0, 0xFFFF) if member.size is None else b""
+        encoded.packed_size += len(last_block)
+        layout = "<4sLQQ" if encoded.packed_size > _MAX_32 else "<4sLLL"  # 4.3.9
+        sizes = encoded.packed_size, encoded.size
+        return last_block + struct.pack(layout, b"PK\7\10", encoded.crc, *sizes)
+
+    def directory_entry(self) -> bytes:
+        """Return the member's part of the central directory. Call `end` before."""
+        return _central_header(self._member, self.encoded, self._comment)
+
+
 async def _parts(members: AsyncIterable[Member]) -> AsyncGenerator[list[bytes | memoryview], None]:
     offset = count = 0
     with SpooledTemporaryFile(_DIRECTORY_MEMORY_BYTES) as directory:
-        async for given in members:
-            member = evolve(given, path=safe_path(given.path))
-            comment = b"" if member.path == given.path else given.path.encode()
-            if max(len(member.path.encode()), len(comment)) > MAX_PATH_BYTES:
-                raise BadMember(f"“{member.path[:100]}…” is nested too deeply for a zip file")
-            header, descriptor = _local_header(member), b""
+        async for member in members:
+            encoder = MemberEncoder(member, Encoded(offset))
+            header = encoder.header()
             yield [header]
-            crc = size = packed_size = 0
             if member.content is not None and member.has_descriptor:
                 try:
                     async for piece in member.content:
-                        blocks = _blocks(piece, size, member.size)
-                        crc, size = zlib.crc32(piece, crc), size + len(piece)
-                        packed_size += sum(map(len, blocks))
-                        yield blocks
+                        yield encoder.blocks(piece)
                 finally:
                     if isinstance(member.content, AsyncGenerator):
                         await member.content.aclose()
-                if member.size is None:
-                    yield [_BLOCK.pack(True, 0, 0xFFFF)]
-                    packed_size += _BLOCK.size
-                elif size != member.size:
-                    raise BadMember(f"“{member.path}” has {size} instead of {member.size} bytes")
-                layout = "<4sLQQ" if packed_size > _MAX_32 else "<4sLLL"  # 4.3.9
-                descriptor = struct.pack(layout, b"PK\7\10", crc, packed_size, size)
-                yield [descriptor]
-            directory.write(
-                _central_header(member, crc, packed_size, size, offset, comment=comment)
-            )
-            offset += len(header) + packed_size + len(descriptor)
+            offset += len(header) + encoder.encoded.packed_size
+            ending = encoder.end()
+            yield [ending]
+            directory.write(encoder.directory_entry())
+            offset += len(ending)
             count += 1
-        end = _end_of_directory(count, directory.tell(), offset)
+        end = end_of_directory(count, directory.tell(), offset)
         directory.seek(0)
         while piece := directory.read(_PIECE_BYTES):
             yield [piece]
@@ -195,10 +233,9 @@ def _local_header(member: Member) -> bytes:
     return b"PK\3\4" + fields + name_and_extra
 
 
-def _central_header(
-    member: Member, crc: int, packed_size: int, size: int, offset: int, *, comment: bytes
-) -> bytes:
+def _central_header(member: Member, encoded: Encoded, comment: bytes) -> bytes:
     """Return the header in the central directory (4.3.12)."""
+    offset, crc, size, packed_size = msgspec.structs.astuple(encoded)
     large = []
     if max(packed_size, offset) >= _MAX_32:
         large = [size, packed_size, offset]
@@ -236,7 +273,7 @@ def _common_fields(
     return fields, name + extra
 
 
-def _end_of_directory(count: int, size: int, offset: int) -> bytes:
+def end_of_directory(count: int, size: int, offset: int) -> bytes:
     """Return the records after the central directory (4.3.14 to 4.3.16)."""
     records = b""
     if max(size, offset) >= _MAX_32 or count >= _MAX_16:

@@ -7,16 +7,19 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from contextlib import aclosing
+from contextlib import aclosing, asynccontextmanager
+from functools import partial
 from tempfile import SpooledTemporaryFile
-from typing import IO, Final
+from typing import IO, Final, TypeVar
+
+from attrs import evolve
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.blobs import is_lost
-from penncloud.services.base.declarations import LostContent
+from penncloud.services.base.declarations import ExportedFile, LostContent
 from penncloud.services.common import Common
 from penncloud.services.formats.zip_format import Member, zip_pieces
 from penncloud.services.identity.accounts import NoSuchAccount, check_not_foreign
@@ -28,6 +31,8 @@ MISSING: Final = "MISSING.txt"
 # Exports that one account runs at a time in a process.
 MAX_EXPORTS: Final = 2
 _PIECE_BYTES: Final = 64 * 1024
+
+_T = TypeVar("_T")
 
 
 class TooManyExports(PennCloudError):
@@ -41,13 +46,11 @@ class Exports:
         self._common = common
         self._running: Counter[str] = Counter()
 
-    async def zip(
-        self, name: str, *, actor: str, on_missing: Callable[[str], None] = lambda _: None
-    ) -> AsyncGenerator[bytes, None]:
+    async def zip(self, name: str, *, actor: str) -> AsyncGenerator[bytes, None]:
         """Yield the zip file in pieces. Data that changes meanwhile is exported as it is found.
 
-        `on_missing` gets each line of `MISSING`. Raises NoSuchAccount and TooManyExports before the first
-        piece, and errors of the store at any time. Then the file lacks its directory.
+        Raises NoSuchAccount and TooManyExports before the first piece, and errors of the store at any time.
+        Then the file lacks its directory.
         """
         if self._running[actor] >= MAX_EXPORTS:
             raise TooManyExports(
@@ -59,46 +62,60 @@ class Exports:
         self._running[actor] += 1
         try:
             with SpooledTemporaryFile(_PIECE_BYTES) as missing:
-                async with aclosing(self._zip(name, actor, _Losses(missing, on_missing))) as pieces:
+                async with aclosing(self._zip(name, actor, _Losses(missing))) as pieces:
                     async for piece in pieces:
                         yield piece
         finally:
             self._running -= Counter([actor])
 
-    async def _zip(self, name: str, actor: str, losses: _Losses) -> AsyncGenerator[bytes, None]:
-        audit, pace = self._common.audit, Pace(self._common.environment)
+    @asynccontextmanager
+    async def audited(
+        self, name: str, actor: str, has_losses: Callable[[], bool]
+    ) -> AsyncIterator[None]:
+        """Record an export, which runs within this context, in the audit log. Raises NoSuchAccount."""
+        audit = self._common.audit
         check_not_foreign(name, NoSuchAccount)
         await self._check_exists(name)
         entry, outcome = await audit.start(actor, "export account", name), "failed"
         try:
-            async with (
-                aclosing(self._members(name, losses, pace)) as members,
-                aclosing(zip_pieces(members)) as pieces,
-            ):
-                async for piece in pieces:
-                    yield piece
-                    await pace.step()
-            outcome = "incomplete" if losses.count else "done"
+            yield
+            outcome = "incomplete" if has_losses() else "done"
         finally:
             await audit.finish(entry, outcome)
+
+    async def files(self, name: str) -> AsyncGenerator[ExportedFile, None]:
+        """Yield the files of all features. Raises NoSuchAccount after the last one."""
+        for feature in self._common.features:
+            async for file in feature.export(name):
+                yield evolve(file, path=f"{feature.name}/{file.path}")
+        # A deletion that has begun meanwhile may have taken data before it was read.
+        await self._check_exists(name)
+
+    async def _zip(self, name: str, actor: str, losses: _Losses) -> AsyncGenerator[bytes, None]:
+        pace = Pace(self._common.environment)
+        async with (
+            self.audited(name, actor, lambda: losses.count > 0),
+            aclosing(self._members(name, losses, pace)) as members,
+            aclosing(zip_pieces(members)) as pieces,
+        ):
+            async for piece in pieces:
+                yield piece
+                await pace.step()
 
     async def _members(
         self, name: str, losses: _Losses, pace: Pace
     ) -> AsyncGenerator[Member, None]:
         now = self._common.environment.now()
-        for feature in self._common.features:
-            async for file in feature.export(name):
-                await pace.step()
-                path = f"{feature.name}/{file.path}"
-                modified = now if file.modified is None else file.modified
-                if file.content is None:
-                    yield Member(path, None, modified)
-                    continue
-                async with aclosing(_remains(path, file.content, file.size, losses)) as pieces:
-                    if (first := await next_or_none(pieces)) is not None:
-                        yield Member(path, _prepended(first, pieces), modified, file.size)
-        # A deletion that has begun meanwhile may have taken data before it was read.
-        await self._check_exists(name)
+        async for file in self.files(name):
+            await pace.step()
+            modified = now if file.modified is None else file.modified
+            if file.content is None:
+                yield Member(file.path, None, modified)
+                continue
+            on_loss = partial(losses.add, file.path)
+            async with aclosing(remains(file.content, file.size, on_loss)) as pieces:
+                if (first := await next_or_none(pieces)) is not None:
+                    yield Member(file.path, _prepended(first, pieces), modified, file.size)
         if losses.count:
             yield Member(MISSING, losses.read(), now)
 
@@ -115,17 +132,13 @@ class Exports:
 class _Losses:
     """Collects the lines of `MISSING.txt` in a temporary file, because every message could add a line."""
 
-    def __init__(self, file: IO[bytes], report: Callable[[str], None]) -> None:
+    def __init__(self, file: IO[bytes]) -> None:
         self.count = 0
         self._file = file
-        self._report = report
 
     def add(self, path: str, text: str) -> None:
-        # Subjects are written by strangers, and a command prints them on a terminal.
-        line = "".join(char if char.isprintable() else " " for char in f"{path}: {text}")
         self.count += 1
-        self._file.write(line.encode() + b"\n")
-        self._report(line)
+        self._file.write(loss_line(path, text).encode() + b"\n")
 
     async def read(self) -> AsyncIterator[bytes]:
         self._file.seek(0)
@@ -133,28 +146,35 @@ class _Losses:
             yield piece
 
 
-async def _remains(
-    path: str, content: AsyncIterator[bytes | LostContent], size: int | None, losses: _Losses
-) -> AsyncGenerator[bytes, None]:
-    """Yield the readable chunks of an exported file, and record what is lost in `losses`.
+def loss_line(path: str, text: str) -> str:
+    """Return a line of `MISSING`. Subjects are written by strangers, and a command prints them."""
+    return "".join(char if char.isprintable() else " " for char in f"{path}: {text}")
 
-    At least one chunk is yielded, unless even the beginning is lost.
+
+async def remains(
+    content: AsyncIterator[_T | LostContent],
+    size: int | None,
+    on_loss: Callable[[str], None],
+    position: int = 0,
+) -> AsyncGenerator[_T | bytes, None]:
+    """Yield the readable chunks of an exported file, which begin at `position`, and report what is lost.
+
+    At least one chunk is yielded, unless even the beginning of the file is lost.
     """
-    position = 0
     try:
         async for piece in content:
             if isinstance(piece, LostContent):
-                losses.add(path, piece.text)
+                on_loss(piece.text)
             else:
-                position += len(piece)
+                position += len(piece) if isinstance(piece, bytes) else 0
                 yield piece
     except PennCloudError as error:
         if not is_lost(error):
             raise
         if not position:
-            losses.add(path, "missing")
+            on_loss("missing")
             return
-        losses.add(path, f"only the first {position:,} bytes are intact")
+        on_loss(f"only the first {position:,} bytes are intact")
         # The size has already been sent.
         for start in range(position, size or 0, _PIECE_BYTES):
             yield bytes(min(_PIECE_BYTES, (size or 0) - start))

@@ -16,9 +16,11 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
-from penncloud.services.base.declarations import ExportedFile, json_file, small_file
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.declarations import ExportedFile, json_file, large_file, small_file
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
 from penncloud.services.files.documents.comments import exported_comments
@@ -104,17 +106,34 @@ async def _with_versions(
         yield ExportedFile(path, None, entry.modified)
         return
     row = documents.get(entry.id)
-    if row and (content := await sheets.unsaved_content(tree, entry, row)) is not None:
-        yield small_file(path, content)
+    content = None
+    try:
+        content = await sheets.unsaved_content(tree, entry, row) if row else None
+    except PennCloudError as error:
+        yield _lost(f"{path} (unsaved edits)", error)
+    if content is None:
+        yield large_file(path, partial(tree.read, entry), entry.modified, entry.size)
     else:
-        yield ExportedFile(path, tree.read(entry), entry.modified, entry.size)
-    if row and (threads := await threads_for_export(tree, entry.id, row)):
-        yield json_file(f"comments/{path}/comments.json", exported_comments(threads))
+        yield small_file(path, content)
+    try:
+        if row and (threads := await threads_for_export(tree, entry.id, row)):
+            yield json_file(f"comments/{path}/comments.json", exported_comments(threads))
+    except PennCloudError as error:
+        yield _lost(f"comments/{path}/comments.json", error)
     for number, version in enumerate(await visible_versions(tree, entry), 1):
         version_path = f"versions/{path}/{numbered_name(entry.name, number)}"
-        yield ExportedFile(
-            version_path, tree.read(version.of(entry)), version.modified, version.size
-        )
+        read = partial(tree.read, version.of(entry))
+        yield large_file(version_path, read, version.modified, version.size)
+
+
+def _lost(path: str, error: PennCloudError) -> ExportedFile:
+    """Return a file whose content raises the error, so that the export goes on if data is lost."""
+
+    async def content() -> AsyncIterator[bytes]:
+        raise error
+        yield b""  # type: ignore[unreachable]
+
+    return ExportedFile(path, content())
 
 
 async def _shared_favourites(home: Home, favourites: Favourites) -> list[str]:
