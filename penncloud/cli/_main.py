@@ -85,6 +85,7 @@ _MODULES: Final = (
     "backups.backup",
     "backups.backup_plan",
     "backups.restore",
+    "backups.extract",
     "running.node",
     "running.address",
     "running.lb",

@@ -9,13 +9,14 @@ import re
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import aclosing
+from functools import partial
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.stored import known_fields, without_unknown
 from penncloud.services.base.blobs import is_lost
-from penncloud.services.base.declarations import ExportedFile, LostContent, json_file
+from penncloud.services.base.declarations import Bookmark, ExportedFile, LostContent, json_file
 from penncloud.services.base.rights import Read
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.mail.imports.status_fields import own_fields
@@ -57,7 +58,9 @@ async def export_mailbox(
     yield json_file("filters.json", filters)
     yield json_file("addresses.json", {"own": addresses, "written_to": written_to})
     for folder_id, path in _paths(folders).items():
-        yield ExportedFile(f"{path}.mbox", _mbox(mailbox, bodies, folder_id))
+        read_from = partial(_mbox, mailbox, bodies, folder_id)
+        content = (each async for each in read_from(0) if not isinstance(each, Bookmark))
+        yield ExportedFile(f"{path}.mbox", content, read_from=read_from)
 
 
 def _paths(folders: Iterable[Folder]) -> Mapping[str, str]:
@@ -85,9 +88,9 @@ def _file_name(name: str) -> str:
 
 
 async def _mbox(
-    mailbox: Mailbox[Read], bodies: Bodies, folder_id: str
-) -> AsyncIterator[bytes | LostContent]:
-    async for message in mailbox.all(folder_id):
+    mailbox: Mailbox[Read], bodies: Bodies, folder_id: str, first_uid: int
+) -> AsyncIterator[bytes | LostContent | Bookmark]:
+    async for message in mailbox.all(folder_id, first_uid):
         entry, quoting, has_begun = message.entry, _Quoting(), False
         try:
             async with aclosing(bodies.read(entry.id)) as pieces:
@@ -105,6 +108,7 @@ async def _mbox(
                 yield LostContent(f"the message “{entry.subject}” of {day} is {state}")
         if has_begun:
             yield quoting.finish()
+        yield Bookmark(message.uid + 1)
 
 
 def _introduction(message: MailboxMessage) -> bytes:

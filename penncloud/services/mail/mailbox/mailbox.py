@@ -387,9 +387,10 @@ class Mailbox(Generic[Checked]):
             last, among, size = page[-1], among - len(page), max(_MESSAGES_PER_PAGE, 2 * size)
         return found[:limit]
 
-    async def all(self, folder_id: str) -> AsyncIterator[MailboxMessage]:
-        """Yield the messages of a folder in the order of their UIDs."""
-        async for uid, (flags, entry), _ in self._between(MESSAGES.under(folder_id), 0, MAX_UID):
+    async def all(self, folder_id: str, first: int = 0) -> AsyncIterator[MailboxMessage]:
+        """Yield the messages of a folder in the order of their UIDs, from `first` on."""
+        columns = MESSAGES.under(folder_id)
+        async for uid, (flags, entry), _ in self._between(columns, first, MAX_UID):
             yield MailboxMessage(folder_id, uid, entry, flags)
 
     async def entries(

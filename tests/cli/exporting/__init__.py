@@ -1,0 +1,1 @@
+"""Tests of the commands that write exports to the local disk."""
