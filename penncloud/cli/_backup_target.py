@@ -22,7 +22,7 @@ from penncloud.platform.text.typed_text import decode_secret
 from penncloud.services.backups.plan.key_folders import KEY_FOLDERS, key_folder, outer_target
 from penncloud.services.backups.plan.plan import is_bucket, parse_target
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
-from penncloud.services.backups.storage.files import Directory, Files
+from penncloud.services.backups.storage.files import Directory, Files, Traffic
 from penncloud.services.backups.storage.repository import Repository
 
 TARGET_HELP: Final = "a directory, or s3://BUCKET/PREFIX?region=NAME&endpoint=URL"
@@ -37,15 +37,17 @@ def get_host(arguments: argparse.Namespace, cluster: Cluster) -> BackupHost:
     return BackupHost(cluster, Layout.at(arguments.data))
 
 
-def open_target(target: str, credentials: tuple[str, str] | None = None) -> Files:
+def open_target(
+    target: str, credentials: tuple[str, str] | None = None, traffic: Traffic | None = None
+) -> Files:
     """Return file access to a backup location: a local directory or a bucket. Raises ConfigurationError."""
     address = parse_target(target)
     if not is_bucket(address):
-        return Directory(Path(address).expanduser())
+        return Directory(Path(address).expanduser(), traffic)
     # Only buckets need botocore, which takes long to import.
     from penncloud.services.backups.storage.bucket import BucketFiles
 
-    return BucketFiles(address, credentials)
+    return BucketFiles(address, credentials, traffic)
 
 
 def add_target_options(parser: argparse.ArgumentParser, key_help: str) -> None:
@@ -67,11 +69,13 @@ def key_file(text: str) -> str:
 
 
 @contextmanager
-def open_repository(arguments: argparse.Namespace) -> Iterator[Repository]:
+def open_repository(
+    arguments: argparse.Namespace, traffic: Traffic | None = None
+) -> Iterator[Repository]:
     """Open the backup repository that the command line names. Raises ConfigurationError and WrongKey."""
     key = None if arguments.key_file is None else read_key(arguments.key_file)
     arguments.target = target_with_key(arguments.target, key)
-    with closing(Repository(open_target(arguments.target), key)) as repository:
+    with closing(Repository(open_target(arguments.target, traffic=traffic), key)) as repository:
         repository.check()
         yield repository
 

@@ -15,7 +15,7 @@ from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run_parser
-from penncloud.deploy.agents.backup_process import MAX_RUN_S, BackupProcess
+from penncloud.deploy.agents.backup_process import MAX_SILENCE_S, BackupProcess
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.i18n import tr
 from penncloud.services.backups.plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
@@ -77,10 +77,21 @@ class BackupProcessTests(SynchronousTestCase):
 
     def test_process_that_hangs_is_killed(self):
         self.call()
-        self.reactor.advance(MAX_RUN_S)
+        self.reactor.advance(MAX_SILENCE_S)
         self.assertEqual(self.reactor.signals, [SIGKILL])
         self.reactor.child.processEnded(Failure(ProcessTerminated(signal=9)))
-        self.assertIn("48 hours", self.successResultOf(self.call(may_start=False)).error)
+        self.assertIn(
+            "3 hours without progress", self.successResultOf(self.call(may_start=False)).error
+        )
+
+    def test_process_that_advances_may_run_for_weeks(self):
+        self.call()
+        for _ in range(200):
+            self.reactor.advance(MAX_SILENCE_S - 1)
+            self.reactor.child.outReceived(b"\n")
+        self.assertEqual(self.reactor.signals, [])
+        self.reactor.advance(MAX_SILENCE_S)
+        self.assertEqual(self.reactor.signals, [SIGKILL])
 
     def test_restarted_agent_reports_no_success(self):
         self.assertIn("restarted", self.successResultOf(self.call(may_start=False)).error)

@@ -8,7 +8,6 @@ import sys
 from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 from penncloud.cli._backup_target import get_host
 from penncloud.cli._cluster import get_cluster, get_directory
@@ -22,16 +21,13 @@ from penncloud.services.backups.plan.permission import Permission
 from penncloud.services.backups.plan.plan import is_bucket
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import StoredPlan, last_regular
+from penncloud.services.backups.storage.checkpoints import keep_trying
 from penncloud.services.backups.storage.create import create_backup, get_cluster_id
-from penncloud.services.backups.storage.repository import Manifest, Repository
+from penncloud.services.backups.storage.repository import Manifest, Repository, ShowProgress
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.common import Common
 from penncloud.store.client.connect import StoreTable, started, take_snapshot
-from penncloud.store.client.snapshot import SnapshotLost
 from penncloud.store.coordinator.messages import ClusterView
-
-# A backup starts again if a storage server restarts, because that ends its snapshot.
-_ATTEMPTS: Final = 3
 
 
 def open_confirmations(
@@ -114,14 +110,16 @@ class Source:
         *,
         allow_missing: bool,
         is_full: bool = False,
+        progress: ShowProgress | None = None,
     ) -> Manifest:
         """Write a backup to a repository that is open to write, and print its summary."""
         cluster_id = await get_cluster_id(self._table, self._environment)
         take = partial(take_snapshot, self._environment, self._cluster, self._table)
-        for attempts_left in reversed(range(_ATTEMPTS)):
+
+        async def attempt(show: ShowProgress) -> Manifest:
             snapshot = await take()
             try:
-                manifest = await create_backup(
+                return await create_backup(
                     snapshot,
                     repository,
                     self._environment,
@@ -135,17 +133,20 @@ class Source:
                     plan=plan,
                     domains=self._domains,
                     is_private=is_private_host(self.host),
-                    progress=self._progress.show,
+                    progress=show,
                 )
-                break
-            except SnapshotLost as error:
-                if not attempts_left:
-                    raise
-                self._progress.print(f"Starting again: {error}")
             except OSError as error:
                 raise ConfigurationError(f"{repository.label}: {error.strerror}") from error
             finally:
                 await snapshot.close()
+
+        manifest = await keep_trying(
+            self._environment,
+            repository,
+            attempt,
+            self._progress.print,
+            progress or self._progress.show,
+        )
         self._progress.print(
             f"{manifest.name}: {manifest.cells:,} cells, {manifest.bytes:,} bytes"
             f" ({manifest.new_bytes:,} bytes new)"

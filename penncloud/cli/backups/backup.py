@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+import time
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
@@ -27,14 +28,16 @@ from penncloud.cli._progress import Progress
 from penncloud.cli.backups._final import cancel_final, closed_for_move
 from penncloud.cli.backups._source import Source, shares_disk, warn
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError
-from penncloud.services.backups.plan.plan import is_bucket, parse_target
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.text.sizes import size_text
+from penncloud.services.backups.plan.plan import MAX_UPLOAD_LIMIT, is_bucket, parse_target
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.plan.state import SHARES_DISK
 from penncloud.services.backups.storage.contents import describe_gaps, verify_backup
-from penncloud.services.backups.storage.files import BackupDamaged
+from penncloud.services.backups.storage.files import BackupDamaged, Traffic
 from penncloud.services.backups.storage.planned import made_of
-from penncloud.services.backups.storage.repository import NoSuchBackup, Repository
+from penncloud.services.backups.storage.pruning import last_copies, prune
+from penncloud.services.backups.storage.repository import Manifest, NoSuchBackup, Repository
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.formats.times import utc_time
 from penncloud.store.client.connect import started
@@ -61,6 +64,11 @@ def add_to(commands: Any) -> None:
     )
     action.add_argument("--remove", metavar="NAME", help="delete a backup")
     action.add_argument(
+        "--purge",
+        action="store_true",
+        help="erase all data from TARGET that none of its backups has, and give up an unfinished backup",
+    )
+    action.add_argument(
         "--cancel-final",
         action="store_true",
         help="cancel a move: allow the cloud to start again after its final backup in TARGET",
@@ -81,18 +89,35 @@ def add_to(commands: Any) -> None:
         action="store_true",
         help="write to a bucket without --key-file, so that its provider can read all data",
     )
+    backup.add_argument(
+        "--upload-limit",
+        type=_upload_limit,
+        default=0,
+        metavar="N",
+        help="write at most N Mbit/s to TARGET",
+    )
     backup.add_argument("--json", action="store_true", help="with --list: print JSON")
     add_cluster_options(backup)
+
+
+def _upload_limit(text: str) -> int:
+    if not (text.isdecimal() and int(text) <= MAX_UPLOAD_LIMIT):
+        raise argparse.ArgumentTypeError(f"needs a whole number from 0 to {MAX_UPLOAD_LIMIT}")
+    return int(text)
 
 
 def run_backup(arguments: argparse.Namespace) -> int:
     if arguments.json and not arguments.list:
         raise ConfigurationError("--json needs --list")
-    if not (arguments.list or arguments.verify or arguments.remove or arguments.cancel_final):
+    is_removal = arguments.remove or arguments.purge
+    if not (arguments.list or arguments.verify or is_removal or arguments.cancel_final):
         return _back_up(arguments)
     if arguments.final:
         raise ConfigurationError("--final creates a backup, so it takes no other action")
-    with open_repository(arguments) as repository, Progress() as progress:
+    with (
+        open_repository(arguments, Traffic(arguments.upload_limit)) as repository,
+        Progress() as progress,
+    ):
         if arguments.cancel_final:
             return cancel_final(arguments, repository)
         if arguments.list:
@@ -100,8 +125,45 @@ def run_backup(arguments: argparse.Namespace) -> int:
         if arguments.verify:
             return _verify(repository, arguments.verify, progress)
         repository.open_to_write()
-        repository.remove(arguments.remove)
+        try:
+            if arguments.purge:
+                _purge(repository, progress)
+            else:
+                _remove(repository, arguments.remove, progress)
+        except OSError as error:
+            raise ConfigurationError(f"{repository.label}: {error.strerror}") from error
         return DONE
+
+
+def _remove(repository: Repository, name: str, progress: Progress) -> None:
+    if name in (last_copies(repository) or ()):
+        raise PennCloudError(
+            f"{name} may have the last good copy of items that the latest backup lacks. Restore them or"
+            " delete them permanently, and create a new backup; `--verify` lists them"
+        )
+    repository.remove(name)
+    try:
+        if freed := prune(repository, time.time, progress.show):
+            progress.print(f"Freed {size_text(freed)} by rewriting partly used files")
+    except (BackupDamaged, OSError) as error:
+        warn(f"{name} is deleted, but the partly used files could not be rewritten: {error}")
+
+
+def _purge(repository: Repository, progress: Progress) -> None:
+    freed = prune(repository, time.time, progress.show, is_thorough=True)
+    progress.print(f"Freed {size_text(freed)}")
+    if old := [x for x in repository.names() if repository.manifest(x).pack_uses is None]:
+        raise PennCloudError(
+            f"the files of these backups are too old to be rewritten, and can have deleted data:"
+            f" {', '.join(old)}. Delete these backups, and run this again"
+        )
+
+
+def _require_complete(arguments: argparse.Namespace, manifest: Manifest) -> None:
+    if manifest.missing and not arguments.allow_missing:
+        raise PennCloudError(
+            f"{manifest.name} is saved, but incomplete: it lacks the damaged contents that are listed above"
+        )
 
 
 def _back_up(arguments: argparse.Namespace) -> int:
@@ -118,6 +180,7 @@ def _back_up(arguments: argparse.Namespace) -> int:
             if arguments.final:
                 async with closed_for_move(arguments, environment, table, progress):
                     manifest = await back_up()
+                    _require_complete(arguments, manifest)
                     await environment.run_in_thread(repository.verify, manifest, progress.show)
                     repository.mark_final(manifest.name)
                 progress.print(
@@ -137,12 +200,14 @@ def _back_up(arguments: argparse.Namespace) -> int:
             except (Unavailable, StorageFailed) as error:
                 # The backup is complete, and a cloud whose disks are full needs one all the more.
                 print(f"penncloud: the cloud has not noted this backup: {error}", file=sys.stderr)
+            _require_complete(arguments, manifest)
         return DONE
 
     with Progress() as progress:
         key = _find_key(arguments, progress)
         arguments.target = target_with_key(arguments.target, key)
-        with closing(Repository(open_target(arguments.target), key)) as repository:
+        files = open_target(arguments.target, traffic=Traffic(arguments.upload_limit))
+        with closing(Repository(files, key)) as repository:
             repository.open_to_write()
             return connector_of(arguments).run(run, credentials)
 

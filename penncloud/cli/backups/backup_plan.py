@@ -58,6 +58,7 @@ from penncloud.services.backups.plan.state import HOW_TO_CONFIRM, SHARES_DISK, S
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.planned import PlannedRun
 from penncloud.services.backups.storage.repository import Repository
+from penncloud.services.backups.storage.watch import Watch
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.store.client.connect import StoreTable
 
@@ -306,6 +307,8 @@ def _print_status(status: BackupStatus) -> None:
         lines["advice"] = " ".join(status.advice)
     if status.problem:
         lines["failed"] = status.problem
+    if status.progress:
+        lines["running"] = status.progress.text
     if status.running or status.next is not None:
         lines["next"] = "now" if status.running or status.next is None else time(status.next)
     for name, text in lines.items():
@@ -316,6 +319,8 @@ def _describe(plan: Plan, status: BackupStatus) -> dict[str, str]:
     lines = {"target": plan.target + (f" on {plan.machine}" if plan.machine else "")}
     if is_bucket(plan.target):
         lines["access key"] = status.access_key_id or "that of the machine"
+    if plan.upload_limit:
+        lines["limit"] = f"{plan.upload_limit:,} Mbit/s"
     return lines | {
         "schedule": f"every {plan.every.replace('-', ' ')}, at {plan.at} {plan.zone}"
         + (" (paused)" if plan.paused else ""),
@@ -380,23 +385,34 @@ def _run(arguments: argparse.Namespace) -> int:
             setup = setup.without_secrets()
         source.host.check_directory(permission)
         credentials = permission.credentials(cluster.store.blobs)
-        with closing(open_target(stored.plan.target, credentials)) as files:
+        # The agent ends a run that prints nothing for hours.
+        is_alive = partial(print, flush=True) if arguments.parent else lambda: None
+        watch = Watch(environment, source.plans, stored, progress.show, is_alive)
+        with closing(open_target(stored.plan.target, credentials, watch.traffic)) as files:
             repository = Repository(files, permission.key())
-            state = await PlannedRun(
+            planned = PlannedRun(
                 environment=environment,
                 plans=source.plans,
                 stored=stored,
                 repository=repository,
                 back_up=lambda is_full: source.back_up(
-                    repository, setup, permission.saved, allow_missing=True, is_full=is_full
+                    repository,
+                    setup,
+                    permission.saved,
+                    allow_missing=True,
+                    is_full=is_full,
+                    progress=watch.progress("backup"),
                 ),
                 report=progress.print,
-                progress=progress.show,
+                progress=watch.progress("verify"),
+                pruning_progress=watch.progress("prune"),
                 confirmed=permission.confirmed,
                 withheld=setup.withheld if setup else (),
                 features=DECLARATIONS,
                 shares_disk=partial(shares_disk, arguments, environment, stored.plan.target),
-            ).run(backup=arguments.now, check=arguments.check)
+            )
+            async with watch.running():
+                state = await planned.run(backup=arguments.now, check=arguments.check)
         current, _ = await source.plans.read()
         own_folder = key_folder(stored.plan.target, key_id(stored.fingerprint))
         if current and current.plan.target == own_folder != stored.plan.target:

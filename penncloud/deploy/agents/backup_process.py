@@ -17,13 +17,16 @@ from penncloud.platform.i18n import tr
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.services.backups.plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
 
-MAX_RUN_S: Final = 48 * 3600
+# The process is killed if it prints nothing for so long. While it advances, it prints empty lines.
+MAX_SILENCE_S: Final = 3 * 3600
 
 _log = Logger()
 
 
 class _Command(Child):
     def outReceived(self, data: bytes) -> None:
+        self._cancel_timeout()
+        self.kill_after(MAX_SILENCE_S)
         for line in filter(None, data.decode("utf-8", "replace").splitlines()):
             _log.info("backup: {line}", line=line)
 
@@ -51,7 +54,7 @@ class BackupProcess:
         if call.may_start and not self._run.is_running:
             self._child = _Command(self._reactor, self._ended)
             self._child.spawn(self._command, {**os.environ, WANTS_CAUSE: "1"})
-            self._child.kill_after(MAX_RUN_S)
+            self._child.kill_after(MAX_SILENCE_S)
             self._run = BackupRun(True)
         if self._run.is_running:
             ended = self._child.wait()
@@ -63,7 +66,10 @@ class BackupProcess:
         if status.exit_code != 0:
             output, error = split_cause(status.output)
             if self._child.has_timed_out:
-                error = tr("the backup was ended after {limit} hours", limit=MAX_RUN_S // 3600)
+                error = tr(
+                    "the backup was ended after {limit} hours without progress",
+                    limit=MAX_SILENCE_S // 3600,
+                )
                 output = error
             _log.warn("the backup has failed: {output}", output=output or error or str(status))
             error = error or tr("the process of the backup has died; see the agent's log")

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import random
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 from twisted.internet.defer import Deferred, succeed
@@ -15,6 +17,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.services.backups.plan.plan import Plan
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
+from penncloud.services.backups.storage import checkpoints, layers, pruning, repository
 from penncloud.services.backups.storage.contents import find_gaps
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.files import Directory, NewFile
@@ -30,7 +33,7 @@ from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.mail.storage.bodies import INLINE_BYTES
 from penncloud.services.migrations.old_data import POSITION
-from penncloud.store.client.snapshot import SnapshotLost, TabletSnapshot
+from penncloud.store.client.snapshot import CellDamaged, SnapshotLost, TabletSnapshot
 from penncloud.store.coordinator.messages import NodeInfo
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges, row_hash
 from penncloud.store.server.backup_messages import SnapshotCell
@@ -65,6 +68,12 @@ class MemorySnapshot:
             row: [(col, version, value) for col, (version, value) in cells.items()]
             for row, cells in table.rows().items()
         }
+        self._damaged = {
+            (row, col): cell
+            for row, cells in self._rows.items()
+            for col, _, _ in cells
+            if (cell := table.damaged_cell(row, col))
+        }
         versions = [v for cells in self._rows.values() for _, v, _ in cells]
         newest = max(versions, default=0)
         self.tablets = [
@@ -82,14 +91,22 @@ class MemorySnapshot:
             raise SnapshotLost("restarted")
         mine = [row for row in self._rows if tablet.lo <= row_hash(row) < tablet.hi]
         page = [
-            SnapshotCell(row, col, version, len(value), value[:max_value])
+            self._cell(row, col, version, value, max_value)
             for row in sorted(mine, key=row_hash)
             for col, version, value in self._rows[row]
         ]
         for start in range(0, len(page), 3):
             yield page[start : start + 3]
 
+    def _cell(self, row: bytes, col: bytes, version: int, value: bytes, limit: int) -> SnapshotCell:
+        damaged = self._damaged.get((row, col))
+        if damaged and len(value) <= limit:
+            return SnapshotCell(row, col, version, len(value), b"", damaged.crc32c)
+        return SnapshotCell(row, col, version, len(value), value[:limit])
+
     async def value(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> bytes:
+        if damaged := self._damaged.get((row, col)):
+            raise CellDamaged(damaged)
         self.values_read += 1
         return {at: bytes(value) for at, _, value in self._rows[row]}[col]
 
@@ -259,10 +276,20 @@ def storage_on(number: int, state: str = "live") -> NodeInfo:
     )
 
 
-class MeteredDirectory(Directory):
-    """A target that counts the bytes that are read and written."""
+class Killed(BaseException):
+    """The process has died."""
 
-    read_bytes = written_bytes = 0
+
+class MeteredDirectory(Directory):
+    """A target that counts the bytes that are read and written, and the files that are changed.
+
+    From the time when `is_killed` returns True, all changes raise Killed and have no effect.
+    """
+
+    read_bytes = written_bytes = changes = 0
+
+    def is_killed(self) -> bool:
+        return False
 
     def read(self, name: str, offset: int, size: int) -> bytes:
         data = super().read(name, offset, size)
@@ -270,12 +297,62 @@ class MeteredDirectory(Directory):
         return data
 
     def create(self, name: str) -> NewFile:
+        self._check()
         file = super().create(name)
-        write = file.write
 
-        def count(data: bytes) -> None:
+        def write(data: bytes) -> None:
+            self._check()
             self.written_bytes += len(data)
-            write(data)
+            file.write(data)
 
-        file.write = count  # type: ignore[method-assign]
-        return file
+        def commit() -> None:
+            self._check()
+            file.commit()
+            self.changes += 1
+
+        def abort() -> None:
+            self._check()
+            file.abort()
+
+        return SimpleNamespace(write=write, commit=commit, abort=abort)
+
+    def delete(self, name: str) -> None:
+        self._check()
+        super().delete(name)
+        self.changes += 1
+
+    def _check(self) -> None:
+        if self.is_killed():
+            raise Killed
+
+
+class TargetTestCase(BackupTestCase):
+    """Backups to a `MeteredDirectory`, with packs and checkpoints that are scaled down."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.patch(os, "fsync", lambda _: None)
+        self.patch(repository, "PACK_BYTES", 100_000)
+        self.patch(checkpoints, "MIN_INTERVAL_BYTES", 40_000)
+        self.patch(layers, "_FRAME_BYTES", 2000)
+        self.patch(pruning, "MIN_WASTE_BYTES", 20_000)
+        self.restart()
+
+    def restart(self) -> None:
+        """Open the target as a new process does."""
+        self.repository.close()
+        self.files = MeteredDirectory(self.directory)
+        self.repository = Repository(self.files, self.key)
+        self.addCleanup(self.repository.close)
+        self.repository.open_to_write()
+
+    def saved(self, name: str) -> dict[tuple[bytes, bytes], bytes]:
+        """Verify a backup, and return its cells."""
+        manifest = self.repository.manifest(name)
+        self.repository.verify(manifest)
+        cells = list(self.repository.all_cells(name, manifest.tablets))
+        self.assertEqual(len(cells), manifest.cells)
+        return {(cell.row, cell.col): self.repository.value(cell) for cell in cells}
+
+    def target_bytes(self) -> int:
+        return sum(path.stat().st_size for path in self.directory.rglob("*") if path.is_file())

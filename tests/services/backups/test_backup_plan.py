@@ -292,6 +292,28 @@ class AutomaticBackupTests(BackupTestCase):
         self.assertEqual(self.after(1).check.problem, "")
         self.assertEqual((self.problems(), len(self.names()), pack.exists()), ({}, 1, False))
 
+    def test_target_shrinks_when_the_plan_removes_a_backup(self):
+        self.plan = replace(self.plan, keep_daily=0)
+        for number in range(20):
+            self.put(b"photo%d" % number, b"col", self.environment.entropy(200_000))
+        self.start()
+        for number in range(16):
+            self.run_now(self.table.delete(b"photo%d" % number, b"col"))
+        self.after(DAY_S)
+        self.assertLess(sum(each.stat().st_size for each in self.root.glob("*/*")), 1_000_000)
+
+    def test_incomplete_backups_are_thinned_but_the_last_complete_one_stays(self):
+        self.start()
+        complete = self.after(DAY_S).latest.name
+        self.put(b"row", b"damaged", b"x" * 9000)
+        self.table.damage(b"row", b"damaged")
+        later = [self.after(DAY_S).latest.name for _ in range(4)]
+        self.assertEqual(self.names(), [complete, *later[-2:]])
+        self.assertEqual(self.problems(), {"backups:incomplete": "warn"})
+        self.run_now(self.table.delete(b"row", b"damaged"))
+        latest = self.after(DAY_S).latest.name
+        self.assertEqual((self.names(), self.problems()), ([later[-1], latest], {}))
+
     def test_dead_machine_is_named_and_the_backup_is_repeated(self):
         self.start()
         self.servers.set(storage_on(1), storage_on(2, "dead"))

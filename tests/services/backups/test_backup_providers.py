@@ -5,8 +5,9 @@ from contextlib import closing
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
+from penncloud.services.backups.storage import bucket
 from penncloud.services.backups.storage.bucket import BucketFailed, BucketFiles
-from penncloud.services.backups.storage.files import write_file
+from penncloud.services.backups.storage.files import TargetUnreachable, Traffic, write_file
 from penncloud.store.table import StorageFailed
 from tests.store.client.fake_s3 import FakeS3, error
 
@@ -49,6 +50,37 @@ class ProviderTests(TestCase):
     async def test_throttled_or_garbled_upload_is_repeated(self):
         await self.write(error(429, "TooManyRequests"), error(400, "BadDigest"))
         self.assertEqual(self.s3.objects, {"cloud/LATEST": b"content"})
+
+    async def test_upload_is_paced_once_for_each_time_that_it_is_sent(self):
+        pauses, content = [], bytes(1_000_000)
+        traffic = Traffic(8, lambda: sum(pauses), pauses.append)
+
+        def work():
+            with closing(BucketFiles(self.s3.url(), ("tester", "secret"), traffic)) as files:
+                files.lock()
+                self.s3.answers.append(error(500, "InternalError"))
+                write_file(files, "LATEST", content)
+
+        await deferToThread(work)
+        self.assertEqual(self.s3.objects, {"LATEST": content})
+        self.assertApproximates(sum(pauses), 2, 0.2)
+        self.assertLess(max(pauses), 0.2)
+
+    async def test_download_waits_for_the_end_of_an_outage(self):
+        self.patch(bucket, "_PAUSES_S", (0,) * 7)
+        self.patch(bucket, "_OUTAGE_PAUSE_S", 0)
+        self.s3.objects = {"first": b"1", "second": b"2"}
+        outage = [error(503, "ServiceUnavailable")] * 8
+
+        def work():
+            with closing(BucketFiles(self.s3.url(), ("tester", "secret"))) as files:
+                self.s3.answers += outage
+                self.assertRaises(TargetUnreachable, files.read, "first", 0, 1)
+                files.read("first", 0, 1)
+                self.s3.answers += outage * 2
+                return files.read("second", 0, 1)
+
+        self.assertEqual(await deferToThread(work), b"2")
 
     async def test_bucket_without_versions_needs_no_advice(self):
         for self.s3.put_fields in ({}, {"x-amz-version-id": "null"}):

@@ -9,7 +9,6 @@ from attrs import evolve
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
-from penncloud.platform.scheduling.long_work import Pace
 from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.storage.create import create_backup, get_cluster_id
 from penncloud.services.backups.storage.files import BackupDamaged
@@ -145,9 +144,9 @@ class CreateTests(BackupTestCase):
         kept = self.save()
         incomplete = self.repository.create("20990101T000000Z")
         empty = self.repository.indexed([]).stack(SavedTablet(1, 0, HASH_SPACE, 1, 1))
-        writer = incomplete.start_layer(1, empty, 0, Pace(self.environment))
-        self.run_now(writer.add([(b"key", SavedCell(b"r", b"c", 1, 0))]))
-        layer = self.run_now(writer.finish()).layers[0].name
+        writer = incomplete.start_layer(1, empty, 0)
+        writer.add([(b"key", SavedCell(b"r", b"c", 1, 0))])
+        layer = writer.finish().layers[0].name
         incomplete.pack(b"v" * MIN_PACKED_BYTES)
         self.assertEqual(self.repository.names(), [kept.name])
         self.repository.remove_incomplete()

@@ -22,6 +22,7 @@ NAME_FORMAT: Final = "%Y%m%dT%H%M%SZ"
 # Upper limit for each of the `keep_*` counts.
 MAX_KEPT: Final = 100
 MAX_CHECK_DAYS: Final = 90
+MAX_UPLOAD_LIMIT: Final = 100_000
 _MAX_TARGET_CHARACTERS: Final = 1000
 # Our systemd units let the agent write below these directories.
 WRITABLE_PLACES: Final = ("/mnt", "/media", "/srv", "/var/backups")
@@ -70,6 +71,7 @@ class Plan(Stored, frozen=True, kw_only=True):
     One backup begins `at` HH:MM in the time zone `zone`, a weekly one on Sunday. Besides the `keep_latest`
     ones, the last backup of each of the latest days, weeks and months with a backup is kept. A new backup is
     read back if the last check is `check_days` old; from a bucket, only what is new and a share of the rest.
+    `upload_limit` is in Mbit/s, or 0 for none.
     """
 
     target: str
@@ -113,6 +115,16 @@ class Plan(Stored, frozen=True, kw_only=True):
             help="verify a new backup every N days, or with 0 every backup",
         ),
     ] = 7
+    upload_limit: Annotated[
+        int,
+        msgspec.Meta(ge=0, le=MAX_UPLOAD_LIMIT),
+        Integer(
+            tr("Upload limit in Mbit/s"),
+            low=0,
+            high=MAX_UPLOAD_LIMIT,
+            help="write at most N Mbit/s to the target, or with 0 without a limit",
+        ),
+    ] = 0
     paused: bool = False
 
 

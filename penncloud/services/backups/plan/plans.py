@@ -33,10 +33,12 @@ from penncloud.services.backups.plan.state import (
     CLOSED,
     HOLDERS,
     PLAN,
+    PROGRESS,
     SHARES_DISK,
     STATE,
     Check,
     Made,
+    RunProgress,
     State,
     StoredPlan,
     last_regular,
@@ -54,6 +56,7 @@ from penncloud.store.table import IfVersion, Unavailable
 BACKUP: Final = JobKind("backup", "Makes, checks and thins the automatic backups.", runs=1)
 # For this long, a restore of which only a part was reopened is a likely cause of a failed login.
 _REOPENING_S: Final = 30 * 86400
+_PROGRESS_S: Final = 120
 _MAX_LISTED: Final = 400
 _MAX_CREDENTIAL_CHARACTERS: Final = 500
 
@@ -80,7 +83,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
     `problem` tells why the last attempt has failed, and `next` when the next one begins. `unconfirmed` is
     what the latest backup has left out until `penncloud backup-plan set` confirms the plan. `advice` is about
     the target, such as the settings of a bucket. `is_target_empty` tells that backups have stopped because
-    the earlier ones are missing from the target.
+    the earlier ones are missing from the target. `progress` is that of the present run.
     """
 
     plan: Plan | None
@@ -95,6 +98,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
     unconfirmed: list[str]
     advice: list[str]
     is_target_empty: bool = False
+    progress: RunProgress | None = None
 
 
 @frozen
@@ -134,6 +138,10 @@ class BackupPlans(BackupSetup):
         problem = job.error if job.failures and is_due else ""
         regular = last_regular(stored.plan if stored else None, state)
         about_disk = [SHARES_DISK] if regular and regular.shares_disk else []
+        progress = stored and await self._row.get(PROGRESS)
+        # A run that is killed leaves its progress behind.
+        if progress and abs(self._now() - progress.at) > _PROGRESS_S:
+            progress = None
         return BackupStatus(
             plan=stored.plan if stored else None,
             key_id=key_id(stored.fingerprint) if stored else "",
@@ -141,12 +149,13 @@ class BackupPlans(BackupSetup):
             latest=state.latest,
             backups=list(reversed(state.kept)),
             check=state.check,
-            running=is_due and (job.lease is not None or not problem),
+            running=bool(progress) or (is_due and (job.lease is not None or not problem)),
             problem=problem,
             next=job.due if problem else None if due is None else max(due, self._now()),
             unconfirmed=list(state.unconfirmed),
             advice=[*state.advice, *about_disk],
             is_target_empty=state.is_target_empty,
+            progress=progress,
         )
 
     async def machines(self) -> list[str]:
@@ -354,6 +363,9 @@ class BackupPlans(BackupSetup):
             return _Cells(cells.stored, replace(cells.state, latest=latest, kept=kept))
 
         await self._change(change)
+
+    async def record_progress(self, progress: RunProgress | None) -> None:
+        await self._row.mutate([PROGRESS.put(progress) if progress else PROGRESS.delete()])
 
     async def record_emptiness(self, stored: StoredPlan, *, is_empty: bool) -> None:
         await self._record(stored, is_target_empty=is_empty)

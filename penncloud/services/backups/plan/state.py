@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Literal
 
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.i18n import Listed, Number, tr, trn
 from penncloud.platform.stored import Stored
+from penncloud.platform.text.durations import duration_message
 from penncloud.services.backups.plan.plan import HOURS, Plan, next_time
 from penncloud.services.backups.plan.recovery_key import FINGERPRINT_BYTES, RecoveryKey
 from penncloud.services.base.findings import Finding, Level
@@ -100,6 +101,35 @@ class Check(Stored, frozen=True):
     problem: str = ""
 
 
+Step = Literal["backup", "verify", "prune"]
+_STEPS: Final = {
+    "backup": tr("Backing up"),
+    "verify": tr("Verifying"),
+    "prune": tr("Freeing space"),
+}
+
+
+class RunProgress(Stored, frozen=True):
+    """How far a run of the plan was at the Unix time `at`: the `part` of its `step`, from 0 to 1.
+
+    `left_s` is the estimated time until the end of the step; it is null if that is not known yet.
+    """
+
+    step: Step
+    part: float
+    at: float
+    left_s: float | None = None
+
+    @property
+    def text(self) -> str:
+        done = tr("{step}: {percent}%", step=_STEPS[self.step], percent=int(100 * self.part))
+        if self.left_s is None:
+            return done
+        return tr(
+            "{progress}, about {time} left", progress=done, time=duration_message(self.left_s)
+        )
+
+
 class State(Stored, frozen=True):
     """The state of backups. `latest` may be a manual backup; the other fields describe the plan's target."""
 
@@ -149,6 +179,9 @@ HOLDERS: Final = BACKUPS_ROW.columns(
 )
 STATE: Final = BACKUPS_ROW.column(
     "state", worded_json_of(State), "the latest backups, and their check"
+)
+PROGRESS: Final = BACKUPS_ROW.column(
+    "progress", json_of(RunProgress), "how far the running automatic backup has come"
 )
 UNFINISHED: Final = BACKUPS_ROW.column(
     "unfinished-restore", TEXT, "when a restore began that has not ended; its journal is complete"
@@ -226,7 +259,7 @@ def findings(plan: Plan | None, state: State, now: float) -> list[Finding]:
             ),
             tr(
                 "`penncloud backup TARGET --verify` lists them; restore them, or delete them "
-                "permanently. Until then, no old backup is removed"
+                "permanently. Until then, the last backup that has them is kept"
             ),
         )
     regular = last_regular(plan, state)

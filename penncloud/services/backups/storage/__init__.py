@@ -10,7 +10,11 @@
 - `changes`: find the cells that differ from the previous backup
 - `scratch`: cells that may not fit into memory
 - `create`: write a backup
+- `origins`: how its tablets continue those of the previous backup
+- `checkpoints`: let it continue after an interruption
+- `pruning`: free the space of data that no backup needs
 - `planned`: follow the plan of automatic backups
+- `watch`: record the progress of that
 - `restore`: write the cells of a backup into a running cluster
 - `writing`: send those cells in batches
 - `ingestion`: write them as the tables of a cluster that does not run yet

@@ -24,7 +24,14 @@ from functools import partial
 from typing import IO, Any, Final
 
 from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
+from botocore.exceptions import (
+    BotoCoreError,
+    ClientError,
+    HTTPClientError,
+    IncompleteReadError,
+    NoCredentialsError,
+)
+from botocore.exceptions import ConnectionError as ConnectionFailed
 from botocore.parsers import ResponseParserError
 from botocore.session import Session
 
@@ -32,7 +39,13 @@ from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.i18n import prefixed, tr, with_advice
 from penncloud.services.backups.plan.state import EXPIRES_OBJECTS, KEEPS_VERSIONS
-from penncloud.services.backups.storage.files import LOCK, NewFile, read_blocks
+from penncloud.services.backups.storage.files import (
+    LOCK,
+    NewFile,
+    TargetUnreachable,
+    Traffic,
+    read_blocks,
+)
 from penncloud.store.client.bucket_url import BucketUrl
 from penncloud.store.client.s3_responses import S3Error
 
@@ -45,6 +58,9 @@ _BLOCK_BYTES: Final = 1024 * 1024
 _CACHED_BLOCKS: Final = 32
 _MEMORY_FILE_BYTES: Final = 40 * 1024 * 1024
 _ATTEMPTS: Final = 4
+# A download waits so long for a server that has stopped answering. An upload cannot, because of the lock.
+OUTAGE_S: Final = 600.0
+_OUTAGE_PAUSE_S: Final = 5.0
 # Backoff after responses that ask for a retry. R2 takes one write a second to the same object.
 _PAUSES_S: Final = (0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 16.0)
 
@@ -53,10 +69,16 @@ class BucketFailed(PennCloudError):
     """The server cannot be reached, or refuses a request. This says nothing about the backups."""
 
 
+class BucketUnreachable(BucketFailed, TargetUnreachable):
+    """The connection or the server has failed, perhaps only for a while."""
+
+
 class BucketFiles:
     """`Files` in an S3 bucket. Without `credentials` (id and secret), the AWS default lookup is used."""
 
-    def __init__(self, url: str, credentials: tuple[str, str] | None = None) -> None:
+    def __init__(
+        self, url: str, credentials: tuple[str, str] | None = None, traffic: Traffic | None = None
+    ) -> None:
         """Create the S3 client. Raises ConfigurationError."""
         address = BucketUrl.parse(url)
         self.label = f"s3://{address.bucket}/{address.prefix}".rstrip("/")
@@ -83,6 +105,9 @@ class BucketFiles:
         except (BotoCoreError, ValueError) as error:
             raise ConfigurationError(f"{self.label}: {error}") from error
         self._client.meta.events.register_first("needs-retry.s3", _retry_pause_s)
+        self._client.meta.events.register("before-send.s3.PutObject", self._pace_upload)
+        self._traffic = traffic or Traffic()
+        self._has_answered = False
         self._endpoint = address.endpoint
         self._has_versions = self._expires_objects = False
         self._blocks: Cache[tuple[str, int], bytes] = Cache(
@@ -120,10 +145,13 @@ class BucketFiles:
 
     def lock(self) -> None:
         self._blocks.clear()
-        self._renewed_at = _seconds()
+        before = _seconds()
         self._put(self._lock, io.BytesIO())
-        self._renewal = threading.Thread(target=self._keep_lock, daemon=True)
-        self._renewal.start()
+        self._renewed_at = before
+        # After an outage, the lock is taken again.
+        if self._renewal is None:
+            self._renewal = threading.Thread(target=self._keep_lock, daemon=True)
+            self._renewal.start()
         times = {name: each["LastModified"].timestamp() for name, each in self._list(f"{LOCK}/")}
         now = times.pop(self._lock, None)
         if now is None:
@@ -176,9 +204,16 @@ class BucketFiles:
             self._has_versions |= _has_versions(response, self._endpoint)
             self._expires_objects |= "expiry-date" in response.get("Expiration", "")
 
+    def _pace_upload(self, request: Any, **_: object) -> None:
+        # botocore may have read the content before, to sign it.
+        if hasattr(request.body, "read"):
+            request.body = _PacedBody(request.body, self._traffic)
+
     def _keep_lock(self) -> None:
         # Once the lock has expired, another process may have deleted the files of this one.
-        while not self._closed.wait(_RENEW_S) and self._has_lock():
+        while not self._closed.wait(_RENEW_S):
+            if not self._has_lock():
+                continue
             with contextlib.suppress(BucketFailed):
                 before = _seconds()
                 self._put(self._lock, io.BytesIO())
@@ -190,7 +225,9 @@ class BucketFiles:
 
     def _before_change(self, name: str) -> None:
         if not self._has_lock():
-            raise BucketFailed(prefixed(self.label, tr("the lock could not be renewed in time")))
+            raise BucketUnreachable(
+                prefixed(self.label, tr("the lock could not be renewed in time"))
+            )
         self._blocks.clear()
         self._kept.forget(name)
 
@@ -199,11 +236,21 @@ class BucketFiles:
             return block
         block = self._kept.get(name, number)
         if block is None:
-            block = self._download(name, number * _BLOCK_BYTES)
+            block = self._traffic.receive(self._download_patiently(name, number * _BLOCK_BYTES))
             if name.startswith("layers/"):
                 self._kept.add(name, number, block)
         self._blocks.put((name, number), block, size_bytes=len(block))
         return block
+
+    def _download_patiently(self, name: str, start: int) -> bytes:
+        """Wait for the end of an outage, unless the server has never answered."""
+        deadline = _seconds() + (OUTAGE_S if self._has_answered else 0)
+        while True:
+            try:
+                return self._download(name, start)
+            except BucketUnreachable:
+                if _seconds() >= deadline or self._closed.wait(_OUTAGE_PAUSE_S):
+                    raise
 
     def _download(self, name: str, start: int) -> bytes:
         # botocore repeats requests, but not if the connection breaks in the body of the response.
@@ -221,7 +268,7 @@ class BucketFiles:
                 return bytes(response["Body"].read()[:_BLOCK_BYTES])
             except BotoCoreError as error:
                 if not attempt:
-                    raise BucketFailed(f"{self.label}: {error}") from error
+                    raise self._failure(error) from error
         return b""
 
     def _list(self, prefix: str) -> Iterator[tuple[str, Any]]:
@@ -237,7 +284,7 @@ class BucketFiles:
         """Make an S3 request and return its response, or None for a range beyond the object's end."""
         try:
             call = getattr(self._client, method)
-            return call(Bucket=self._bucket, Key=self._prefix + name, **arguments)
+            response = call(Bucket=self._bucket, Key=self._prefix + name, **arguments)
         except ClientError as error:
             if error.response["Error"].get("Code") == "NoSuchKey":
                 raise FileNotFoundError(errno.ENOENT, "No such object") from error
@@ -246,14 +293,19 @@ class BucketFiles:
             raise self._failure(error) from error
         except BotoCoreError as error:
             raise self._failure(error) from error
+        self._has_answered = True
+        return response
 
     def _failure(self, error: Any) -> BucketFailed:
         reason = " ".join(str(error).split())
+        may_pass = isinstance(error, ConnectionFailed | HTTPClientError | IncompleteReadError)
         if isinstance(error, NoCredentialsError):
             reason = tr("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
         elif isinstance(error, ClientError):
-            reason = str(_error_in(error.response))
-        return BucketFailed(prefixed(self.label, reason))
+            refusal = _error_in(error.response)
+            reason, may_pass = str(refusal), refusal.is_transient and not refusal.is_full
+        kind = BucketUnreachable if may_pass else BucketFailed
+        return kind(prefixed(self.label, reason))
 
 
 def _has_versions(put_response: Mapping[str, Any], endpoint: str) -> bool:
@@ -289,6 +341,18 @@ def _retry_pause_s(response: Any, attempts: int, **_: object) -> float | None:
 def _seconds() -> float:
     """Return a monotonic time that includes the time for which the machine was suspended."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+class _PacedBody:
+    """The content of a request, which is read no faster than it may be sent."""
+
+    def __init__(self, content: IO[bytes], traffic: Traffic) -> None:
+        self._content = content
+        self._traffic = traffic
+        self.seek, self.tell = content.seek, content.tell
+
+    def read(self, size: int = -1) -> bytes:
+        return self._traffic.send(self._content.read(size))
 
 
 class _NewObject:

@@ -67,6 +67,18 @@ def describe_gaps(gaps: dict[CellName, Gap]) -> str:
     return "\n".join(lines)
 
 
+def with_lacking(gaps: dict[CellName, Gap], lacking: Iterable[CellName]) -> dict[CellName, Gap]:
+    """Add the cells that a backup lacks to its gaps. Chunks matter only if they are gaps already."""
+    others = {
+        (row, col): Gap(
+            f"row {row.decode(errors='replace')}, column {col.decode(errors='replace')}"
+        )
+        for row, col in lacking
+        if not row.startswith(BLOB_ROWS)
+    }
+    return others | gaps
+
+
 class GapSearch:
     """Finds the contents that a backup refers to but lacks, in one pass over its cells. It must be closed.
 
@@ -183,7 +195,7 @@ def verify_backup(
     """Read a backup completely, and return its missing cells. See `Repository.verify`."""
     with closing(GapSearch(features)) as search:
         repository.verify(manifest, progress, [search.add, *observers])
-        return search.finish(repository.value)
+        return with_lacking(search.finish(repository.value), manifest.lacking)
 
 
 def typed_cells(repository: Repository, manifest: Manifest) -> Iterator[BackupCell]:

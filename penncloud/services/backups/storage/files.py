@@ -7,6 +7,7 @@ import errno
 import os
 import re
 import shlex
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, Protocol
@@ -24,6 +25,8 @@ from penncloud.services.backups.plan.state import ENDS_WITH_CONTAINER
 FOLDERS: Final = ("backups", "layers", "packs")
 LOCK: Final = "LOCK"
 _MAX_SMALL_FILE_BYTES: Final = 64 * 1024 * 1024
+# After a pause, uploads may catch up on so much time.
+_BURST_S: Final = 0.1
 _CONTROL_GROUPS: Final = Path("/proc/self/cgroup")
 # Our services cannot see these directories, or have their own, which systemd deletes when they stop.
 _HIDDEN_PLACES: Final = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")
@@ -35,6 +38,42 @@ class BackupDamaged(PennCloudError):
     @classmethod
     def of(cls, files: Files, name: str, problem: str) -> BackupDamaged:
         return cls(prefixed(f"{files.label}/{name}", problem))
+
+
+class TargetUnreachable(PennCloudError):
+    """The server of the target does not answer, or not in time. It may do so later."""
+
+
+class Traffic:
+    """Counts the `bytes` to and from a target, and keeps those to it within `upload_limit`.
+
+    That is in Mbit/s, or 0 for none.
+    """
+
+    def __init__(
+        self,
+        upload_limit: int = 0,
+        clock: Callable[[], float] = time.monotonic,  # noqa: TID251 - like `Files`, this blocks
+        sleep: Callable[[float], None] = time.sleep,  # noqa: TID251
+    ) -> None:
+        self.upload_limit = upload_limit
+        self.bytes = 0
+        self._clock = clock
+        self._sleep = sleep
+        self._sent_until = clock()
+
+    def receive(self, data: bytes) -> bytes:
+        self.bytes += len(data)
+        return data
+
+    def send(self, data: bytes) -> bytes:
+        """Block until the data may be sent, and return it."""
+        self.bytes += len(data)
+        if limit := self.upload_limit:
+            now = self._clock()
+            self._sent_until = max(self._sent_until, now - _BURST_S) + len(data) * 8 / (limit * 1e6)
+            self._sleep(max(0.0, self._sent_until - now))
+        return data
 
 
 class NewFile(Protocol):
@@ -141,8 +180,9 @@ def write_file(files: Files, name: str, content: bytes) -> None:
 class Directory:
     """Implements `Files` for a backup target in a local directory."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, traffic: Traffic | None = None) -> None:
         self.label = str(root)
+        self._traffic = traffic or Traffic()
         self._root = root.absolute()
         self._lock: DirectoryLock | None = None
 
@@ -161,7 +201,7 @@ class Directory:
         # This runs for each value, and a `Path` would take most of the time.
         with open(f"{self._root}/{name}", "rb") as file:
             file.seek(offset)
-            return file.read(size)
+            return self._traffic.receive(file.read(size))
 
     def create(self, name: str) -> NewFile:
         path = self._root / name
@@ -170,7 +210,7 @@ class Directory:
                 (self._root / folder).mkdir(mode=0o700, exist_ok=True)
             sync_directory(self._root)
             sync_directory(path.parent.parent)
-        return _NewFile(path)
+        return _NewFile(path, self._traffic)
 
     def delete(self, name: str) -> None:
         path = self._root / name
@@ -286,13 +326,14 @@ def _walk(directory: Path) -> Iterator[tuple[Path, int]]:
 
 
 class _NewFile:
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, traffic: Traffic) -> None:
         self._path = path
+        self._traffic = traffic
         self._temporary = path.with_name(path.name + ".new")
         self._file = self._temporary.open("wb")
 
     def write(self, data: bytes) -> None:
-        self._file.write(data)
+        self._file.write(self._traffic.send(data))
 
     def commit(self) -> None:
         with self._file:

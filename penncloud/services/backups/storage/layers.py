@@ -20,6 +20,7 @@ from __future__ import annotations
 import heapq
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
 from operator import attrgetter, itemgetter
 from typing import Any, Final, TypeAlias, TypeVar
 from zlib import crc32
@@ -31,7 +32,7 @@ from attrs import evolve, frozen
 
 from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import tr
-from penncloud.platform.scheduling.long_work import Pace, chunks
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.backups.storage.files import BackupDamaged, Files, NewFile, read_part
 from penncloud.store.lsm.cleared import Cleared
 from penncloud.store.lsm.keys import ABOVE_ALL, hash_key, pack
@@ -43,8 +44,9 @@ _FRAME_HEADER_BYTES: Final = 8
 
 _T = TypeVar("_T")
 
-# Layers of a tablet.
+# Layers of a tablet, if those of one backup count as one, and otherwise.
 MAX_LAYERS: Final = 32
+_MAX_PIECES: Final = 256
 # Outdated bytes in the layers of a tablet, relative to the current ones. A split makes half of them outdated.
 MAX_OUTDATED: Final = 2
 # A frame ends at this `size_of` its cells. Larger ones compress better, but make lookups slower.
@@ -367,31 +369,33 @@ def _count_replaced(layers: Sequence[Layer], current_bytes: int) -> int:
     sizes = [layer.index.cell_bytes for layer in layers]
     if sum(sizes) - current_bytes > MAX_OUTDATED * current_bytes:
         return len(layers)
-    if len(layers) < MAX_LAYERS:
+    # The layers between the checkpoints of one backup count as one, or it would send them all again.
+    groups = [list(group) for _, group in groupby(layers, lambda x: x.name.partition(".")[0])]
+    if len(layers) >= _MAX_PIECES:
+        groups = [[layer] for layer in layers]
+    if len(groups) < MAX_LAYERS:
         return 0
+    sizes = [sum(layer.index.cell_bytes for layer in group) for group in groups]
     # A layer is only written again if those above it have reached its size together.
     count = 2
-    while count < len(layers) and sizes[count] <= sum(sizes[:count]):
+    while count < len(groups) and sizes[count] <= sum(sizes[:count]):
         count += 1
-    return count
+    return sum(map(len, groups[:count]))
 
 
 class LayerWriter:
     """Writes one incremental backup file (layer): a tablet's changes since the backup `previous`.
 
-    All methods raise the errors of `Files`, and BackupDamaged.
+    All methods block, and raise the errors of `Files`, and BackupDamaged.
 
     `name` names the layer. `current_bytes` is the `size_of` the tablet's cells.
     """
 
-    def __init__(
-        self, files: Files, name: str, previous: Stack, current_bytes: int, pace: Pace
-    ) -> None:
+    def __init__(self, files: Files, name: str, previous: Stack, current_bytes: int) -> None:
         count = _count_replaced(previous.layers, current_bytes)
         self.written_bytes = 0
         self._files = files
         self._name = name
-        self._pace = pace
         self._kept = evolve(previous, layers=previous.layers[count:])
         self._replaced = Cursor(evolve(previous, layers=previous.layers[:count]).runs_with_marks())
         self._frame: Run = []
@@ -399,20 +403,18 @@ class LayerWriter:
         self._index: list[Frame] = []
         self._file: NewFile | None = None
 
-    async def add(self, changes: Run) -> None:
+    def add(self, changes: Run) -> None:
         """Add cells and deletion marks, whose keys must be greater than all keys added before."""
         for run in self._replaced.up_to(changes[-1][0]) if changes else ():
             end = bisect_right(changes, run[-1][0], key=_key)
             self._append(sorted(dict(run + changes[:end]).items()))
             changes = changes[end:]
-            await self._pace.step()
         self._append(changes)
 
-    async def finish(self) -> Stack:
+    def finish(self) -> Stack:
         """Complete the layer and return the tablet's layers. Without changes, no layer is added."""
         for run in self._replaced.up_to(ABOVE_ALL):
             self._append(run)
-            await self._pace.step()
         self._write_frame()
         if self._file is None:
             return self._kept

@@ -100,13 +100,14 @@ def find_values(
     while missing and (backup := next(backups, None)):
         searched, missing = missing, []
         for cell in searched:
-            if (value := _intact_value(backup, cell)) is None:
+            if (value := intact_value(backup, cell)) is None:
                 missing.append(cell)
             else:
                 yield cell, backup.manifest, value
 
 
-def _intact_value(backup: SavedBackup, wanted: Wanted) -> bytes | None:
+def intact_value(backup: SavedBackup, wanted: Wanted) -> bytes | None:
+    """Return the value of a cell if a backup has it with the same size and checksum."""
     with contextlib.suppress(BackupDamaged):
         cell = backup.get(wanted.row, wanted.col)
         if cell is not None and cell.size == wanted.size:

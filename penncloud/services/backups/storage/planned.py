@@ -9,14 +9,17 @@ import contextlib
 import hashlib
 import os
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from itertools import pairwise
 from typing import Final
 
 from attrs import field, frozen
+from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.i18n import message_of, shortened_cause, tr
+from penncloud.platform.text.sizes import size_text
 from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.plan.permission import Permission
 from penncloud.services.backups.plan.plan import is_bucket
@@ -31,11 +34,13 @@ from penncloud.services.backups.plan.state import (
 )
 from penncloud.services.backups.storage.contents import describe_gaps, verify_backup
 from penncloud.services.backups.storage.files import BackupDamaged
+from penncloud.services.backups.storage.pruning import last_copies, prune
 from penncloud.services.backups.storage.repository import (
     Manifest,
     NoSuchBackup,
     Repository,
     ShowProgress,
+    no_progress,
 )
 from penncloud.services.backups.storage.restore import saved_data_version
 from penncloud.services.base.declarations import Feature
@@ -71,13 +76,17 @@ def _is_due(pack: str, previous: Check, now: float) -> bool:
     return is_new or (now - turn) // ROTATION_S != (previous.at - turn) // ROTATION_S
 
 
+def _without_limit(stored: StoredPlan) -> StoredPlan:
+    return replace(stored, plan=replace(stored.plan, upload_limit=0))
+
+
 @frozen
 class PlannedRun:
     """One run of the backup plan `stored`: back up, verify and prune, as far as each is due.
 
     `back_up(is_full)` writes a backup to `repository`, the plan's target. `confirmed` is as in
     `Permission`, and `withheld` are the configuration keys that need a confirmation. `shares_disk` finds
-    the value of `Made.shares_disk`.
+    the value of `Made.shares_disk`. `progress` is that of a verification.
     """
 
     environment: Environment
@@ -91,6 +100,7 @@ class PlannedRun:
     withheld: Sequence[str] = ()
     features: Sequence[type[Feature]] = field(kw_only=True)
     shares_disk: Callable[[], Awaitable[bool | None]] | None = field(kw_only=True, default=None)
+    pruning_progress: ShowProgress = field(kw_only=True, default=no_progress)
 
     @property
     def _permission(self) -> Permission:
@@ -183,19 +193,22 @@ class PlannedRun:
 
     async def _thin(self) -> None:
         stored, state = await self.plans.read()
-        # An older backup may have the only copy of what the latest lacks.
-        if stored != self.stored or not state.kept or state.is_damaged or state.kept[-1].missing:
+        # The plan may have changed during a long backup. If only its limit has, it keeps the same backups.
+        if not stored or _without_limit(stored) != _without_limit(self.stored):
+            return
+        needed = last_copies(self.repository)
+        if not state.kept or state.is_damaged or needed is None:
             return
         latest = state.kept[-1].name
         # Backups with later names are from a clock that was wrong, and must not displace the others.
         earlier = [name for name in self.repository.names() if name <= latest]
         automatic = [name for name in state.automatic_names if name in earlier]
-        removed = self._permission.names_to_remove(automatic)
+        removed = [x for x in self._permission.names_to_remove(automatic) if x not in needed]
         for name, successor in pairwise(earlier):
             if name in removed and self._is_needed_for_rollback(name, successor):
                 removed.remove(name)
         if removed:
-            self.repository.remove(*removed)
+            await self.environment.run_in_thread(self.repository.remove, *removed)
             self.report(f"Removed {', '.join(removed)}")
         known = {each.name: each for each in state.kept}
         kept = []
@@ -205,6 +218,23 @@ class PlannedRun:
                     known.get(name) or made_of(self.repository, self.repository.manifest(name))
                 )
         await self.plans.record_kept(self.stored, kept)
+        await self._prune(next_backup(stored.plan, state, self.environment.now()))
+
+    async def _prune(self, next_backup_at: float | None) -> None:
+        """Free space, but interrupt that for the next backup."""
+        now = self.environment.now
+
+        def is_backup_due() -> bool:
+            return next_backup_at is not None and now() >= next_backup_at
+
+        work = partial(
+            prune, self.repository, now, self.pruning_progress, should_stop=is_backup_due
+        )
+        try:
+            if freed := await self.environment.run_in_thread(work):
+                self.report(f"Freed {size_text(freed)}")
+        except (BackupDamaged, OSError) as error:
+            self.report(f"No space was freed: {error}")
 
     def _is_needed_for_rollback(self, name: str, successor: str) -> bool:
         """Return whether a backup is recent, and the last one before the upgrade was finalized."""

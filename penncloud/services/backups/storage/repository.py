@@ -5,6 +5,8 @@
     LATEST                     if encrypted: the name of the latest backup, so that its loss is noticed
     backups/NAME/manifest.json written last; a backup without it is incomplete
     backups/NAME/FINAL         the cloud has accepted nothing since, and no restore has used the backup
+    backups/checkpoint         how far an unfinished backup has come, see `checkpoints`
+    backups/replacements       manifests that are about to replace the present ones, see `pruning`
     layers/NAME.ID.cells       the cells of tablet ID that backup NAME has added, see `layers`
     packs/NAME[.N].pack        values of at least `MIN_PACKED_BYTES` that backup NAME has added
     backups/NAME/ID.cells      all cells of tablet ID in a backup without layers, see `legacy`
@@ -15,7 +17,8 @@ FORMAT and LOCK are encrypted, see `encryption`.
 Backups share layers and packs. Nevertheless each backup can be restored, verified and removed without the
 others. A layer or pack is deleted when no backup refers to it.
 
-All other files are synced before the manifest is written.
+All other files are synced before a file that refers to them is written. A release that does not know
+`checkpoint` and `replacements` deletes them before the files that they refer to, because it sorts the names.
 """
 
 from __future__ import annotations
@@ -25,6 +28,7 @@ import re
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from datetime import UTC, datetime
 from hashlib import sha256
 from itertools import chain
 from operator import attrgetter, itemgetter
@@ -40,6 +44,7 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.i18n import Listed, prefixed, tr
 from penncloud.platform.scheduling.long_work import Pace, chunks
 from penncloud.platform.stored import decode_json
+from penncloud.services.backups.plan.plan import NAME_FORMAT
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.plan.state import StoredPlan
 from penncloud.services.backups.storage.encryption import EncryptedFiles
@@ -54,7 +59,9 @@ from penncloud.services.backups.storage.files import (
     write_file,
 )
 from penncloud.services.backups.storage.layers import (
+    CellName,
     IndexPlace,
+    Layer,
     LayerReader,
     LayerWriter,
     PackedValue,
@@ -62,8 +69,10 @@ from penncloud.services.backups.storage.layers import (
     SavedCell,
     Stack,
     checksum,
+    encode_frame,
     find_layers,
     layer_path,
+    read_frames,
 )
 from penncloud.services.backups.storage.legacy import (
     COMPRESSED_MARK,
@@ -79,11 +88,13 @@ from penncloud.store.server.backup_messages import DELETED, SnapshotCell
 
 # Smaller values are stored with their cells.
 MIN_PACKED_BYTES: Final = 4096
-# A pack ends after so much. It is uploaded with one request, and freed when none of its values is needed.
+# A pack ends after so much. It is uploaded with one request.
 PACK_BYTES: Final = 32 * 1024 * 1024
 _FORMAT: Final = b"penncloud backup 1\n"
 _ENCRYPTED_FORMAT: Final = b"penncloud encrypted backup 1\nkey %s\n"
 _LATEST: Final = "LATEST"
+_CHECKPOINT: Final = "backups/checkpoint"
+_REPLACEMENTS: Final = "backups/replacements"
 _CHECKSUM_BYTES: Final = 4
 # Frames that `check_sample` reads, of about 64 KiB each.
 _SAMPLE_FRAMES: Final = 256
@@ -128,7 +139,7 @@ class SavedTablet(msgspec.Struct, frozen=True):
     layer: str | None = None
     index: IndexPlace | None = None  # the top layer's index; None if its cells are not sorted
     cell_bytes: int = 0  # see `layers.size_of`; after a split, it is an estimate
-    compared_at: float = 0.0  # when all cells were last read from the store
+    compared_at: float = 0.0  # when all cells were last read from the store; 0 if some are lacking
     history: History = ()
 
     def may_have(self, low: bytes, high: bytes) -> bool:
@@ -163,6 +174,20 @@ class Manifest(msgspec.Struct, frozen=True):
     is_private: bool | None = None
     # For each pack: how many cells have their values there, and the least size that it must have.
     pack_uses: dict[str, tuple[int, int]] | None = None
+    packed_bytes: int | None = None  # the `stored_size` of its values in packs; None if unknown
+    # The cells that could not be saved. Empty if there are too many, and in older backups.
+    lacking: tuple[CellName, ...] = ()
+
+
+class Checkpoint(msgspec.Struct, frozen=True):
+    """The saved state of an unfinished backup. Its tablets are of different times, or only begun.
+
+    `part` is the greatest part of the work that was reached, from 0 to 1.
+    """
+
+    manifest: Manifest
+    part: float
+    is_full: bool
 
 
 class _ManifestFile(msgspec.Struct, frozen=True):
@@ -217,10 +242,12 @@ class Totals(Digest):
     def __init__(self, previous: Manifest | None = None) -> None:
         super().__init__()
         self.pack_uses: dict[str, tuple[int, int]] = {}
+        self.packed_bytes = 0
         if previous is not None:
             self.cells, self.bytes = previous.cells, previous.bytes
             self._sum = int(previous.digest, 16)
             self.pack_uses.update(previous.pack_uses or {})
+            self.packed_bytes = previous.packed_bytes or 0
 
     def add_saved(self, cells: Sequence[SavedCell], times: int = 1) -> None:
         """Count saved cells in the totals, using their stored hashes; a negative `times` removes them.
@@ -232,9 +259,29 @@ class Totals(Digest):
             if (packed := cell.packed) is None:
                 continue
             count, size = self.pack_uses.pop(packed.pack, (0, 0))
+            stored = stored_size(cell)
+            self.packed_bytes += times * stored
             if count + times:
-                end = packed.offset + _CHECKSUM_BYTES + (packed.compressed_size or cell.size)
-                self.pack_uses[packed.pack] = count + times, max(size, end)
+                self.pack_uses[packed.pack] = count + times, max(size, packed.offset + stored)
+
+    def written_to(self, manifest: Manifest) -> Manifest:
+        """Return a manifest with these totals."""
+        return msgspec.structs.replace(
+            manifest,
+            cells=self.cells,
+            bytes=self.bytes,
+            digest=self.hex(),
+            packs=sorted(self.pack_uses),
+            pack_uses=dict(self.pack_uses),
+            packed_bytes=self.packed_bytes,
+        )
+
+
+def stored_size(cell: SavedCell) -> int:
+    """Return the bytes that the value of a cell takes in its pack, or 0 if it is not packed."""
+    if cell.packed is None:
+        return 0
+    return _CHECKSUM_BYTES + (cell.packed.compressed_size or cell.size)
 
 
 class SavedCells:
@@ -384,24 +431,79 @@ class Repository:
         )
 
     def remove_incomplete(self) -> None:
-        """Delete incomplete backups, and packs and layers that no backup uses."""
+        """Delete the files that neither a backup nor the checkpoint uses."""
+        self._finish_replacing()
         stored = {name for folder in FOLDERS for name in self._files.sizes(folder)}
-        used: set[str] = set()
         try:
-            for manifest in map(self.manifest, _complete(stored)):
-                used.update(each for each in stored if each.startswith(f"backups/{manifest.name}/"))
-                used.update(map(_pack_path, manifest.packs))
-                for tablet in manifest.tablets:
-                    if layer_path(tablet.layer or "") in used:
-                        continue
-                    for layer in find_layers(self._files, tablet.layer or ""):
-                        if layer_path(layer.name) in used:
-                            break  # It has been reached from another top layer.
-                        used.add(layer_path(layer.name))
+            used = self._used_files([self.manifest(name) for name in _complete(stored)], stored)
         except BackupDamaged:
             return  # The damaged backup may need any file, once it has been repaired.
+        with contextlib.suppress(BackupDamaged):
+            if checkpoint := self.checkpoint():
+                used |= self._used_files([checkpoint.manifest], ()) | {_CHECKPOINT}
         for name in sorted(stored - used):
             self._files.delete(name)
+
+    def _used_files(self, manifests: Sequence[Manifest], stored: Iterable[str]) -> set[str]:
+        """Return the files that backups need. Of their own folders, these are all that are `stored`."""
+        folders = tuple(f"backups/{each.name}/" for each in manifests)
+        used = {name for name in stored if name.startswith(folders)}
+        used.update(pack_path(pack) for each in manifests for pack in each.packs)
+        used.update(layer_path(layer.name) for layer in self.layers(manifests))
+        return used
+
+    def layers(self, manifests: Iterable[Manifest]) -> list[Layer]:
+        """Return the layers of some backups, each once. Raises BackupDamaged."""
+        found: dict[str, Layer] = {}
+        for tablet in chain.from_iterable(each.tablets for each in manifests):
+            if tablet.layer in found:
+                continue
+            for layer in find_layers(self._files, tablet.layer or "", tablet.index):
+                if layer.name in found:
+                    break  # It has been reached from another top layer.
+                found[layer.name] = layer
+        return list(found.values())
+
+    def sizes(self) -> dict[str, int]:
+        """Return the paths of all packs and layers, each with an upper bound on its size."""
+        return self._files.sizes("packs") | self._files.sizes("layers")
+
+    def is_longer(self, pack: str, size: int) -> bool:
+        """Return whether a pack has more than `size` bytes. Raises BackupDamaged."""
+        return bool(read_part(self._files, pack_path(pack), size - 1, 2)[1:])
+
+    def checkpoint(self) -> Checkpoint | None:
+        """Return the checkpoint of an unfinished backup, unless it is damaged."""
+        with contextlib.suppress(BackupDamaged):
+            found = next(read_frames(self._files, _CHECKPOINT, Checkpoint), None)
+            if found is not None and found.manifest.name not in self.names():
+                return found
+        return None
+
+    def discard_checkpoint(self) -> None:
+        """Give up an unfinished backup, and delete its files. Call `open_to_write` before."""
+        if _CHECKPOINT in self._files.sizes("backups"):
+            self._files.delete(_CHECKPOINT)
+            self.remove_incomplete()
+
+    def replace_manifests(self, manifests: Iterable[Manifest]) -> None:
+        """Switch backups to other files with the same cells, and delete the files that become unused.
+
+        After a crash, the next writer switches the rest, so that the backups go on sharing their files.
+        """
+        frames = (encode_frame((each.name, _manifest_text(each))) for each in manifests)
+        write_file(self._files, _REPLACEMENTS, b"".join(frames))
+        self.remove_incomplete()
+
+    def _finish_replacing(self) -> None:
+        stored = self._files.sizes("backups")
+        if _REPLACEMENTS not in stored:
+            return
+        with contextlib.suppress(BackupDamaged):  # Each manifest is valid, whether old or new.
+            for name, text in read_frames(self._files, _REPLACEMENTS, tuple[str, bytes]):
+                if _manifest_path(name) in stored:
+                    write_file(self._files, _manifest_path(name), text)
+        self._files.delete(_REPLACEMENTS)
 
     def remove(self, *names: str) -> None:
         """Delete backups. Call `open_to_write` before. Raises NoSuchBackup."""
@@ -532,7 +634,7 @@ class Repository:
         """Return the value of a cell. Raises BackupDamaged."""
         if cell.packed is None:
             return cell.value
-        path, offset = _pack_path(cell.packed.pack), cell.packed.offset
+        path, offset = pack_path(cell.packed.pack), cell.packed.offset
         size = cell.packed.compressed_size or cell.size
         stored = read_part(self._files, path, offset, _CHECKSUM_BYTES + size)
         value = stored[_CHECKSUM_BYTES:]
@@ -562,7 +664,7 @@ class Repository:
             for observe in observers:
                 observe(cells)
             progress(step, digest.bytes / max(1, manifest.bytes))
-        self._check_digest(manifest, digest)
+        self.check_digest(manifest, digest)
         return digest
 
     def verify_cells(self, manifest: Manifest, read_packs: Container[str]) -> None:
@@ -581,11 +683,11 @@ class Repository:
 
     def check_totals(self, manifest: Manifest, totals: Totals) -> None:
         """Raise BackupDamaged if the cells' digest differs from the manifest's, or a pack file is short."""
-        self._check_digest(manifest, totals)
+        self.check_digest(manifest, totals)
         sizes = self._files.sizes("packs")
         for name, (_, size) in totals.pack_uses.items():
-            if sizes.get(_pack_path(name), 0) < size:
-                raise BackupDamaged.of(self._files, _pack_path(name), tr("missing or truncated"))
+            if sizes.get(pack_path(name), 0) < size:
+                raise BackupDamaged.of(self._files, pack_path(name), tr("missing or truncated"))
 
     async def check_sample(self, manifest: Manifest, random: Random, pace: Pace) -> None:
         """Spot-check an indexed backup: its file sizes and a sample of frames. Raises BackupDamaged."""
@@ -602,13 +704,21 @@ class Repository:
                     left -= 1
                 await pace.step()
 
-    def _check_digest(self, manifest: Manifest, digest: Digest) -> None:
+    def check_digest(self, manifest: Manifest, digest: Digest) -> None:
         if digest.hex() != manifest.digest:
             raise BackupDamaged(
                 prefixed(
                     self.label, tr("the contents of backup {name} have changed", name=manifest.name)
                 )
             )
+
+    def unused_name(self, now: float, suffix: str = "") -> str:
+        """Return the time as a name that no backup, pack or layer has, or else one of the next seconds."""
+        taken = {*self.names(), *(path.split("/")[1].partition(".")[0] for path in self.sizes())}
+        times = (datetime.fromtimestamp(now + extra_s, UTC) for extra_s in range(len(taken) + 1))
+        return next(
+            name for at in times if (name := at.strftime(NAME_FORMAT) + suffix) not in taken
+        )
 
     def create(self, name: str) -> BackupWriter:
         """Return a writer for a new backup whose name is unused. Call `open_to_write` before."""
@@ -624,6 +734,12 @@ def _totals_checksum(manifest: Manifest) -> str:
     return checksum(msgspec.json.encode(totals)).hex()
 
 
+def _manifest_text(manifest: Manifest) -> bytes:
+    marked = msgspec.structs.replace(manifest, cluster=manifest.cluster + COMPRESSED_MARK)
+    file = _ManifestFile(marked, _totals_checksum(manifest))
+    return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
+
+
 def _manifest_path(name: str) -> str:
     return f"backups/{name}/manifest.json"
 
@@ -632,7 +748,7 @@ def _final_path(name: str) -> str:
     return f"backups/{name}/FINAL"
 
 
-def _pack_path(pack: str) -> str:
+def pack_path(pack: str) -> str:
     return f"packs/{pack}.pack"
 
 
@@ -643,43 +759,47 @@ def _complete(files: Iterable[str]) -> list[str]:
 
 
 class BackupWriter:
-    """Writes one backup, tablet by tablet. Every method raises the errors of `Files`."""
+    """Writes the files of one backup. Every method blocks, and raises the errors of `Files`."""
 
     def __init__(self, files: Files, name: str, on_complete: Callable[[str], None]) -> None:
         self.name = name
         self._files = files
         self._on_complete = on_complete
         self._compressor = zstandard.ZstdCompressor(level=1)
-        self._packed_bytes = 0
-        # The last one is being written, if there is a `_pack`.
+        self._written_bytes = 0  # without the `_layers`
+        self._packs = 0
+        # What `abort` deletes. The last pack is being written, if there is a `_pack`.
         self._new_packs: list[str] = []
         self._pack: NewFile | None = None
         self._offset = 0
         self._layers: list[LayerWriter] = []
         self._layers_of: Counter[int] = Counter()
 
-    def start_layer(
-        self, tablet: int, previous: Stack, current_bytes: int, pace: Pace
-    ) -> LayerWriter:
+    @property
+    def written_bytes(self) -> int:
+        return self._written_bytes + sum(layer.written_bytes for layer in self._layers)
+
+    def start_layer(self, tablet: int, previous: Stack, current_bytes: int) -> LayerWriter:
         """Start writing an incremental file (layer) with a tablet's changes. A tablet can get several."""
         number = self._layers_of[tablet]
         self._layers_of[tablet] += 1
         name = f"{self.name}.{tablet}" + (f".{number}" if number else "")
-        self._layers.append(LayerWriter(self._files, name, previous, current_bytes, pace))
+        self._layers.append(LayerWriter(self._files, name, previous, current_bytes))
         return self._layers[-1]
 
     def pack(self, value: bytes) -> PackedValue:
         """Append a large value to the backup's current pack file, and return its location there."""
         if self._pack is None:
-            number = len(self._new_packs)
-            self._new_packs.append(f"{self.name}.{number}" if number else self.name)
-            self._pack, self._offset = self._files.create(_pack_path(self._new_packs[-1])), 0
+            self._new_packs.append(f"{self.name}.{self._packs}" if self._packs else self.name)
+            self._packs += 1
+            self._pack, self._offset = self._files.create(pack_path(self._new_packs[-1])), 0
         compressed = self._compress(value)
         location = PackedValue(self._new_packs[-1], self._offset, len(compressed))
         value = compressed or value
-        self._pack.write(checksum(value) + value)
+        self._pack.write(checksum(value))
+        self._pack.write(value)
         self._offset += _CHECKSUM_BYTES + len(value)
-        self._packed_bytes += len(value)
+        self._written_bytes += len(value)
         if self._offset >= PACK_BYTES:
             self.finish_pack()
         return location
@@ -698,28 +818,32 @@ class BackupWriter:
             self._pack.commit()
             self._pack = None
 
-    def finish(self, manifest: Manifest) -> Manifest:
-        """Complete the backup. Return its manifest with `packs` and `new_bytes` filled in."""
-        self.finish_pack()
-        new_bytes = self._packed_bytes + sum(layer.written_bytes for layer in self._layers)
-        manifest = msgspec.structs.replace(
-            manifest, packs=sorted(manifest.pack_uses or ()), new_bytes=new_bytes
-        )
-        marked = msgspec.structs.replace(manifest, cluster=manifest.cluster + COMPRESSED_MARK)
-        file = _ManifestFile(marked, _totals_checksum(manifest))
-        text = msgspec.json.format(msgspec.json.encode(file), indent=2)
-        # If the write fails, the manifest may exist nevertheless. Then `abort` must not delete its files.
+    def keep_files(self) -> None:
+        """Exempt the files so far from `abort`. They must be complete.
+
+        Call it before writing what refers to them, because that can exist even if its write fails.
+        """
+        assert self._pack is None
+        self._written_bytes = self.written_bytes
         self._layers, self._new_packs = [], []
-        write_file(self._files, _manifest_path(self.name), text + b"\n")
+
+    def save_checkpoint(self, checkpoint: Checkpoint) -> None:
+        """Write a checkpoint, after `keep_files`."""
+        write_file(self._files, _CHECKPOINT, encode_frame(checkpoint))
+
+    def finish(self, manifest: Manifest) -> None:
+        """Complete the backup."""
+        self.finish_pack()
+        self.keep_files()
+        write_file(self._files, _manifest_path(self.name), _manifest_text(manifest))
         self._on_complete(self.name)
-        return manifest
 
     def abort(self) -> None:
-        """Delete the incomplete backup. What cannot be deleted now is left to the next writer."""
+        """Delete the files since `keep_files`. What cannot be deleted now is left to the next writer."""
         with contextlib.suppress(OSError, PennCloudError):
             if self._pack is not None:
                 self._pack.abort()
             for layer in self._layers:
                 layer.delete()
             for pack in self._new_packs:
-                self._files.delete(_pack_path(pack))
+                self._files.delete(pack_path(pack))

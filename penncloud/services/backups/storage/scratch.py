@@ -21,13 +21,13 @@ _SPOOLED_ITEMS: Final = 500
 class Scratch(Generic[_T]):
     """A key-value map that spills to an anonymous temporary file above 16 MB. Add all items before reading.
 
-    The methods raise ConfigurationError if that file cannot be written.
+    The methods raise ConfigurationError if that file cannot be written. Threads may take turns to use it.
     """
 
     def __init__(self, kind: type[_T]) -> None:
         self._decode = msgspec.msgpack.Decoder(kind).decode
         self._is_indexed = False
-        self._database = sqlite3.connect("")
+        self._database = sqlite3.connect("", check_same_thread=False)
         self._database.execute("PRAGMA cache_size = -16000")
         self._database.execute("CREATE TABLE items (key, value)")
 
