@@ -87,7 +87,11 @@ class _Inode:
         data += tail[:kept]
         reserved = self.reserved if rng.random() < 0.8 else 0
         return _Inode(
-            data, reserved=reserved, old=self.old, freed=self.freed, unreadable=self.unreadable
+            data,
+            reserved=reserved,
+            old=self.old,
+            freed=self.freed,
+            unreadable=list(self.unreadable),
         )
 
 

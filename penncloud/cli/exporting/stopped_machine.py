@@ -95,7 +95,7 @@ class StoppedMachine(CellSource):
         if len(servers) > 1:  # To prefer an intact replica.
             for server in servers:
                 server.check()
-        replicas = [(_rank(server, x), x) for server in servers for x in server.tablets]
+        replicas = [(_rank(x), x) for server in servers for x in server.tablets]
         replicas.sort(key=lambda each: each[0], reverse=True)
         bounds = [(each.bounds, each) for _, each in replicas]
         ends = {keys.hash_key(0), keys.ABOVE_ALL, *(key for pair, _ in bounds for key in pair)}
@@ -164,12 +164,9 @@ class StoppedMachine(CellSource):
         raise StorageFailed("DAMAGED", damage)
 
 
-def _rank(server: Salvage, tablet: SalvagedTablet) -> tuple[tuple[int, int], bool]:
+def _rank(tablet: SalvagedTablet) -> tuple[tuple[int, int], bool]:
     """Return a key by which the best replica is the greatest: its last entry, and whether it is intact."""
-    state, logged = tablet.state, server.log.tablets.get(tablet.number)
-    entries = logged.in_order(state.version) if logged else []
-    positions = [(each.entry_epoch, each.version) for each in entries]
-    return max([(state.entry_epoch, state.version), *positions]), not any(tablet.losses())
+    return tablet.last_entry, not any(tablet.losses())
 
 
 def _cells(

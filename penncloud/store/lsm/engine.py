@@ -112,6 +112,7 @@ class Engine:
             self._log.critical("the log is damaged: {reason}", reason=damage.reason)
         store.open_values(each.entry for tail in replay.tails.values() for each in tail.entries)
         replay.finish(damages)
+        await self._lifecycle.rescue(replay.tails, damages)
         recovered = [self._lifecycle.recover(tablet, tail) for tablet, tail in replay.tails.items()]
         self._compactor.check()
         self._scrubber.start()

@@ -8,23 +8,28 @@ files are deleted when no other tablet, snapshot or transfer uses them.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager, closing
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager, closing, suppress
 
+import msgspec
 from attrs import frozen
+from msgspec.structs import replace
 
+from penncloud.platform.errors import DiskFull
 from penncloud.store.lsm.appending import Appender
-from penncloud.store.lsm.block import RawCell
+from penncloud.store.lsm.block import RawCell, encode_runs
 from penncloud.store.lsm.compaction import Compactor
 from penncloud.store.lsm.entry import Entry
 from penncloud.store.lsm.errors import Overloaded, TableDamaged
 from penncloud.store.lsm.flush import Flusher
-from penncloud.store.lsm.manifest import TabletState
+from penncloud.store.lsm.manifest import LostEntries, TabletState
+from penncloud.store.lsm.memtable import Memtable
 from penncloud.store.lsm.received_table import ReceivedTable
 from penncloud.store.lsm.recovery import TabletTail
-from penncloud.store.lsm.store import Store, read_blob, reference
+from penncloud.store.lsm.store import Store, build_table, read_blob, reference
 from penncloud.store.lsm.tablet import TabletStore
 from penncloud.store.lsm.transfer import CheckpointImport
+from penncloud.store.lsm.wal import Damage
 
 
 @frozen
@@ -58,9 +63,42 @@ class TabletLifecycle:
         self._flusher = flusher
         self._compactor = compactor
 
+    async def rescue(self, tails: Mapping[int, TabletTail], damages: Sequence[Damage]) -> None:
+        """Save the intact log entries of each damaged tablet as a table, before any tablet is opened.
+
+        The log is not kept for such a tablet, but a repair needs its entries if there is no other replica.
+        """
+        log_from = self._store.manifest.log_from
+        for tablet, tail in tails.items():
+            if tail.state.rescued is msgspec.UNSET and (reason := self._find_damage(tail)):
+                with suppress(DiskFull, TableDamaged):  # A repair then reports the entries as lost.
+                    await self._rescue(tablet, tail, reason, tail.lost_entries(damages, log_from))
+
+    def _find_damage(self, tail: TabletTail) -> str:
+        store, state = self._store, tail.state
+        if reason := state.damaged or tail.damaged:
+            return reason
+        try:
+            read_blob(store.disk, state.meta)
+            for ref in state.tables:
+                store.release_table(store.open_table(ref.file))
+        except TableDamaged as error:
+            return str(error)
+        return ""
+
+    async def _rescue(self, tablet: int, tail: TabletTail, reason: str, lost: LostEntries) -> None:
+        store, state = self._store, tail.state
+        memtable = Memtable(0)
+        memtable.apply(tail.intact_entries())
+        if table := await build_table(store, encode_runs(memtable.all_runs())):
+            state = replace(state, tables=(reference(table, state.version), *state.tables))
+            store.release_table(table)
+        state = replace(state, damaged=reason, rescued=lost)
+        await store.edit(lambda manifest: manifest.with_tablet(tablet, state))
+
     def recover(self, tablet: int, tail: TabletTail) -> TabletRecovery:
         """Open a tablet of the manifest, with the entries that were found in the log."""
-        opened = self._store.add_tablet(tablet, tail.state)
+        opened = self._store.add_tablet(tablet, self._store.manifest.tablets[tablet])
         if tail.damaged:
             opened.mark_damaged(tail.damaged)
         for pending in tail.entries:

@@ -7,6 +7,8 @@ The file `lsm/MANIFEST` is one record (see `record`) at position 0, with synced 
     ...      msgpack map of `Manifest`. The keys are the field names, also in the structs that it contains,
              except `entry_cfg` for `entry_epoch`
 
+`lsm/MANIFEST.copy` has the same content. It is replaced second, and before any file is removed.
+
 A table file that is not in the manifest is left over from an interrupted flush or compaction. It is removed
 at the next start.
 """
@@ -38,6 +40,17 @@ class TableRef(msgspec.Struct, frozen=True, omit_defaults=True):
     until: int = 0
 
 
+class LostEntries(msgspec.Struct, frozen=True, array_like=True):
+    """Bounds of the versions of a tablet's lost log entries: after < version <= until. None: unknown."""
+
+    after: int
+    until: int | None
+
+    @property
+    def is_empty(self) -> bool:
+        return self.after == self.until
+
+
 class TabletState(msgspec.Struct, frozen=True, rename={"entry_epoch": "entry_cfg"}):
     """Last checkpoint of a tablet, which has the rows with lo <= hash < hi. The newest table comes first.
 
@@ -61,6 +74,8 @@ class TabletState(msgspec.Struct, frozen=True, rename={"entry_epoch": "entry_cfg
     # Estimated size of the deleted values that are still in the tables.
     deleted_bytes: int = 0
     history: History = ()
+    # Only if the tablet is damaged, and the intact entries of its log were saved as its newest table.
+    rescued: LostEntries | msgspec.UnsetType = msgspec.UNSET
 
 
 class IncomingTablet(msgspec.Struct, frozen=True, rename={"entry_epoch": "entry_cfg"}):

@@ -10,17 +10,19 @@ nothing if one of these is true:
   voided and replaced in the damaged part.
 
 Notes also reveal losses without a gap: missing entries at the end, and missing `Void` records.
+
+The entries that follow a loss are collected too. The server cannot use them, but `salvage` can.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from attrs import define, field
 
 from penncloud.store.lsm.entry import Entry, Note, Void, decode, decode_note
-from penncloud.store.lsm.manifest import TabletState
+from penncloud.store.lsm.manifest import LostEntries, TabletState
 from penncloud.store.lsm.tablet import Pending
 from penncloud.store.lsm.wal import Damage
 
@@ -36,6 +38,11 @@ class TabletTail:
     missing: str = ""
     # Position of the last note that names the last entry; -1 if there is none.
     confirmed_at: int = -1
+    # The entries after the first loss, by version.
+    _later: dict[int, Entry] = field(factory=dict)
+    # The last version that a record has named, and the position of that record.
+    _last_version: int = 0
+    _named_at: int = -1
     # Value of `confirmed_at` before each entry was added.
     _confirmed_before: list[int] = field(factory=list)
 
@@ -51,16 +58,22 @@ class TabletTail:
 
     def add(self, entry: Entry, position: int) -> None:
         """Add the next entry in the log, unless it is a copy of an earlier one."""
-        if self.missing:
-            return
-        if entry.version <= self.version:
-            self._check_copy(entry)
-            return
-        if entry.version > self.version + 1:
-            self._set_missing(entry.version - 1)
-            return
-        self.entries.append(Pending(entry, position))
-        self._confirmed_before.append(self.confirmed_at)
+        if not (self.missing or self.damaged):
+            if entry.version == self.version + 1:
+                self.entries.append(Pending(entry, position))
+                self._confirmed_before.append(self.confirmed_at)
+                return
+            if entry.version <= self.version:
+                self._check_copy(entry)
+            else:
+                self._set_missing(entry.version - 1)
+        if self.missing or self.damaged:
+            self._later[entry.version] = entry
+            self._name(entry.version, position)
+
+    def _name(self, version: int, position: int) -> None:
+        self._last_version = max(self._last_version, version)
+        self._named_at = position
 
     def _check_copy(self, entry: Entry) -> None:
         index = entry.version - self.state.version - 1
@@ -74,13 +87,16 @@ class TabletTail:
         """Remove the entries after `version`."""
         if version <= self.version:
             self.missing = ""
+        self._later = {key: entry for key, entry in self._later.items() if key <= version}
+        self._last_version = min(self._last_version, version)
         while self.entries and self.version > version:
             self.entries.pop()
             self._confirmed_before.pop()
 
     def check_last(self, version: int, entry_epoch: int, position: int) -> None:
         """Check that no entries are missing, given the last entry that a log record at `position` names."""
-        if self.missing:
+        self._name(version, position)
+        if self.missing or self.damaged:
             return
         if (version, entry_epoch) == (self.version, self.entry_epoch):
             self.confirmed_at = position
@@ -100,6 +116,30 @@ class TabletTail:
             return True
         before, after = self.entries[following - 1].entry, self.entries[following].entry
         return before.entry_epoch == after.entry_epoch
+
+    def intact_entries(self) -> list[Entry]:
+        """Return all entries that were found, in order. After a loss, their versions have gaps."""
+        found = {pending.entry.version: pending.entry for pending in self.entries} | self._later
+        return [found[version] for version in sorted(found) if version > self.state.version]
+
+    def lost_entries(self, damages: Sequence[Damage], log_from: int) -> LostEntries:
+        """Return which entries may be lost, after `Replay.finish`. `log_from` is that of the manifest."""
+        state = self.state
+        if state.damaged and state.log_position < log_from << 32:
+            # The log was not kept for this tablet.
+            return LostEntries(state.version, None)
+        if not self.damaged:
+            return LostEntries(self.version, self.version)
+        last_at = max([self.confirmed_at, self._named_at, *(x.position for x in self.entries[-1:])])
+        if any(damage.end > max(last_at, state.log_position) for damage in damages):
+            return LostEntries(self.version, None)
+        until = last = max(self._last_version, self.version)
+        while until in self._later:
+            until -= 1
+        if self.missing and until > self.version:
+            return LostEntries(self.version, until)
+        # No version is missing, but the lost part may have voided and replaced entries.
+        return LostEntries(state.version, last)
 
 
 class Replay:
@@ -145,14 +185,25 @@ class Replay:
     def _tail(self, tablet: int, position: int) -> TabletTail | None:
         """Return the list of a tablet's recovered entries (`TabletTail`) that a record at `position` changes.
 
-        Return None if the tablet was dropped, has lost entries, or has the record in its checkpoint.
+        Return None if the tablet was dropped, or has the record in its checkpoint.
         """
         if self._resting.pop(tablet, None):
             self.tails[tablet].confirmed_at = self._note_at
         tail = self.tails.get(tablet)
-        if tail is None or position < tail.state.log_position or tail.damaged:
+        if tail is None or position < tail.state.log_position:
             return None
         return tail
+
+    def read(self, records: Iterable[tuple[int, bool, bytes]]) -> int:
+        """Process the results of `LogReader.records`, and return the number of data records."""
+        count = 0
+        for position, is_note, content in records:
+            if is_note:
+                self.read_note(position, content)
+            else:
+                self.read_record(position, content)
+                count += 1
+        return count
 
     def finish(self, damages: Sequence[Damage]) -> None:
         """Mark the tablets that may have lost entries in damaged parts of the log."""

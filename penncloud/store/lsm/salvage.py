@@ -19,22 +19,32 @@ from itertools import groupby
 from operator import attrgetter, itemgetter
 from typing import Final, Literal, NamedTuple
 
-from attrs import frozen
+import msgspec
+from attrs import evolve, frozen
 
 from penncloud.platform.disks.disk import Disk, ReadFile
 from penncloud.platform.errors import ConfigurationError, DiskError
 from penncloud.store.lsm.block import Block, decode_part
 from penncloud.store.lsm.cache import BlockCache
-from penncloud.store.lsm.entry import size_of
+from penncloud.store.lsm.entry import Entries, Entry, decode, size_of
 from penncloud.store.lsm.errors import StoreDamaged, TableDamaged
 from penncloud.store.lsm.keys import ABOVE_ALL, HASH_SPACE, hash_key, row_interval, unpack
-from penncloud.store.lsm.manifest import Manifest, TabletState, decode_manifest
+from penncloud.store.lsm.manifest import Manifest, TabletState
 from penncloud.store.lsm.memtable import LargeCell, Memtable, Slot, StoredCell
-from penncloud.store.lsm.salvage_log import read_log
-from penncloud.store.lsm.store import LOG, MANIFEST, TABLES, VALUES, table_path
+from penncloud.store.lsm.recovery import Replay, TabletTail
+from penncloud.store.lsm.store import (
+    LOG,
+    TABLES,
+    VALUES,
+    meta_path,
+    read_blob,
+    read_manifest,
+    table_path,
+)
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.table_scan import FoundBlock, find_blocks, find_salt
 from penncloud.store.lsm.values import ValueReader
+from penncloud.store.lsm.wal_reader import Damage, LogReader, Survey
 
 _CACHE_BYTES: Final = 32 * 1024 * 1024
 # Stands for all tablets if the manifest is lost.
@@ -45,7 +55,8 @@ UNKNOWN_TABLET: Final = 0
 class Loss:
     """Unreadable changes of the keys first <= key < last (see `keys`) of a tablet. `reason` names the file.
 
-    Their versions are above `after`, and at most `until`, which is None if it is unknown.
+    Their versions are above `after`, and at most `until`, which is None if it is unknown. They were made
+    after `older_file` was begun, and before `newer_file` was finished. These paths are empty if unknown.
     """
 
     kind: Literal["table", "log", "manifest"]
@@ -55,6 +66,8 @@ class Loss:
     last: bytes
     after: int = 0
     until: int | None = None
+    older_file: str = ""
+    newer_file: str = ""
 
     def overlaps(self, first: bytes, last: bytes) -> bool:
         return self.first < last and first < self.last
@@ -175,6 +188,15 @@ class SalvagedTablet:
     tables: Sequence[_SalvagedTable]
     # Losses of the log and the manifest.
     known_losses: Sequence[Loss]
+    # Why a server would not use the tablet, even if no cell is lost.
+    known_damage: str
+    # Epoch and version of the last entry that was found.
+    last_entry: tuple[int, int] = (0, 0)
+
+    @property
+    def damage(self) -> str:
+        """Why the tablet must be written again. Empty if it is intact, as far as it has been read."""
+        return self.known_damage or next((x.damage for x in self.tables if x.damage), "")
 
     @property
     def bounds(self) -> tuple[bytes, bytes]:
@@ -187,18 +209,24 @@ class SalvagedTablet:
             for first, last in table.lost:
                 if first < high and low < last:
                     keys = max(first, low), min(last, high)
-                    yield Loss("table", table.damage, self.number, *keys, *self._versions(index))
+                    loss = Loss("table", table.damage, self.number, *keys, *self._versions(index))
+                    yield evolve(loss, newer_file=table.path)
 
     def _versions(self, index: int) -> tuple[int, int | None]:
         """Return bounds of the versions of a table's changes."""
         if self.number == UNKNOWN_TABLET:
             return 0, None
         refs = self.state.tables
-        if index == len(refs) - 1:
-            # A merge can remove cells from the oldest table, and keep older cells in the next one.
-            is_plain = index > 0 and not refs[index].until
-            return 0, (is_plain and refs[index - 1].after) or self.state.version
-        return refs[index].after, (index > 0 and refs[index - 1].after) or self.state.version
+        # A merge that has kept the oldest table apart can have removed cells from it at any later version.
+        is_apart = index == len(refs) - 1 and refs[index].until
+        after = refs[index].after if index < len(refs) - 1 else 0
+        if index > 0 and refs[index - 1].after and not is_apart:
+            return after, refs[index - 1].after
+        # A table with rescued entries is ahead of the checkpoint.
+        is_ahead = index == 0 and self.state.rescued is not msgspec.UNSET
+        return after, None if is_ahead and refs[
+            0
+        ].after == self.state.version else self.state.version
 
     def slots(self, first: bytes, last: bytes, reverse: bool) -> Iterator[SalvagedSlot]:
         logged = (cell for run in self.memtable.runs(first, last, reverse) for cell in run)
@@ -228,8 +256,8 @@ def _with_rank(cells: Iterator[tuple[bytes, Slot]], rank: int) -> Iterator[tuple
 class Salvage:
     """The readable cells of a storage server's directory. It must be closed.
 
-    The constructor raises ConfigurationError if the directory is not a storage server's, and NewerFormat.
-    Damage raises no exception.
+    The constructor raises ConfigurationError if the directory is not a storage server's, NewerFormat,
+    and DiskError if the log cannot be opened. Damage raises no exception.
     """
 
     def __init__(self, disk: Disk) -> None:
@@ -240,48 +268,85 @@ class Salvage:
         # None if it is lost.
         self.manifest: Manifest | None = None
         try:
-            self.manifest = decode_manifest(disk.read(MANIFEST), MANIFEST)
-        except FileNotFoundError:
-            if not (disk.listdir(LOG) or disk.listdir(TABLES)):
-                raise ConfigurationError("not the data directory of a storage server") from None
-            reason = f"{MANIFEST}: missing"
+            self.manifest = read_manifest(disk)
         except (StoreDamaged, DiskError) as error:
             reason = str(error)
-        manifest = self.manifest or Manifest()
-        self.log = read_log(disk, LOG, manifest.log_from, manifest.tablets)
-        if self.manifest is None:
-            self.tablets = [self._open_all_files(reason)]
         else:
-            self.tablets = [self._open(number, x) for number, x in manifest.tablets.items()]
-            self.tablets.sort(key=lambda tablet: tablet.state.lo)
+            if self.manifest is None:
+                raise ConfigurationError("not the data directory of a storage server")
+        reader = LogReader(disk, LOG)
+        reader.open()
+        survey = reader.survey(self.manifest.log_from if self.manifest else 0)
+        # A server would continue the log at this position.
+        self.log_end = reader.next_segment(survey) << 32
+        if self.manifest is None:
+            self.tablets = [self._open_all_files(reason, reader, survey)]
+            return
+        replay = Replay(self.manifest.tablets)
+        replay.read(reader.records(survey))
+        replay.finish(survey.damages)
+        tails = sorted(replay.tails.items(), key=lambda item: item[1].state.lo)
+        log_from = self.manifest.log_from
+        self.tablets = [self._open(x, tail, survey.damages, log_from) for x, tail in tails]
 
-    def _open(self, number: int, state: TabletState) -> SalvagedTablet:
-        assert self.manifest is not None
-        logged, keys = self.log.tablets[number], (hash_key(state.lo), hash_key(state.hi))
-        memtable = Memtable(0)
-        memtable.apply(logged.in_order(state.version))
-        losses = []
-        if state.damaged and state.log_position < self.manifest.log_from << 32:
-            # The server has not kept the log for this tablet.
-            losses.append(Loss("log", state.damaged, number, *keys, state.version))
-        elif logged.damaged:
-            versions = logged.lost_versions(state.version, self.log.damages)
-            losses.append(Loss("log", logged.damaged, number, *keys, *versions))
+    def _open(
+        self, number: int, tail: TabletTail, damages: Sequence[Damage], log_from: int
+    ) -> SalvagedTablet:
+        state, memtable = tail.state, Memtable(0)
+        lost, entries = state.rescued, tail.intact_entries()
+        positions = [(each.entry_epoch, each.version) for each in entries]
+        if lost is msgspec.UNSET:
+            memtable.apply(entries)
+            lost = tail.lost_entries(damages, log_from)
+        reason, losses = state.damaged or tail.damaged, []
+        if not lost.is_empty:
+            keys = hash_key(state.lo), hash_key(state.hi)
+            loss = Loss("log", reason, number, *keys, lost.after, lost.until)
+            losses.append(evolve(loss, older_file=meta_path(state.meta) if state.meta else ""))
+        try:
+            read_blob(self._disk, state.meta)
+        except TableDamaged as error:
+            reason = reason or str(error)
         tables = [self._table(ref.file, ref.cells) for ref in state.tables]
-        return SalvagedTablet(number, state, memtable, tables, losses)
+        return SalvagedTablet(
+            number=number,
+            state=state,
+            memtable=memtable,
+            tables=tables,
+            known_losses=losses,
+            known_damage=reason or state.spoiled,
+            last_entry=max([(state.entry_epoch, state.version), *positions]),
+        )
 
-    def _open_all_files(self, reason: str) -> SalvagedTablet:
+    def _open_all_files(self, reason: str, reader: LogReader, survey: Survey) -> SalvagedTablet:
         names = [name.partition(".") for name in self._disk.listdir(TABLES)]
         numbers = [int(stem, 16) for stem, _, suffix in names if suffix == "table"]
-        entries = [entry for logged in self.log.tablets.values() for entry in logged.in_order()]
+        entries: list[Entry] = []
+        for _position, is_note, content in reader.records(survey):
+            if is_note:
+                continue
+            record = decode(content)
+            if isinstance(record, Entries):
+                entries += record.entries
+            else:
+                entries = [
+                    x for x in entries if x.tablet != record.tablet or x.version <= record.version
+                ]
         memtable = Memtable(0)
         # After a split, versions continue. So they order the changes of a key, whichever tablet made them.
         memtable.apply(sorted(entries, key=attrgetter("version")))
         losses = [Loss("manifest", reason, UNKNOWN_TABLET, b"", ABOVE_ALL)]
-        losses += [Loss("log", x.reason, UNKNOWN_TABLET, b"", ABOVE_ALL) for x in self.log.damages]
+        losses += [Loss("log", x.reason, UNKNOWN_TABLET, b"", ABOVE_ALL) for x in survey.damages]
         state = TabletState(0, HASH_SPACE, 0, 0, 0, 0)
         tables = [self._table(number, None) for number in numbers]
-        return SalvagedTablet(UNKNOWN_TABLET, state, memtable, tables, losses)
+        return SalvagedTablet(
+            number=UNKNOWN_TABLET,
+            state=state,
+            memtable=memtable,
+            tables=tables,
+            known_losses=losses,
+            known_damage=reason,
+        )
 
     def _table(self, number: int, cells: int | None) -> _SalvagedTable:
         if number not in self._tables:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -17,7 +18,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.disks.disk import AppendFile, Disk
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import DiskError
+from penncloud.platform.errors import DiskError, DiskFull
 from penncloud.store.lsm.background import Pacer
 from penncloud.store.lsm.block import RawCell
 from penncloud.store.lsm.cache import BlockCache
@@ -43,6 +44,7 @@ from penncloud.store.lsm.wal import WriteAheadLog, close_quietly
 
 ROOT: Final = "lsm"
 MANIFEST: Final = f"{ROOT}/MANIFEST"
+_MANIFEST_COPY: Final = f"{MANIFEST}.copy"
 LOG: Final = f"{ROOT}/log"
 TABLES: Final = f"{ROOT}/tables"
 VALUES: Final = f"{ROOT}/values"
@@ -84,6 +86,47 @@ def read_blob(disk: Disk, number: int) -> bytes:
     if record is None or record.end != len(data):
         raise TableDamaged(path, 0, "checksum mismatch")
     return record.payload
+
+
+def read_manifest(disk: Disk) -> Manifest | None:
+    """Return the manifest, from its copy if it is damaged. Return None if the directory has no data.
+
+    Raises StoreDamaged, NewerFormat, DiskError.
+    """
+    try:
+        return decode_manifest(disk.read(MANIFEST), MANIFEST)
+    except (FileNotFoundError, StoreDamaged, DiskError) as error:
+        if (copy := _read_manifest_copy(disk)) is not None:
+            return copy
+        if not isinstance(error, FileNotFoundError):
+            raise
+    if disk.listdir(LOG) or disk.listdir(TABLES):
+        raise StoreDamaged(f"{MANIFEST}: missing, but the directory has other files")
+    return None
+
+
+def _read_manifest_copy(disk: Disk) -> Manifest | None:
+    """Return the copy, unless it is damaged, or outdated because 0.8 has run since it was written."""
+    try:
+        copy = decode_manifest(disk.read(_MANIFEST_COPY), _MANIFEST_COPY)
+    except (FileNotFoundError, StoreDamaged, DiskError):
+        return None
+    needed = [*map(table_path, copy.tables()), *map(meta_path, copy.metas())]
+    if copy.log_from:
+        needed.append(f"{LOG}/{copy.log_from:08x}.log")
+    return copy if all(map(disk.exists, needed)) else None
+
+
+async def write_manifest(disk: Disk, manifest: Manifest) -> None:
+    """Replace the manifest, and then its copy. Raises DiskFull (nothing was changed), DiskFailed."""
+    content = encode_manifest(manifest)
+    await disk.replace(MANIFEST, content)
+    try:
+        await disk.replace(_MANIFEST_COPY, content)
+    except DiskFull:
+        with suppress(DiskFull):
+            disk.remove(_MANIFEST_COPY)
+            await disk.sync_dir(ROOT)
 
 
 class Counters:
@@ -148,8 +191,11 @@ class Store:
     async def open_manifest(self) -> None:
         """Read the manifest, or create it in an empty directory. Raises StoreDamaged, NewerFormat."""
         disk = self.disk
-        if disk.exists(MANIFEST):
-            self.manifest = decode_manifest(disk.read(MANIFEST), MANIFEST)
+        if (manifest := read_manifest(disk)) is not None:
+            self.manifest = manifest
+            # This repairs a damaged file, and completes an interrupted edit.
+            with suppress(DiskFull):
+                await write_manifest(disk, manifest)
             self._next_file = self.manifest.next_file
             self.purged_at = self.manifest.purged_at or 0
             self._remove_unused_files()
@@ -157,8 +203,6 @@ class Store:
                 # Written by a version without value files.
                 await self._make_value_directory()
             return
-        if disk.listdir(LOG) or disk.listdir(TABLES):
-            raise StoreDamaged(f"{MANIFEST}: missing, but the directory has other files")
         disk.makedirs(LOG)
         disk.makedirs(TABLES)
         disk.makedirs(VALUES)
@@ -166,7 +210,7 @@ class Store:
         # The directories must be durable before the manifest, which implies that they exist.
         await disk.sync_dir(ROOT)
         self.manifest = Manifest(purged_at=int(self.purged_at) or msgspec.UNSET)
-        await disk.replace(MANIFEST, encode_manifest(self.manifest))
+        await write_manifest(disk, self.manifest)
 
     async def _make_value_directory(self) -> None:
         self.disk.makedirs(VALUES)
@@ -219,7 +263,7 @@ class Store:
             purged_at=int(self.purged_at) or msgspec.UNSET,
             log_from=self.wal.floor(self.needed_from(flushed)),
         )
-        await self.disk.replace(MANIFEST, encode_manifest(new))
+        await write_manifest(self.disk, new)
         self.manifest = new
         for tablet, store in self.tablets.items():
             store.state = new.tablets.get(tablet, store.state)

@@ -15,14 +15,13 @@ from typing import Final, NamedTuple
 import zstandard
 
 from penncloud.platform.disks.disk import ReadFile
-from penncloud.platform.errors import DiskError
 from penncloud.store.lsm.block import TRAILER_BYTES, verify_part
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.keys import pack, unpack
 from penncloud.store.lsm.table import FOOTER, FOOTER_BYTES
 from penncloud.store.lsm.table_index import Place
+from penncloud.store.lsm.wal_reader import read_around_errors
 
-_SECTOR_BYTES: Final = 512
 # No block is larger. Twice as much of the file is in memory.
 _MAX_BLOCK_BYTES: Final = 8 * 1024 * 1024
 # The index pages between two data blocks are smaller.
@@ -49,23 +48,6 @@ class FoundBlock(NamedTuple):
     cells: int
     place: Place
     follows_damage: bool
-
-
-def read_around_errors(file: ReadFile, offset: int, size: int) -> bytes:
-    """Read a part of a file. Sectors that cannot be read are filled with FF, which no checksum accepts."""
-    size = min(size, file.size_bytes - offset)
-    try:
-        return file.pread(offset, size)
-    except DiskError:
-        middle = (offset + size // 2) // _SECTOR_BYTES * _SECTOR_BYTES
-        if middle <= offset:
-            middle += _SECTOR_BYTES
-        if middle >= offset + size:
-            return b"\xff" * size
-    rest = offset + size - middle
-    return read_around_errors(file, offset, middle - offset) + read_around_errors(
-        file, middle, rest
-    )
 
 
 def find_salt(file: ReadFile) -> int | None:

@@ -89,6 +89,7 @@ class _Log:
     survey: Survey
     replay: Replay
     records: int
+    ends_damage: str
 
 
 def _manifest(disk: Disk) -> Manifest:
@@ -105,15 +106,10 @@ def _read_log(disk: Disk, manifest: Manifest) -> _Log:
     reader = LogReader(disk, LOG)
     reader.open()
     survey = reader.survey(manifest.log_from)
-    replay, records = Replay(manifest.tablets), 0
-    for position, is_note, content in reader.records(survey):
-        if is_note:
-            replay.read_note(position, content)
-        else:
-            replay.read_record(position, content)
-            records += 1
+    replay = Replay(manifest.tablets)
+    records = replay.read(reader.records(survey))
     replay.finish(survey.damages)
-    return _Log(survey, replay, records)
+    return _Log(survey, replay, records, reader.ends_damage)
 
 
 def inspect(disk: Disk) -> Inspection:
@@ -163,6 +159,7 @@ def verify(disk: Disk) -> Report:
     try:
         log = _read_log(disk, manifest)
         report.records = log.records
+        report.problems += filter(None, [log.ends_damage])
         report.problems += [damage.reason for damage in log.survey.damages]
         for tablet, tail in log.replay.tails.items():
             if tail.damaged:

@@ -10,7 +10,9 @@ Files in the log's directory
                 M  end of a series of appends, with a note. Written when the log becomes idle
     `ends`      one record at position 0, replaced atomically. Its payload is a msgpack map
                 {segment: [offset, next segment]}: the segment ends at `offset`, whatever the file
-                contains after it, and the log continues in `next segment`.
+                contains after it, and the log continues in `next segment`. The entry
+                {0: [offset, segment]} says how far the log was synced when it was closed, so that a
+                truncation is noticed.
 
 A note describes what the log contains up to its position, in a format of the log's user (see `entry`).
 
@@ -32,6 +34,7 @@ Opening
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
 from attrs import define, field
@@ -41,12 +44,14 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.disks.disk import AppendFile, Disk
-from penncloud.platform.errors import DiskError, DiskFailed
+from penncloud.platform.errors import DiskError, DiskFailed, DiskFull
 from penncloud.store.lsm.record import encode
 from penncloud.store.lsm.wal_reader import (
+    CLOSED_AT,
     FORMAT_VERSION,
     HEADER,
     Damage,
+    Ends,
     LogReader,
     Survey,
     encode_ends,
@@ -76,6 +81,7 @@ class WriteAheadLog:
     _log: Logger = field(factory=Logger, init=False)
     # Numbers of the segments in use. The last one is active.
     _segments: list[int] = field(factory=list, init=False)
+    _ends: Ends = field(factory=dict, init=False)
     _active: AppendFile = field(init=False)
     # Everything below this position is durable.
     _synced: int = field(default=0, init=False)
@@ -115,6 +121,8 @@ class WriteAheadLog:
         """
         reader = LogReader(self._disk, self._directory)
         reader.open()
+        if reader.ends_damage:
+            self._log.error("ignoring a damaged file: {reason}", reason=reader.ends_damage)
         survey = reader.survey(first)
         unsynced: list[bytes] = []
         for position, is_note, content in reader.records(survey):
@@ -131,7 +139,7 @@ class WriteAheadLog:
         self, reader: LogReader, survey: Survey, unsynced: list[bytes]
     ) -> None:
         """Create a segment with copies of the records that may not be synced, and add it to the log."""
-        number = max([*reader.present, segment_of(survey.end)], default=0) + 1
+        number = reader.next_segment(survey)
         self._synced = survey.synced
         self._segments = [number]
         self._active = self._create(number)
@@ -141,19 +149,23 @@ class WriteAheadLog:
         await self._disk.sync_dir(self._directory)
         kept = [old for old in survey.segments if old <= segment_of(survey.synced)]
         ends = {old: end for old, end in reader.ends.items() if old in kept}
-        if kept:
+        if segment_of(survey.synced) in kept:
             ends[kept[-1]] = (survey.synced & 0xFFFFFFFF, number)
-        elif survey.segments:
+        elif survey.segments and not kept:
             # Nothing in the old log is known to be synced, but reading starts with its first segment.
             kept = survey.segments[:1]
             ends[kept[0]] = (0, number)
-        await self._disk.replace(f"{self._directory}/ends", encode_ends(ends))
+        await self._write_ends(ends)
         for old in reader.present:
             if old not in kept:
                 self._remove_file(old)
         self._segments = [*kept, number]
         self._synced = self._end()
         self._start_spare()
+
+    async def _write_ends(self, ends: Ends) -> None:
+        await self._disk.replace(f"{self._directory}/ends", encode_ends(ends))
+        self._ends = ends
 
     # -- segments -----------------------------------------------------------------------------
 
@@ -411,6 +423,9 @@ class WriteAheadLog:
             close_quietly(self._active)
             raise
         await self._active.close()
+        closed_at = self._synced & 0xFFFFFFFF, segment_of(self._synced)
+        with suppress(DiskFull):
+            await self._write_ends({**self._ends, CLOSED_AT: closed_at})
 
 
 def close_quietly(file: AppendFile) -> None:

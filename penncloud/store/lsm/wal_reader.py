@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import closing
 from struct import Struct
 from typing import Final
 
 import msgspec
 from attrs import define, field, frozen
 
-from penncloud.platform.disks.disk import Disk
+from penncloud.platform.disks.disk import Disk, ReadFile
+from penncloud.platform.errors import DiskError
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
 from penncloud.store.lsm.record import BadRange, DiskRecord, decode, encode, read_records
 
@@ -23,6 +25,9 @@ _NAME: Final = re.compile(r"([0-9a-f]{8})\.log")
 
 # Maps a segment to the offset where it ends, and the next segment. See `wal`.
 Ends = dict[int, tuple[int, int]]
+# The key in `Ends` of the offset and segment at which the log was last closed. No segment has this number.
+CLOSED_AT: Final = 0
+_SECTOR_BYTES: Final = 512
 
 
 @frozen
@@ -62,6 +67,23 @@ def segment_of(position: int) -> int:
     return position >> 32
 
 
+def read_around_errors(file: ReadFile, offset: int, size: int) -> bytes:
+    """Read a part of a file. Sectors that cannot be read are filled with FF, which no checksum accepts."""
+    size = min(size, file.size_bytes - offset)
+    try:
+        return file.pread(offset, size)
+    except DiskError:
+        middle = (offset + size // 2) // _SECTOR_BYTES * _SECTOR_BYTES
+        if middle <= offset:
+            middle += _SECTOR_BYTES
+        if middle >= offset + size:
+            return b"\xff" * size
+    rest = offset + size - middle
+    return read_around_errors(file, offset, middle - offset) + read_around_errors(
+        file, middle, rest
+    )
+
+
 def encode_ends(ends: Ends) -> bytes:
     return b"".join(encode([msgspec.msgpack.encode(ends)], 0, 0))
 
@@ -74,29 +96,44 @@ class LogReader:
     _directory: str
     ends: Ends = field(factory=dict, init=False)
     present: list[int] = field(factory=list, init=False)
+    # Why `ends` cannot be read. Without it, the ends of segments look like damage.
+    ends_damage: str = field(default="", init=False)
+    # For each segment that was read, whether it has unreadable sectors.
+    _has_bad_sectors: dict[int, bool] = field(factory=dict, init=False)
 
     def open(self) -> None:
-        """List the segments and read `ends`. Raises StoreDamaged if `ends` is damaged."""
+        """List the segments and read `ends`. Raises DiskError."""
         names = (_NAME.fullmatch(name) for name in self._disk.listdir(self._directory))
         self.present = [int(match.group(1), 16) for match in names if match]
         path = f"{self._directory}/ends"
         if not self._disk.exists(path):
             return
-        data = self._disk.read(path)
+        with closing(self._disk.open_read(path)) as file:
+            data = read_around_errors(file, 0, file.size_bytes)
         record = decode(data, 0, 0)
         if record is None or record.end != len(data):
-            raise StoreDamaged(f"{path}: the checksum does not match")
-        self.ends = msgspec.msgpack.decode(record.payload, type=Ends)
+            self.ends_damage = f"{path}: the checksum does not match"
+        else:
+            self.ends = msgspec.msgpack.decode(record.payload, type=Ends)
 
     def path(self, number: int) -> str:
         return f"{self._directory}/{number:08x}.log"
 
-    def read(self, number: int) -> bytes:
-        return self._disk.read(self.path(number))
+    def _read(self, number: int) -> bytes:
+        """Read a segment. Raises DiskError only for an error that the first reading did not have."""
+        with closing(self._disk.open_read(self.path(number))) as file:
+            try:
+                data = file.pread(0, file.size_bytes)
+            except DiskError:
+                if not self._has_bad_sectors.setdefault(number, True):
+                    raise
+                return read_around_errors(file, 0, file.size_bytes)
+        self._has_bad_sectors.setdefault(number, False)
+        return data
 
     def items(self, number: int) -> Iterator[DiskRecord | BadRange]:
         """Return the records and invalid ranges of a segment, up to its end if that is known."""
-        data = self.read(number)
+        data = self._read(number)
         if number in self.ends:
             data = data[: self.ends[number][0]]
         for item in read_records(data, number << 32):
@@ -119,12 +156,11 @@ class LogReader:
         The log ends at the first invalid data that was not synced. Invalid data before that is damage.
         Raises StoreDamaged, NewerFormat, DiskError.
         """
-        if first and first not in self.present:
-            raise StoreDamaged(f"{self.path(first)}: missing, although the manifest needs it")
-        survey = Survey()
+        offset, closed_in = self.ends.get(CLOSED_AT, (0, 0))
+        survey = Survey(synced=(closed_in << 32) + offset)
         chain: list[_Segment] = []
         number = first or min(self.present, default=0)
-        while chain or number in self.present:
+        while True:
             later = min((one for one in self.present if one >= number), default=None)
             if later is None:
                 break
@@ -141,6 +177,9 @@ class LogReader:
                 continue
             survey.segments.append(segment.number)
             for bad in segment.bad_ranges:
+                # A crash does not leave unreadable sectors.
+                if bad.start >= survey.synced and self._has_bad_sectors[segment.number]:
+                    survey.synced = bad.end
                 if bad.start >= survey.synced:
                     survey.end = bad.start
                     return survey
@@ -150,10 +189,14 @@ class LogReader:
                     survey.end = segment.end
                     return survey
                 self._add_damage(survey, segment.end, segment.next << 32, "incomplete segment")
-        if chain:
+        if number:
             survey.end = number + 1 << 32
             self._add_damage(survey, number << 32, survey.end, "missing")
         return survey
+
+    def next_segment(self, survey: Survey) -> int:
+        """Return the number of the segment in which the log continues after it is opened."""
+        return max([*self.present, segment_of(survey.end)]) + 1
 
     def _read_segment(self, number: int, survey: Survey) -> _Segment:
         following = self.ends[number][1] if number in self.ends else number + 1
@@ -167,6 +210,12 @@ class LogReader:
             survey.synced = max(survey.synced, item.synced)
             segment.end = item.end
             segment.sealed = segment.sealed or item.payload[:1] == b"S"
+        end = (number << 32) + self.ends.get(number, (0, 0))[0]
+        if segment.end < end:
+            # The file is truncated, or ends with zeros.
+            survey.synced = max(survey.synced, end)
+            segment.bad_ranges = [bad for bad in segment.bad_ranges if bad.start < segment.end]
+            segment.bad_ranges.append(BadRange(segment.end, end))
         return segment
 
     def _add_damage(self, survey: Survey, start: int, end: int, what: str) -> None:

@@ -276,7 +276,8 @@ class DataDirectoryTests(ExportCase):
         table.write_bytes(bytes(10) + intact[10:])
         self.assertIn(table.name, self.extract(1, source=root))
         table.write_bytes(intact)
-        (root / "storage-1/lsm/MANIFEST").unlink()
+        for manifest in root.glob("storage-1/lsm/MANIFEST*"):
+            manifest.unlink()
         self.output = self.directory / "second"
         self.assertIn("all data: lsm/MANIFEST", self.extract(1, source=root))
         self.assertEqual((self.output / "leavy/files/home/photo").read_bytes(), self.photo)

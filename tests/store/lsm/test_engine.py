@@ -14,7 +14,7 @@ from penncloud.store.lsm.memtable import StoredCell
 from penncloud.store.lsm.record import encode
 from penncloud.store.lsm.store import MANIFEST, TABLES
 from penncloud.store.lsm.table import FOOTER_BYTES
-from tests.harness.memory_disk import Fault
+from tests.harness.memory_disk import Decay, Fault
 from tests.store.lsm.machine import SMALL, Machine, delete, put
 
 
@@ -256,16 +256,38 @@ class EngineFaultTests(SynchronousTestCase):
         machine.write(1, 1, put("row", "a", "new copy"))
 
     def test_damaged_manifest(self) -> None:
-        """If the manifest is corrupt or missing, the engine does not start, and the error names the file."""
+        """The manifest and its copy repair each other. Without both, the error names the file."""
         machine = self.machine
-        content = machine.disk.read(MANIFEST)
-        machine.run(machine.disk.replace(MANIFEST, content[:-1]))
+        machine.write(1, 1, put("row", "a", "kept"))
+        machine.run(machine.engine.checkpoint(1))
+        copy = f"{MANIFEST}.copy"
+        for how in Decay:
+            for path in (MANIFEST, copy):
+                machine.disk.damage(path, how, 30)
+                machine.reopen()
+                self.assertEqual(machine.cells(1), {(b"row", b"a"): (1, b"kept")})
+        for path in (MANIFEST, copy):
+            machine.disk.damage(path, Decay.TRUNCATE, 30)
         with self.assertRaisesRegex(StoreDamaged, "MANIFEST"):
             machine.reopen()
         machine.disk.remove(MANIFEST)
         machine.engine = machine._engine()
         with self.assertRaisesRegex(StoreDamaged, "MANIFEST"):
             machine.open()
+
+    def test_outdated_copy_of_the_manifest(self) -> None:
+        """0.8 does not update the copy, which must then not make the engine delete newer tables."""
+        machine = self.machine
+        outdated = b""
+        for version in (1, 2):
+            outdated = machine.disk.read(MANIFEST)
+            machine.write(1, version, put("row", "a", "kept"))
+            machine.run(machine.engine.checkpoint(1))
+            machine.run(machine.engine.compact(1))
+        machine.run(machine.disk.replace(f"{MANIFEST}.copy", outdated))
+        machine.disk.damage(MANIFEST, Decay.FLIP, 30)
+        with self.assertRaisesRegex(StoreDamaged, "MANIFEST"):
+            machine.reopen()
 
     def test_newer_table(self) -> None:
         """A table with a newer format prevents the start, but does not mark the tablet as damaged."""

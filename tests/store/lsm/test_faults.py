@@ -299,5 +299,8 @@ class FlippedBitTests(SynchronousTestCase):
                     self.assertRegex(str(error), "lsm/|log: ")
                     counts[1] += 1
         self.assertEqual(set(kinds), {MANIFEST, "log", LOG + "/ends", "table", "meta", "values"})
+        # The manifest has a copy, and the notes in the log take the place of `ends`.
+        for kind in (MANIFEST, LOG + "/ends"):
+            self.assertEqual(kinds.pop(kind)[1], 0, kind)
         for kind, (_harmless, reported) in kinds.items():
             self.assertGreater(reported, 20, kind)

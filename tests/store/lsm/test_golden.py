@@ -13,7 +13,7 @@ from tests.store.lsm.golden.make import contents, golden_machine
 from tests.store.lsm.machine import Machine
 
 _GOLDEN = Path(__file__).parent / "golden"
-_CURRENT = "v2"
+_CURRENT = "v2-closed"
 
 
 def _loaded(version: str) -> Machine:

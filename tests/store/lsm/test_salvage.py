@@ -39,6 +39,24 @@ def stopped_server(seed: int, rows: int = 12) -> tuple[MemoryDisk, dict[bytes, b
     return machine.disk, cells
 
 
+def after_start(disk: MemoryDisk) -> MemoryDisk:
+    """Return a disk on which a server has run, and written much to another tablet."""
+    machine = Machine()
+    machine.disk = disk._crash_into(MemoryDisk(machine.clock, machine.random))
+    machine.engine = machine._engine()
+    found = machine.open()[1]
+    if not found.damaged:
+        machine.engine.commit(1, found.version + len(found.tail))
+    machine.run(machine.engine.create_tablet(2, 0, 1))
+    for version in range(1, 8):
+        machine.write(2, version, *(put("other", str(n), "x" * 900) for n in range(5)))
+    machine.run(machine.engine.drop_tablet(2))
+    machine.engine.reclaim()
+    machine.settle()
+    machine.run(machine.engine.close())
+    return machine.disk
+
+
 def paths_in(disk: MemoryDisk, directory: str, suffix: str = "") -> list[str]:
     return [f"{directory}/{name}" for name in disk.listdir(directory) if name.endswith(suffix)]
 
@@ -79,13 +97,13 @@ class SalvageTests(SynchronousTestCase):
             intact, written = stopped_server(seed)
             rng = random.Random(seed)
             paths = [MANIFEST, *(x for d in (LOG, TABLES, VALUES) for x in paths_in(intact, d))]
-            # The loss of the log's very end looks like a crash.
-            paths.remove(paths_in(intact, LOG, ".log")[-1])
             for path in paths:
                 for how in Decay:
                     disk, offset = intact.crash(), rng.randrange(intact.written_bytes(path))
                     disk.damage(path, how, offset)
-                    self.check(disk, written, (seed, path, how, offset))
+                    wrong = self.check(disk, written, (seed, path, how, offset))
+                    # A server that starts, and then shortens its log, loses nothing more.
+                    self.assertEqual(self.check(after_start(disk), written), wrong, (path, how))
 
     def test_a_damaged_block_costs_only_its_cells(self) -> None:
         for seed in (0, 1):
@@ -123,6 +141,7 @@ class SalvageTests(SynchronousTestCase):
     def test_without_the_manifest_all_files_are_merged(self) -> None:
         disk, written = stopped_server(0)
         disk.damage(MANIFEST, Decay.REMOVE, 0)
+        disk.damage(f"{MANIFEST}.copy", Decay.FLIP, 30)
         self.assertEqual(self.check(disk, written), set())
 
     def test_other_directories_are_refused(self) -> None:

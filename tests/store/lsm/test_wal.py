@@ -243,11 +243,11 @@ class DamageTests(SynchronousTestCase):
             node.start()
 
     def test_damaged_ends(self) -> None:
-        """A damaged file `ends` raises an error."""
+        """The records are read without the file `ends` if that is damaged."""
+        expected, _ = self._filled().start()
         node = self._filled()
         node.run(node.disk.replace("log/ends", msgspec.msgpack.encode({1: (0, 9)})))
-        with self.assertRaisesRegex(StoreDamaged, "ends"):
-            node.start()
+        self.assertEqual(node.start(), (expected, []))
 
 
 class FaultTests(SynchronousTestCase):
