@@ -187,7 +187,7 @@ class Survey:
 
     def _notes(self, plan: Plan) -> list[str]:
         site = self._facts.site
-        notes = [
+        notes: list[str] = [
             tr("the provider has no zone for {name}, so keep its records by hand", name=name)
             for name in dict.fromkeys([*site.hosts, *site.domains])
             if name not in self._zone_by_name

@@ -223,11 +223,12 @@ class _Candidate:
         return with_rivals(self._name, own, self._others(), hears=self.status.hears)
 
     async def _report(self) -> None:
-        if self._own not in (None, self._reports.get(self._name)):
+        own = self._own
+        if own is not None and own != self._reports.get(self._name):
             await update_record(
                 self._agent.cloud,
                 REPORT_RECORD + self._name,
-                lambda _: encode_worded(self._own),
+                lambda _: encode_worded(own),
             )
 
     async def _read_view(self) -> None:

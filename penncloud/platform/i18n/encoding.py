@@ -17,7 +17,6 @@ import msgspec
 
 from penncloud.platform.i18n.messages import Message, Wording
 from penncloud.platform.stored import decode_json
-from penncloud.platform.text.msgspec_texts import plain_text
 
 _T = TypeVar("_T")
 _FIELD: Final = "_wordings"
@@ -28,10 +27,11 @@ class Wordings(dict[str, Wording]):
 
     def collect(self, value: object) -> str:
         """Return the English text of a message, and keep its wording: the msgspec `enc_hook`."""
-        text = plain_text(value)
+        if not isinstance(value, str):
+            raise TypeError(f"cannot encode {type(value).__name__}")
         if isinstance(value, Message):
-            self[text] = value.wording
-        return text
+            self[str(value)] = value.wording
+        return str(value)
 
 
 def with_messages(value: _T, wordings: object) -> _T:

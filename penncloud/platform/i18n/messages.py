@@ -166,7 +166,7 @@ def trn(text: str, plural: str, count: int, /, **values: object) -> Message:
 def account_name(key: str) -> Message:
     """Return the value for an account's key in a message. It is shown as the current username.
 
-    Any other name, such as a group's, is shown unchanged. This is a `Wording`, because 0.8 can read that.
+    Any other name, such as a group's, is shown unchanged. Older releases can read it, as any `Wording`.
     """
     return Wording("{key}", {"key": key}, _ACCOUNT).message()
 

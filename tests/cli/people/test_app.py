@@ -68,6 +68,20 @@ class AppTests(CommandCase):
         self.run_command("settings", "--sign-up", "closed")
         self.assertEqual(warning("set", "Wiki", "--all-users"), "")
 
+    def test_admitting_everybody_at_the_provider_is_a_choice(self):
+        def is_chosen():
+            return json.loads(self.run_command("app", "show", "Wiki", "--json"))[
+                "allows_provider_users"
+            ]
+
+        self.run_command("app", "add", "Wiki", "--redirect-uri", "https://wiki.test/")
+        self.assertFalse(is_chosen())
+        self.run_command("app", "set", "Wiki", "--provider-users")
+        self.run_command("app", "set", "Wiki", "--all-users")
+        self.assertTrue(is_chosen())
+        self.run_command("app", "set", "Wiki", "--no-provider-users")
+        self.assertFalse(is_chosen())
+
 
 class DoctorTests(StolenCase):
     def test_sign_up_that_only_the_configuration_opens_is_reported(self):

@@ -5,6 +5,7 @@ import html
 import re
 import shlex
 
+from penncloud.platform.i18n import prefixed, tr
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.formats import base64url
 from penncloud.store.table import BACKUP_PLAN, BACKUP_ROW
@@ -33,7 +34,9 @@ class BackupPageTests(ApiCase):
         browser = await self.log_in()
         await browser.post("/admin/backups", {"target": "/mnt/<b>"})
         stored, _ = await self.cloud.backup_plans.read()
-        note = "/mnt/<b>: its disk is not mounted, so run `mount /mnt`"
+        note = prefixed(
+            "/mnt/<b>", tr("its disk is not mounted, so run `mount {path}`", path="/mnt")
+        )
         await self.cloud.backup_plans.record_advice(stored, (note,))
         page = await browser.send("GET", "/admin/backups", b"", {"Accept-Language": "de"})
         self.assertRegex(page.text, "/mnt/&lt;b&gt;: die Festplatte .* <code>mount /mnt</code>")
