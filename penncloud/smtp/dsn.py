@@ -15,6 +15,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import speaking, tr, translate
 from penncloud.services.formats.addresses import Address, BadAddress, NamedAddress, parse_address
 from penncloud.services.mail.addresses.destinations import Author
+from penncloud.services.mail.authentication.srs import VALID_DAYS
 from penncloud.services.mail.delivery.forwarding import Origin
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox.additions import NewEntry
@@ -39,6 +40,7 @@ _ORIGINAL_BYTES = 32 * 1024
 _AUTHOR_FIELDS = frozenset({"from", "to", "cc", "subject", "date", "message-id"})
 # Stands for the forwarder if a return address does not name it.
 _UNKNOWN_FORWARDER = "undisclosed-recipient"
+_DAY_S = 86_400
 _STATUS = re.compile(rb"(?im)^status:[ \t]*+([45]\.\d{1,3}\.\d{1,3})")
 
 _SUBJECTS: dict[Action, str] = {
@@ -89,14 +91,17 @@ class StatusNotifier:
         if item.forward and item.old_address and item.user:
             await self._report_old_server(item, item.forward, recipients[0], action)
             return
-        if not item.sender or not item.user:
+        references = self._local_delivery.addresses.references
+        has_left = await references.ended([item.group or item.user], item.bindings, item.created)
+        if not item.sender or not item.user or (has_left and item.forward is None):
             self.log.info("{id} {action}: no sender to notify", id=item.id, action=action)
             return
         if item.forward is None:
             await self._notify_user(item, recipients, action)
             return
         via = item.forward.via
-        await self._forward_failures.report(item, item.forward, recipients, action)
+        if not has_left:
+            await self._forward_failures.report(item, item.forward, recipients, action)
         # A user who keeps no copy may never look into the mailbox.
         if not item.forward.has_copy and item.sender != via[-1]:
             # With this id, the sender gets one notification for all domains.
@@ -123,9 +128,12 @@ class StatusNotifier:
 
         The sender gets nothing of it: even the fields that it quotes can be those of the next server.
         """
-        names = await self._local_delivery.addresses.return_addresses.forwarders(
-            return_address.local
-        )
+        addresses = self._local_delivery.addresses
+        names = await addresses.return_addresses.forwarders(return_address.local)
+        # The address has no room for bindings, so it counts only for those who can have issued it.
+        earliest_s = self._environment.now() - (VALID_DAYS + 1) * _DAY_S
+        if await addresses.references.ended(names, made_s=earliest_s):
+            names = []
         via = [f"{each}@{self._local_delivery.domain}" for each in names or [_UNKNOWN_FORWARDER]]
         if await self._forward_failures.take_bounce(via[-1], bounce) and sender != via[-1]:
             now, recipients = self._environment.now(), [_forwarder(via[0], "failed")]

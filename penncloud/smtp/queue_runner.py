@@ -340,7 +340,9 @@ class QueueRunner:
             )
             if item.is_from_other_account:
                 assert self._send_through_account is not None
-                return await self._send_through_account(item.user, transaction)
+                references = self._outbox.addresses.references
+                has_left = await references.ended([item.user], item.bindings, item.created)
+                return await self._send_through_account("" if has_left else item.user, transaction)
             if item.old_address and self._old_server:
                 return await self._old_server.send(item.domain, transaction)
             return await self._relay.send(item.domain, transaction)

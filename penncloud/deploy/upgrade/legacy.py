@@ -28,6 +28,7 @@ _ENDED_PROTECTIONS: Final = (
     "A calendar's public link names the people who booked before it was created.",
     "Saving the backup plan turns off the guard for an unmounted disk.",
     "With oidc_allow = *, everybody at the provider gets into each application for all users.",
+    "Forwards, meetings and recovery emails reach whoever gets the name of a deleted user, group or alias.",
 )
 _ROLLBACK_ADVICE: Final = (
     "Before you roll back, choose who can sign up with `penncloud settings --sign-up`, and delete the"

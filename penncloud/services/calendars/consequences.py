@@ -13,6 +13,9 @@ from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
+from penncloud.services.calendars.ical.todo_details import assignees_of
+from penncloud.services.calendars.ical.todos import is_done
+from penncloud.services.calendars.invited_groups import meetings_of_group
 from penncloud.services.calendars.public_links import CalendarLinks
 from penncloud.services.calendars.scheduling.participants import participants
 from penncloud.services.calendars.view import INVITED, ORGANIZER, SOURCE, Item
@@ -38,10 +41,42 @@ async def calendar_consequences(
             yield each
     if action.verb == "remove":
         return
+    if action.verb == "delete":
+        async for each in _as_attendee_or_assignee(common, calendars, action):
+            yield each
     for view in await calendars.owned_by(action.name):
         async for item in view.between(common.environment.now(), inf, kind="VEVENT"):
             for each in _of_event(item, action, common.environment.now()):
                 yield each
+
+
+async def _as_attendee_or_assignee(
+    common: Common, calendars: Calendars, action: Action
+) -> AsyncIterator[Consequence]:
+    """Yield the meetings of others that lose a deleted group, and the groups whose tasks lose a user."""
+    name = action.name
+    if not action.new_owner:
+        async for item in meetings_of_group(common, calendars, name):
+            day = _next_day(item, common.environment.now())
+            text = tr("The members get no more updates of a meeting on {day}.", day=day)
+            yield Consequence("loss", "meeting", item.uid, text)
+    for group in await common.groups.of(name):
+        if await _has_open_task(common, calendars, group, name):
+            text = tr(
+                "The open tasks of {user} in {group} lose their assignee.",
+                user=account_name(name),
+                group=group,
+            )
+            yield Consequence("change", "task", group, text)
+
+
+async def _has_open_task(common: Common, calendars: Calendars, group: str, user: str) -> bool:
+    for view in await calendars.owned_by(group):
+        async for item in view.of_kind("VTODO", UTC):
+            assignees = assignees_of(item.content, common.cluster.domain, common.renamed.key)
+            if user in assignees and not is_done(item.content):
+                return True
+    return False
 
 
 def _of_event(item: Item, action: Action, now: float) -> list[Consequence]:

@@ -49,9 +49,11 @@ from penncloud.services.calendars.ical.times import (
 )
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
 from penncloud.services.calendars.view import (
+    BINDINGS,
     FIRST_UID,
     INVITED,
     ORGANIZER,
+    STAMP,
     BusyTimes,
     CalendarView,
     Item,
@@ -480,11 +482,10 @@ async def _split(
         event.remove("ATTENDEE", "ORGANIZER")
     has_attendees = events != new.components
     await view.put(name, rebuilt(new, events) if has_attendees else new, "")
-    # This note lets other members of a group send the invitations in the name of the organizer.
-    notes = {ORGANIZER: item.notes[ORGANIZER]} if ORGANIZER in item.notes else {}
+    # `ORGANIZER` lets other members of a group send the invitations in the name of the organizer.
+    inherited = ORGANIZER, BINDINGS, STAMP, AUDIENCE_KEY
+    notes = {key: item.notes[key] for key in inherited if key in item.notes}
     notes[FIRST_UID] = item.notes.get(FIRST_UID, item.uid)
-    if AUDIENCE_KEY in item.notes:
-        notes[AUDIENCE_KEY] = item.notes[AUDIENCE_KEY]
     stored = await _inherit(view, name, await view.stored().data_of(item.name), notes)
     try:
         await view.put(item.name, earlier, item.etag, deleted_from="")

@@ -26,6 +26,7 @@ from penncloud.services.calendars.ical.calendar_files import join_objects
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.todo_details import with_former_assignee
 from penncloud.services.calendars.importing import add_missing
+from penncloud.services.calendars.invited_groups import tell_organizers
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name, inherited_key
 from penncloud.services.calendars.scheduling.addresses import Addresses
 from penncloud.services.calendars.scheduling.dispatch import Dispatch
@@ -228,9 +229,14 @@ def _is_coming(common: Common, item: Item) -> bool:
 async def decline_inherited(
     common: Common, calendars: Calendars, addresses: Addresses, leaver: str
 ) -> None:
-    """Mark the new owner's copies of coming invitations as declined for the leaver by `end_meetings`."""
+    """Mark the new owner's copies of coming invitations as declined for the leaver by `end_meetings`.
+
+    A group cannot decline, so without a new owner, those who have invited it are notified.
+    """
     deletion = await DELETION_ROW.open(common.table).get(DELETIONS[leaver])
     if deletion is None or not deletion.new_owner:
+        async with skipping(common.table, leaver, "calendars/messages to organizers"):
+            await tell_organizers(common, calendars, leaver)
         return
     of_new_owner = await _with_own_objects(calendars, deletion.new_owner)
     for view in await _with_own_objects(calendars, leaver):

@@ -113,6 +113,10 @@ ALIASES: Final = "aliases"  # with spaces: the addresses under which the owner r
 AUTHOR: Final = "author"  # who has made an object private
 INVITED: Final = "invited"  # an attendee's copy, from `mail` or from the `cloud`
 ORGANIZER: Final = "organizer"  # the address under which all who can change it send its messages
+BINDINGS: Final = (
+    "bindings"  # with spaces: who its local participants are, see `scheduling.bindings`
+)
+STAMP: Final = "stamp"  # the DTSTAMP of its last message, in Unix seconds
 FIRST_UID: Final = "first-uid"  # that of the series from which it was split off
 UNTOUCHED: Final = "untouched"  # the time at which mail has added it, until the user changes it
 # Keys of `Label.notes`, besides `AUTHOR`.

@@ -35,6 +35,7 @@ from penncloud.services.formats.times import local_message
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.people import People
 from penncloud.services.identity.profiles import Person
+from penncloud.services.identity.references import References
 from penncloud.services.mail.sending.notices import Notices
 from penncloud.store.table import Conflict, Table
 
@@ -142,7 +143,8 @@ class CertificateWarnings:
         found: list[tuple[str, Person | None]] = [
             (f"{x.name}@{self._cluster.domain}", people[x.name]) for x in administrators
         ]
-        found += [(each.recovery_address, people[each.name]) for each in administrators]
+        references = References(self._table, self._cluster.domains)
+        found += [(await references.recovery_address(x), people[x.name]) for x in administrators]
         found += [(each.strip(), None) for each in self._cluster.acme_email.split(",")]
         unique: dict[str, tuple[str, Person | None]] = {}
         for address, person in found:

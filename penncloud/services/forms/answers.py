@@ -429,6 +429,7 @@ class Answers:
 
         # A form that is over its limit still takes a change that does not enlarge it.
         max_bytes = max(totals.size_bytes, request.max_form_bytes)
+        answer = await self._bound(answer, old)
         await self._attach_uploads(change, answer, merged)
         if totals.size_bytes + len(ANSWERS.encode(answer)) - stored.size > max_bytes:
             raise _no_room()
@@ -487,6 +488,11 @@ class Answers:
         if len(ANSWERS.encode(answer)) > MAX_ANSWER_BYTES:
             raise CannotAnswer(tr("The combined text is too long. Shorten some of the fields."))
         return answer
+
+    async def _bound(self, answer: Answer, old: Answer | None) -> Answer:
+        if old is not None and old.address == answer.address:
+            return replace(answer, bindings=old.bindings)
+        return replace(answer, bindings=await self._common.references.bind([answer.address]))
 
     async def _hide_author(self, change: Change, request: _Request, *, is_new: bool) -> None:
         """Record that a user has answered an anonymous form, without linking the user to the answer.
@@ -589,6 +595,11 @@ class Answers:
     def _check_open(self, form: Form) -> None:
         if not form.is_open(self._common.environment.now()):
             raise CannotAnswer(tr("This form is no longer accepting responses."))
+
+
+async def has_changed_hands(common: Common, answer: Answer) -> bool:
+    """Return whether the address in an answer was that of a user or group who has been deleted."""
+    return bool(await common.references.ended([answer.address], answer.bindings, answer.created_s))
 
 
 def id_for(form: Form, user: Identity) -> str:

@@ -21,6 +21,7 @@ from penncloud.services.base.records import name_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.common import Common
 from penncloud.services.cooperation import CannotPlan, PlannedEvent, Planner
+from penncloud.services.forms.answers import has_changed_hands
 from penncloud.services.forms.forms import Access, Change, Forms
 from penncloud.services.forms.questions import DESIGN_FIELDS, BadForm, Design, Option, Question
 from penncloud.services.forms.rows import ANSWERS, Answer, ChosenEvent, Form
@@ -185,6 +186,7 @@ class DatePolls:
         start, end = _times(option_of(form, form.outcome), find_zone(form.zone) or UTC)
         event = PlannedEvent(chosen.uid, design.title, design.description, start, end)
         answers = [each.value async for each in self._forms.row(form.id).scan(ANSWERS)]
+        answers = [each for each in answers if not await has_changed_hands(self._common, each)]
         answers.sort(key=lambda each: each.position)
         if chosen.step == "chosen":
             try:

@@ -27,6 +27,7 @@ from penncloud.services.base.trash_list import TRASH_CELLS, TRASH_LIST
 from penncloud.services.formats.times import day_ending_at
 from penncloud.services.forms.questions import Design, Values
 from penncloud.services.forms.totals import Totals
+from penncloud.services.identity.bindings import Bindings
 from penncloud.services.identity.links.kinds import LinkKind
 from penncloud.services.identity.links.link import Linked, PublicLink
 
@@ -159,6 +160,7 @@ class Answer(Stored, frozen=True, omit_defaults=True):
     is_mailed: bool = False
     created_s: int = 0
     locale: Locale | None = None
+    bindings: Bindings = ()  # of the address
 
     @property
     def position(self) -> str:

@@ -27,7 +27,7 @@ from penncloud.services.base.records import name_of
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.common import Common
 from penncloud.services.cooperation import CalendarMailer, CannotPlan, NoticeSender
-from penncloud.services.forms.answers import Answers
+from penncloud.services.forms.answers import Answers, has_changed_hands
 from penncloud.services.forms.dates import DatePolls
 from penncloud.services.forms.forms import Change, Forms, NoSuchForm
 from penncloud.services.forms.rows import ANSWERS, DELETED, Answer, Form
@@ -169,6 +169,8 @@ class FormMaintenance:
 
     async def _mail_author(self, form: Form, answer: Answer, subject: str, key: str) -> None:
         common = self._common
+        if await has_changed_hands(common, answer):
+            return
         # One mail to a group would become many. The page does not tell which addresses exist.
         if not await common.offered(CalendarMailer).is_personal(answer.address, form.owner):
             return

@@ -28,6 +28,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import MailChoice
 from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.records import (
+    AccountKey,
     Identity,
     Row,
     Slot,
@@ -38,6 +39,7 @@ from penncloud.services.base.records import (
 )
 from penncloud.services.base.revocable import PENDING_WORK_KEY, revocable_key
 from penncloud.services.base.rights import COMMAND_SUFFIX, SYSTEM, Actor
+from penncloud.services.identity.bindings import Bindings, bind
 from penncloud.services.identity.cloud_settings import find_renamed
 from penncloud.services.identity.credentials import (
     API_TOKENS,
@@ -156,7 +158,7 @@ class Revocation:
 
 
 class _Leaving(Stored, frozen=True):
-    new_owner: str = msgspec.field(name="heir")
+    new_owner: AccountKey = msgspec.field(name="heir")
     was_disabled: bool
 
 
@@ -191,6 +193,7 @@ class Account(Stored, frozen=True, omit_defaults=True):
     tag: str = ""  # see `Identity`
     is_disabled_by_ldap: bool = False  # only the directory disabled it, and may enable it again
     mail: MailChoice = "refuse"  # while it is disabled, see `mail.addresses.disabled_users`
+    recovery_bindings: Bindings = ()  # see `References.recovery_address`
     # Unused. The oldest accounts have it, and an unknown field would slow down each of their requests.
     maker: str | msgspec.UnsetType = msgspec.UNSET
 
@@ -469,7 +472,11 @@ class Accounts:
         """Create an account whose user chooses the password with a reset link. Raises BadName, NameTaken."""
         tag = await self.check_name(name)
         account = Account(
-            _INVITED, self._environment.now(), disabled=disabled, recovery_address=recovery_address
+            _INVITED,
+            self._environment.now(),
+            disabled=disabled,
+            recovery_address=recovery_address,
+            recovery_bindings=await bind(self._table, [recovery_address]),
         )
         return await self._add(name, tag, account)
 
@@ -775,7 +782,12 @@ class Accounts:
         # A link that was sent to the earlier address must not work any more.
         forget_link = [RESET_LINK.delete()]
         return await self._change(
-            name, version, forget_link, end_sessions=False, recovery_address=address
+            name,
+            version,
+            forget_link,
+            end_sessions=False,
+            recovery_address=address,
+            recovery_bindings=await bind(self._table, [address]),
         )
 
     async def set_quota(self, name: str, quota: int | None, base: Base = NO_BASE) -> Account:
@@ -947,7 +959,7 @@ class Accounts:
         revocation: Revocation | None = None,
         base: Base = NO_BASE,
         check: Callable[[Account], None] | None = None,
-        **changes: str | bool | int | ProviderLink | None,
+        **changes: str | bool | int | ProviderLink | Bindings | None,
     ) -> Account:
         """Change fields of an account, and execute `more` operations in the same mutation.
 

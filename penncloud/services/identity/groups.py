@@ -128,7 +128,9 @@ class Groups:
         accounts: Accounts,
         jobs: Jobs,
         features: Sequence[Feature],
+        now: Callable[[], float],
     ) -> None:
+        self._now = now
         self._table = table
         self._row = GROUP_ROW.open(table)
         self._index = MEMBERSHIP_ROWS.open(table)
@@ -156,6 +158,8 @@ class Groups:
         tag = "" if exists else await check_not_reserved(self._table, name)
         await self._check_accounts(members)
         group = Group(tuple(sorted({*members})), description, name=name, tag=tag)
+        if tag:
+            group = msgspec.structs.replace(group, created=self._now())
         try:
             await self._store(name, 0, group)
         except Conflict as conflict:

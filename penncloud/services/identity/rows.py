@@ -23,6 +23,7 @@ from penncloud.services.base.records import (
     MARK,
     TEXT,
     UNKNOWN,
+    AccountKey,
     Identity,
     LargeValues,
     RowKind,
@@ -59,11 +60,11 @@ class Toggle(Switch):
 class Group(Stored, frozen=True, omit_defaults=True):
     """A group. `members` are names of users; they and the other lists are in alphabetical order."""
 
-    members: tuple[str, ...] = ()
+    members: tuple[AccountKey, ...] = ()
     description: str = ""
     quota: int | None = None  # in bytes, see `quotas`; 0: no limit; None: the default
-    readers: tuple[str, ...] = ()  # members who cannot change what the group owns
-    managers: tuple[str, ...] = ()  # members who add and remove members
+    readers: tuple[AccountKey, ...] = ()  # members who cannot change what the group owns
+    managers: tuple[AccountKey, ...] = ()  # members who add and remove members
     outside: Annotated[tuple[str, ...], INTERSECTION] = ()  # addresses that only get its mail
     has_folder: Annotated[
         bool,
@@ -129,13 +130,16 @@ class Group(Stored, frozen=True, omit_defaults=True):
             help="a mailing list; `penncloud list set GROUP --public` then lets anybody subscribe",
         ),
     ] = False
-    former_readers: tuple[str, ...] = ()  # were readers when they left, see `Groups.add`
-    absent_readers: tuple[str, ...] = ()  # those of them whom no administrator has removed
-    former_managers: tuple[str, ...] = ()  # may have made the shares and links that name no maker
-    absent_managers: tuple[str, ...] = ()  # were managers when a directory removed them
+    former_readers: tuple[AccountKey, ...] = ()  # were readers when they left, see `Groups.add`
+    absent_readers: tuple[AccountKey, ...] = ()  # those of them whom no administrator has removed
+    former_managers: tuple[
+        AccountKey, ...
+    ] = ()  # may have made the shares and links that name no maker
+    absent_managers: tuple[AccountKey, ...] = ()  # were managers when a directory removed them
     changes: tuple[RecordedChange, ...] = ()  # the latest ones, oldest first
     name: str = ""
     tag: str = ""  # see `Identity`
+    created: float = 0.0  # Unix seconds; only with a tag, see `References.ended`
     digest: str = ""  # only in the cell, see `LargeValues`
     before_lock: Group | None = None  # members and settings of a deleted group, see `Groups.lock`
 
@@ -170,8 +174,8 @@ class Deletion(Stored, frozen=True, omit_defaults=True):
     """
 
     entry: AuditEntry
-    name: str
-    new_owner: str = msgspec.field(default="", name="heir")
+    name: AccountKey
+    new_owner: AccountKey = msgspec.field(default="", name="heir")
     stage: Stage = "locking"
     is_group: bool = False
     account_created: float = 0.0  # tells the account from a later one with its name

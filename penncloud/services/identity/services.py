@@ -34,6 +34,7 @@ from penncloud.services.identity.logins.revocation import Revocations
 from penncloud.services.identity.logins.sessions import Sessions
 from penncloud.services.identity.logins.ways import LoginMethod
 from penncloud.services.identity.people import Locales, People
+from penncloud.services.identity.references import References
 from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.identity.renaming import Renaming
 from penncloud.services.identity.rows import guest_names
@@ -194,7 +195,11 @@ class IdentityServices:
 
     @cached_property
     def groups(self) -> Groups:
-        return Groups(self.table, self.accounts, self.jobs, self.features)
+        return Groups(self.table, self.accounts, self.jobs, self.features, self.environment.now)
+
+    @cached_property
+    def references(self) -> References:
+        return References(self.table, self.cluster.domains)
 
     @cached_property
     def group_watches(self) -> GroupWatches:

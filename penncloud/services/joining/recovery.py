@@ -69,12 +69,15 @@ class Recovery:
             return
         if account.recovery_address:
             # The caller does not wait, because the response time would reveal that there is an address.
-            sending = self._send_link(name, account.recovery_address, cloud_url.rstrip("/"))
+            sending = self._send_link(account, cloud_url.rstrip("/"))
             Deferred.fromCoroutine(sending).addErrback(
                 lambda failure: _log.failure("cannot send a link to {name}", failure, name=name)
             )
 
-    async def _send_link(self, name: str, address: str, cloud_url: str) -> None:
+    async def _send_link(self, account: Account, cloud_url: str) -> None:
+        name, address = account.name, await self._common.references.recovery_address(account)
+        if not address:
+            return
         try:
             token = await self._common.accounts.create_reset_token(name, SYSTEM, sent_to=address)
         except (AccountChanged, ManagedByDirectory):
@@ -102,7 +105,7 @@ class Recovery:
 
         The mail quotes nothing that the user has typed, because nobody has verified the address.
         """
-        name, address = account.name, account.recovery_address
+        name, address = account.name, await self._common.references.recovery_address(account)
         if not (address and account.has_password):
             return
         paragraphs = (

@@ -61,6 +61,8 @@ class Renewals:
     async def run(self, former: str) -> None:
         common = self._common
         async for account, link in common.accounts.links_made_by(former):
+            if not await common.references.recovery_address(account):
+                continue
             if _is_renewed(account, link) and not await common.accounts.has_reset_token(
                 account.name
             ):

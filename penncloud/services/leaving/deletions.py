@@ -47,6 +47,7 @@ from penncloud.services.identity.accounts import (
     get_account,
     is_valid_name,
 )
+from penncloud.services.identity.bindings import retire_name
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.groups import find_group, find_owner
 from penncloud.services.identity.rows import (
@@ -647,6 +648,9 @@ class Deletions:
             for other in await self._row.values(DELETIONS):
                 if other.is_kept and other.new_owner == deletion.name:
                     await self._accounts.lock(other.name, "")
+            renamed = await self._common.settings.read_renamed()
+            for name in sorted({*renamed.all_names(deletion.name)} - {deletion.name}):
+                await retire_name(self._table, name)
             await self._common.renaming.release(deletion.name)
             await self._remove(deletion, TAGS[deletion.name].put(deletion.entry.id))
         elif deletion.finished is None:

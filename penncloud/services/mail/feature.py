@@ -23,9 +23,10 @@ from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.common import Common
 from penncloud.services.formats.ledger import Ledger
 from penncloud.services.identity.groups import find_group
-from penncloud.services.identity.rows import ALIAS_ROW
+from penncloud.services.identity.rows import ALIAS_ROW, is_guest
 from penncloud.services.mail.addresses.aliases import ENDED_ALIAS_ROW, Aliases, emptied_groups
 from penncloud.services.mail.addresses.consequences import address_consequences
+from penncloud.services.mail.addresses.dependents import Dependents
 from penncloud.services.mail.addresses.disabled_users import FORWARD_ROW
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.addresses.notice_causes import CAUSES_ROW
@@ -185,6 +186,9 @@ class MailFeature(Feature):
             drafts=self.drafts,
             notices=self.notices,
         )
+        self.dependents = Dependents(
+            common, self.aliases, self.disabled_users, self.scheduling, self.mailbox
+        )
         self.unsubscribing = Unsubscribing(common)
         self.suggestions = RecipientSuggestions(self.delivery, common.people)
         self._results = MailResults(common, self.addresses, self.shared)
@@ -323,7 +327,11 @@ class MailFeature(Feature):
 
     async def consequences(self, action: Action) -> Sequence[Consequence]:
         found = address_consequences(self._common, self.aliases, self.addresses, action)
-        return [*[each async for each in found], *await self.scheduling.consequences(action)]
+        return [
+            *[each async for each in found],
+            *await self.scheduling.consequences(action),
+            *await self.dependents.consequences(action),
+        ]
 
     def inheritance(self) -> Inheritance:
         return Inheritance(
@@ -354,6 +362,8 @@ class MailFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         await self._group_delivery.hand_over(owner)
+        if not is_guest(owner):
+            await self.dependents.end(owner)
         await self.aliases.replace_target(owner, [])
         await self.disabled_users.replace_target(owner, "")
         await self.old_system.unmark(owner)

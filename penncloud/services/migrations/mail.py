@@ -23,6 +23,7 @@ from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.queue.items import Queue
 from penncloud.services.mail.storage.bodies import Bodies
+from penncloud.services.migrations.bound_addresses import bind_old_addresses
 from penncloud.services.migrations.converter import Converter
 from penncloud.services.migrations.mail_boxes import CONVERTED, convert_boxes
 from penncloud.services.migrations.mail_queue import index_queue
@@ -55,6 +56,7 @@ class MailConverter(Converter):
         if version < _INDEXED_QUEUE:
             queue = Queue(common.table, common.environment, common.role.id, common.incarnation)
             await index_queue(queue)
+        await bind_old_addresses(common)
 
     async def convert_old_owner(self, owner: str, version: int) -> None:
         common = self._common

@@ -169,7 +169,7 @@ class Announcer:
                 return None
             address = guest.address
         elif news.settings.missed_mail == "recovery":
-            address = account.recovery_address or address
+            address = await self._common.references.recovery_address(account) or address
         zone = await self._choices.zone(user, news.settings)
         # The sender cannot tell whose recovery address it is.
         with speaking(await self._common.locales.of(user)):

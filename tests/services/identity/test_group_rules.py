@@ -51,7 +51,9 @@ class GroupCase(IdentityCase):
     def setUp(self):
         super().setUp()
         self.listener = Listener(self.table)
-        self.groups = Groups(self.table, self.accounts, self.cloud.jobs, [self.listener])
+        self.groups = Groups(
+            self.table, self.accounts, self.cloud.jobs, [self.listener], self.cloud.environment.now
+        )
         self.do(self.groups.create("lab", members=["ann", "bob", "carl"]))
         self.lab = self.update(managers=["ann"], readers=["carl"])
 

@@ -295,7 +295,8 @@ class InterruptionTests(LeavingCase):
         rows = world.table.rows()
         text = repr(
             [
-                (row, column, value)
+                # A repetition gives the name of a deleted alias yet another tag.
+                (row, column, b"" if column.startswith(b"tag/") else value)
                 for row, cells in rows.items()
                 for column, (_, value) in cells.items()
                 if not row.startswith(b"jobs/")

@@ -13,7 +13,7 @@ from penncloud.services.base.records import Identity
 from penncloud.services.calendars.ical.fields import MAX_ATTENDEES
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.scheduling.participants import attendees
-from penncloud.services.calendars.scheduling.rooms import Room, Rooms
+from penncloud.services.calendars.scheduling.rooms import Room, Rooms, is_room_address
 from penncloud.services.cooperation import CalendarMailer
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.identity.people import Locales
@@ -90,8 +90,9 @@ class Addresses:
         `host` is the user for whom the author writes, and who also sees the attendees.
         With `about`, groups lack most members other than that user, see `CalendarMailer.recipients`.
         """
-        if self.post.is_local(address) and (room := await self.rooms.at(address)):
-            return Route(room=room)
+        # The address of a deleted room must not lead to a user with the name `room`.
+        if self.post.is_local(address) and is_room_address(address):
+            return Route(room=await self.rooms.at(address))
         users, is_mailed, groups = await self.post.recipients(address, author, about=about)
         is_hidden = any(
             x not in group.members for group in groups for x in (author, host or author)
@@ -105,7 +106,7 @@ class Addresses:
         # Otherwise the members of a large group would be read again for each tag of its address.
         tagged = [each for each in same if "+" in each and self.post.is_local(each)]
         for each in tagged if len(tagged) > _MAX_SEPARATE_TAGS else ():
-            if not await self.rooms.at(each):
+            if not is_room_address(each):
                 same[each] = await self.post.without_tag(each)
         wanted = {key: address for address, key in same.items()}
         found = await gather_limited(

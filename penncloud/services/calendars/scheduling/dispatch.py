@@ -8,7 +8,7 @@ cells of one event are delivered in the order of their changes.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import Final, TypeAlias
@@ -23,7 +23,7 @@ from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.notifications import Notification
-from penncloud.services.base.records import TEXT, Row, digits, msgpack_of
+from penncloud.services.base.records import TEXT, AccountKey, Row, digits, msgpack_of
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.cells import CALENDAR_ROWS
@@ -53,6 +53,7 @@ from penncloud.services.calendars.view import SEPARATOR, CalendarView, event_url
 from penncloud.services.collections.collections import BadObject, NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import NamedAddress
+from penncloud.services.identity.bindings import Bindings
 from penncloud.services.identity.profiles import find_zone
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.skipped_items import list_as_skipped
@@ -106,11 +107,29 @@ class Pending(Stored):
     former: the address of the organizer from whom this change takes the event over.
     """
 
-    actor: str
+    actor: AccountKey
     calendar: str
     name: str
     letters: list[Letter]
     former: str = ""
+    bindings: Bindings = ()  # of the `recipients`
+
+    @property
+    def recipients(self) -> set[str]:
+        """The users and mail addresses that get a message."""
+        users = (user for letter in self.letters for _, user in letter.users)
+        return {*users, *(each for letter in self.letters for each in letter.mailed)}
+
+    def without(self, ended: Collection[str]) -> Pending:
+        letters = [
+            replace(
+                letter,
+                users=[(address, user) for address, user in letter.users if user not in ended],
+                mailed=[each for each in letter.mailed if each not in ended],
+            )
+            for letter in self.letters
+        ]
+        return replace(self, letters=letters)
 
 
 _PENDING: Final = CALENDAR_ROWS.columns(
@@ -172,6 +191,10 @@ class Dispatch:
 
     async def _complete(self, owner: str, key: _Key, pending: Pending) -> None:
         problems: dict[str, str] = {}
+        references = self._common.references
+        pending = pending.without(
+            await references.ended(pending.recipients, pending.bindings, key[1])
+        )
         if pending.former:
             await self._reception.drop_invitation(
                 CalendarObject(pending.letters[0].data), pending.former

@@ -15,6 +15,7 @@ from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.calendars.ical.times import parse_time
 from penncloud.services.calendars.scheduling.addresses import Addresses
+from penncloud.services.calendars.scheduling.bindings import has_changed_hands
 from penncloud.services.calendars.scheduling.counters import Proposal, State, noted, state_of
 from penncloud.services.calendars.scheduling.outgoing import declined_counter
 from penncloud.services.calendars.scheduling.participants import find_attendee, label_of
@@ -23,6 +24,7 @@ from penncloud.services.calendars.scheduling.texts import time_span, title_of, w
 from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.view import Item, ObjectChanged
 from penncloud.services.formats.addresses import NamedAddress
+from penncloud.services.identity.references import References
 
 
 @frozen
@@ -77,6 +79,7 @@ class Proposals:
     _environment: Environment
     _addresses: Addresses
     _editor: Editor
+    _references: References
 
     async def decide(
         self, copy: Copy, proposal_id: str, *, accepts: bool, mailed: Iterable[Proposal] = ()
@@ -108,6 +111,8 @@ class Proposals:
             await note_proposal(view, item.name, replace(proposal, is_declined=True))
 
     async def _send_refusal(self, user: str, item: Item, proposal: Proposal) -> None:
+        if await has_changed_hands(self._references, item, proposal.address):
+            return
         found, sender = item.content.find(proposal.key), organizer_of(item.content)
         assert found is not None
         if not await self._addresses.speaks_for(user, sender):

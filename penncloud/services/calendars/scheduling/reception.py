@@ -23,6 +23,7 @@ from penncloud.services.calendars.ical.times import DAY_S
 from penncloud.services.calendars.preferences import calendar_for_invitations
 from penncloud.services.calendars.scheduling.absences import Absences, asked_positions
 from penncloud.services.calendars.scheduling.addresses import AT_ONCE, Addresses
+from penncloud.services.calendars.scheduling.bindings import bind_organizer
 from penncloud.services.calendars.scheduling.cancellations import Cancellations
 from penncloud.services.calendars.scheduling.counters import (
     Proposal,
@@ -391,6 +392,7 @@ class Reception(CalendarReceiver):
             notes |= {INVITED: "cloud" if trust == "local" else "mail", TAG: etag_of(result.data)}
         if method_of(message) == "REQUEST":
             effect.absences.write(notes)
+            notes |= await bind_organizer(self._common.references, result)
             notes.pop(INVITED_AS, None)
             notes |= {INVITED_AS: effect.invited_as} if effect.invited_as else {}
         if copy is None and trust in ("proven", "unproven"):

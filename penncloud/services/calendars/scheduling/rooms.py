@@ -62,6 +62,11 @@ class RoomHasBookings(PennCloudError):
     """Deleting a room needs a confirmation, because its bookings cannot be restored."""
 
 
+def is_room_address(address: str) -> bool:
+    """Return whether a local address has the form of a room's. The room need not exist."""
+    return address.startswith(_PREFIX)
+
+
 class Rooms:
     """Manages rooms and their bookings. Every method raises Unavailable.
 
@@ -79,7 +84,7 @@ class Rooms:
     async def at(self, address: str) -> Room | None:
         """Return the room with a local address."""
         local = address.rpartition("@")[0]
-        if local.startswith(_PREFIX):
+        if is_room_address(address):
             with suppress(NoSuchCollection):
                 return self._room((await self.calendar(local.removeprefix(_PREFIX))).collection)
         return None

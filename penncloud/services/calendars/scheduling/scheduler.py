@@ -40,6 +40,7 @@ from penncloud.services.calendars.scheduling.absences import Absences
 from penncloud.services.calendars.scheduling.addresses import MAX_LISTED, Addresses, Route
 from penncloud.services.calendars.scheduling.assignments import note_assignment, tell_assignees
 from penncloud.services.calendars.scheduling.availability import Availability
+from penncloud.services.calendars.scheduling.bindings import add_bindings, rebind
 from penncloud.services.calendars.scheduling.booked_rooms import BookedRooms
 from penncloud.services.calendars.scheduling.dispatch import (
     MAX_PENDING_BYTES,
@@ -90,6 +91,7 @@ from penncloud.services.calendars.view import (
     INVITED,
     ORGANIZER,
     SEPARATOR,
+    STAMP,
     UNTOUCHED,
     BusyTimes,
     CalendarView,
@@ -114,7 +116,6 @@ _MAX_ALIASES: Final = 4
 _UNINVITED: Final = "former-attendees"
 _MAX_UNINVITED: Final = 100
 # Keys of `Item.notes`.
-_STAMP: Final = "stamp"  # the DTSTAMP of its last message, in Unix seconds
 _FORMER: Final = "former-organizer"  # the address from which the current organizer has taken over
 
 
@@ -138,7 +139,7 @@ class Scheduling:
         self.availability = Availability(calendars, self.addresses, common.people)
         self.reception = Reception(common, calendars, self.addresses)
         editor = Editor(common, AlarmsOfOthers(common, calendars), BookedRooms(common, self.rooms))
-        self.proposals = Proposals(common.environment, self.addresses, editor)
+        self.proposals = Proposals(common.environment, self.addresses, editor, common.references)
         self.dispatch = Dispatch(common, calendars, self.addresses, self.reception)
 
     @retry_on_change
@@ -203,25 +204,33 @@ class Scheduling:
         if old and new and organizer_of(old) != organizer_of(new):
             old = None
             notes.pop(INVITED, None)
+        references = self._common.references
+        ended = await rebind(references, change, old, new)
         # Messages of the same second still need an order.
-        stamp_s = max(int(self._common.environment.now()), int(notes.get(_STAMP, 0)) + 1)
+        stamp_s = max(int(self._common.environment.now()), int(notes.get(STAMP, 0)) + 1)
         draft, former = new and draft_of(new), ""
         if await self._organizes(view, content, notes):
             notes[ORGANIZER] = organizer_of(content)
-            letters = await self._as_organizer(change, old, draft, stamp_s)
-            if letters and await self._has_left(view, notes[ORGANIZER]):
+            letters = await self._as_organizer(change, old, draft, stamp_s, ended)
+            if letters and await self._has_left(view, notes[ORGANIZER], ended):
                 notes[_FORMER] = former = notes[ORGANIZER]
-                draft, letters = await self._take_over(change, old, new, stamp_s)
+                draft, letters = await self._take_over(change, old, new, stamp_s, ended)
+            # The members who have replaced a group, and the one who has just sent as the organizer.
+            listed = outgoing.invited(draft).keys() - outgoing.invited(new).keys()
+            await add_bindings(
+                references, notes, [*listed, notes[ORGANIZER]] if letters else listed
+            )
             await self._follow_former_attendees(change, old, draft)
         else:
-            letters = await self._as_attendee(change, old, draft, stamp_s)
+            letters = await self._as_attendee(change, old, draft, stamp_s, ended)
         if new and draft:
             if draft.calendar != new.calendar:
                 change.new = new = CalendarObject.build(draft.calendar)
             notes[TAG] = etag_of(new.data)
         if letters:
-            notes[_STAMP] = str(stamp_s)
+            notes[STAMP] = str(stamp_s)
             pending = Pending(view.user, view.collection.name, change.name, letters, former)
+            pending.bindings = await references.bind(pending.recipients)
             token = self._common.environment.entropy(8).hex()
             change.operations.append(pending_cell(content.uid, stamp_s, token, pending))
             await self._common.jobs.expect_change(SENDING, view.owner)
@@ -324,10 +333,14 @@ class Scheduling:
             not view.is_own and await self.addresses.speaks_for(view.user, address)
         )
 
-    async def _has_left(self, view: CalendarView[BusyTimes], organizer: str) -> bool:
+    async def _has_left(
+        self, view: CalendarView[BusyTimes], organizer: str, ended: Collection[str]
+    ) -> bool:
         """Return whether the organizer has lost the address, or the right to change the calendar."""
         if await self._speaks_for(view, organizer):
             return False
+        if organizer in ended:
+            return True
         key = view.owner + SEPARATOR + view.collection.name
         for user in (await self.addresses.route(organizer, view.user)).users:
             with suppress(NoSuchCollection):
@@ -336,7 +349,12 @@ class Scheduling:
         return True
 
     async def _take_over(
-        self, change: Change, old: CalendarObject | None, new: CalendarObject | None, stamp_s: int
+        self,
+        change: Change,
+        old: CalendarObject | None,
+        new: CalendarObject | None,
+        stamp_s: int,
+        ended: Collection[str],
     ) -> tuple[CalendarObject | None, list[Letter]]:
         """Make the editor of an event its new organizer. Return the event, and invitations for everybody."""
         host = change.view.host
@@ -348,16 +366,22 @@ class Scheduling:
         for event in draft.components if draft else ():
             set_attendees(event, attendees(event), schedule_force_send="REQUEST")
         old = old and with_organizer(old, line)
-        return draft, await self._as_organizer(change, old, draft, stamp_s)
+        return draft, await self._as_organizer(change, old, draft, stamp_s, ended)
 
     async def _as_organizer(
-        self, change: Change, old: CalendarObject | None, draft: CalendarObject | None, stamp_s: int
+        self,
+        change: Change,
+        old: CalendarObject | None,
+        draft: CalendarObject | None,
+        stamp_s: int,
+        ended: Collection[str],
     ) -> list[Letter]:
+        """Return the messages to the attendees. The `ended` addresses have changed hands, and get none."""
         content, actor = draft or old, change.view.user
         assert content is not None
         organizer, before = organizer_of(content), outgoing.invited(old)
         host = (await self.addresses.route(organizer, actor)).user
-        routes = await self._routes(actor, host, before, draft, organizer=organizer)
+        routes = await self._routes(actor, host, before, draft, organizer=organizer, ended=ended)
         own = {organizer, *(key for key, route in routes.items() if host and route.user == host)}
         if organizer not in self.addresses.personal(host):
             # The new owner of an organizer's address can have an invitation from before the transfer.
@@ -435,12 +459,13 @@ class Scheduling:
         draft: CalendarObject | None,
         *,
         organizer: str,
+        ended: Collection[str],
     ) -> dict[str, Route]:
         """Resolve the addresses of all former and current attendees to where their messages are delivered.
 
         A group in the draft becomes its members, if the actor and the host are among them.
         """
-        routes: dict[str, Route] = {}
+        routes = dict.fromkeys(sorted(ended), Route())
         for _ in ("as written", "with the members"):
             listed = outgoing.invited(draft)
             _check_number(listed.keys() - {organizer})
@@ -493,7 +518,12 @@ class Scheduling:
                     event.properties.remove(line)
 
     async def _as_attendee(
-        self, change: Change, old: CalendarObject | None, draft: CalendarObject | None, stamp_s: int
+        self,
+        change: Change,
+        old: CalendarObject | None,
+        draft: CalendarObject | None,
+        stamp_s: int,
+        ended: Collection[str],
     ) -> list[Letter]:
         view, content = change.view, draft or old
         assert content is not None
@@ -515,7 +545,9 @@ class Scheduling:
         if message is None or not is_served(line) or is_spam or self._is_over(content):
             return []
         route = await self.addresses.route(address_of(line), view.user)
-        if route.is_mailed and await self.addresses.is_shared(address_of(line), route, view.user):
+        if address_of(line) in ended:
+            route = Route()
+        elif route.is_mailed and await self.addresses.is_shared(address_of(line), route, view.user):
             route = Route(route.users)  # A mail would show the attendee to all subscribers.
         elif route and change.notes.get(INVITED) == "mail":
             route = Route(is_mailed=True)  # The organizer's calendar may be elsewhere.

@@ -23,7 +23,8 @@ from penncloud.services.formats.addresses import (
     lower_domain,
     parse_address,
 )
-from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.accounts import RESERVED, find_account, is_valid_name
+from penncloud.services.identity.bindings import retire_name
 from penncloud.services.identity.cloud_settings import find_renamed
 from penncloud.services.identity.groups import Groups, find_group, find_owner
 from penncloud.services.identity.rows import ALIAS_ROW, ALIASES, Group, is_reserved
@@ -159,6 +160,8 @@ class Aliases:
         """
         key = _parse(text)
         has_ended = await self._ended.delete(_ENDED["\0".join(key)])
+        if await self._row.read(ALIASES[key]):
+            await self._retire(key[0])
         if not (await self._row.delete(ALIASES[key]) or has_ended):
             raise BadAlias(tr("there is no alias {text}", text=text))
 
@@ -177,7 +180,13 @@ class Aliases:
             if new != alias.value:
                 if not new:
                     await self._ended.mark(_ENDED["\0".join(alias.key)])
+                    await self._retire(alias.key[0])
                 await self._row.mutate(alias.replace(new or None))
+
+    async def _retire(self, name: str) -> None:
+        """Keep what was meant for an alias from a user or group that gets its name later."""
+        if await is_unowned(self._table, name):
+            await retire_name(self._table, name)
 
     async def targets(self, address: Address) -> tuple[str, ...]:
         """Return the names and external addresses that an address is an alias for; empty if it is none."""
@@ -185,6 +194,13 @@ class Aliases:
         by_domain = {ascii_domain(each.key): each async for each in aliases}
         found = by_domain.get(ascii_domain(address.domain).lower()) or by_domain.get("")
         return () if found is None else found.value
+
+
+async def is_unowned(table: Table, name: str) -> bool:
+    """Return whether anybody could sign up with a name if it were no alias."""
+    if not is_valid_name(name) or name in RESERVED:
+        return False
+    return not (await find_owner(table, name) or await find_renamed(table, name))
 
 
 async def emptied_groups(groups: Groups, user: str) -> set[str]:

@@ -74,6 +74,7 @@ class LocalAddresses:
         self.old_system = OldSystem(common)
         self.disabled_users = DisabledUsers(common)
         self.renamed = common.renamed
+        self.references = common.references
         self._common = common
         self._accounts = common.accounts
         self._aliases = aliases
@@ -277,7 +278,7 @@ class LocalAddresses:
         lists: list[ListAddress] = []
         for name in targets:
             if "@" in name:
-                outside.append(name)
+                outside += await self._common.references.without_ended([name])
                 continue
             group = await self._group(name)
             if group is not None and group.is_list:
@@ -288,7 +289,7 @@ class LocalAddresses:
                 groups.append(group)
                 continue
             if group is not None:
-                outside += group.outside
+                outside += await self._common.references.without_ended(group.outside)
                 groups.append(group)
                 if group.has_mailbox:
                     found[name] = LocalRecipient(name, quota=group.quota, group=group)

@@ -378,6 +378,7 @@ class Forwarding:
         now, sender = self._environment.now(), self._entry.return_path or ""
         name = f"{'mailbox' if owner else 'list'} {forward.via[-1]}"
         pool, is_sent = TaskPool(_CONCURRENT_WRITES), True
+        bindings = await self._delivery.addresses.references.bind([forward.via[-1]])
         for domain, recipients in by_domain.items():
             item = Item(
                 id=submission_id(f"{name} {domain}", self._entry.token),
@@ -389,6 +390,7 @@ class Forwarding:
                 due=now,
                 domain=domain,
                 forward=forward,
+                bindings=bindings,
             )
             charge = self._charge(owner, len(recipients))
             if charge and not await _count(self._delivery.mailbox, charge):

@@ -48,6 +48,7 @@ from penncloud.services.mail.mailbox.sent_records import SentRecords, address_di
 from penncloud.services.mail.message import contents
 from penncloud.services.mail.message.invitation import calendar_text
 from penncloud.services.mail.queue.items import Queue
+from penncloud.services.mail.settings.ended_forwards import end_forwards
 from penncloud.services.mail.settings.filters import MailFilter
 from penncloud.services.mail.settings.mail_settings import (
     AutoForward,
@@ -313,11 +314,30 @@ class LocalDelivery:
             self.mailbox(owner), self.addresses, entry.summary
         ):
             entry = evolve(entry, flags=entry.flags | {KEYWORDS[MUTED]})
-        forwarding = settings.forwarding_for(actions) if arrival.may_forward else None
+        forwarding = (
+            await self._forwarding(owner, settings, actions) if arrival.may_forward else None
+        )
         if arrival.may_forward and not forwarding:
             domains = self._common.cluster.domains
             entry = await repeat_if_fetched(self.mailbox(owner), self.bodies, entry, domains)
         return _Decision(entry, actions.move_to or INBOX, settings, actions, forwarding)
+
+    async def _forwarding(
+        self, owner: str, settings: MailSettings, actions: MailFilter
+    ) -> AutoForward | None:
+        """Return where a message is forwarded. If an address has changed hands, the mailbox keeps it."""
+        wanted = settings.forwarding_for(actions)
+        if wanted is None:
+            return None
+        ended = await self._common.references.ended(wanted.addresses, settings.bindings)
+        if not ended:
+            return wanted
+        mailbox = self.mailbox(owner)
+        # Remembered settings can be older than a new forward to the same address.
+        if await read_settings(mailbox) == settings:
+            await end_forwards(self._common, mailbox, ended)
+        others = tuple(each for each in wanted.addresses if each not in ended)
+        return AutoForward(others, keep_copy=True) if others else None
 
     async def _announce(self, owner: str, decision: _Decision, *, is_new: bool) -> None:
         """Trigger the push notification and the calendar processing for a delivered message.

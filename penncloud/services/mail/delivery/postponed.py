@@ -16,7 +16,7 @@ from attrs import evolve
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import Stored
 from penncloud.services.base.jobs.queue import MARGIN_S, JobKind
-from penncloud.services.base.records import TEXT, Record, RowKind, digits, json_of
+from penncloud.services.base.records import TEXT, AccountKey, Record, RowKind, digits, json_of
 from penncloud.services.common import Common
 from penncloud.services.mail.addresses.destinations import Author
 from penncloud.services.mail.delivery.forwarding import Origin
@@ -61,7 +61,7 @@ class Arrival(Stored, frozen=True, omit_defaults=True):
     is_unproven: bool
     failed_check: str
     # The fields of `Origin`.
-    author_user: str
+    author_user: AccountKey
     author_address: str
     is_own: bool
     daily_limit: int
@@ -130,7 +130,7 @@ class Batch(Stored, frozen=True, omit_defaults=True):
 
     arrival: Arrival
     address: str
-    owners: tuple[str, ...]
+    owners: tuple[AccountKey, ...]
     named: tuple[str, ...] | None = None  # see `NewEntry`
     counted: int = 0  # see `Origin`
 

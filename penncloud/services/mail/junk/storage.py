@@ -16,7 +16,7 @@ from attrs import frozen
 
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import Stored
-from penncloud.services.base.records import BYTES, Layout, RowKind, json_of, msgpack_of
+from penncloud.services.base.records import BYTES, AccountKey, Layout, RowKind, json_of, msgpack_of
 from penncloud.services.formats.addresses import comparable
 from penncloud.services.mail.junk.model import Example, Model, Slots
 from penncloud.store.table import Table
@@ -79,7 +79,7 @@ class Adviser(Stored, frozen=True):
     `experience` is the smaller of its junk and good counts.
     """
 
-    owner: str
+    owner: AccountKey
     version: str
     experience: int
 

@@ -29,11 +29,12 @@ from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.mail_causes import MailCause
-from penncloud.services.base.records import json_of
+from penncloud.services.base.records import AccountKey, json_of
 from penncloud.services.base.rights import Manage
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.identity.accounts import find_unrevoked, revocation_id
+from penncloud.services.identity.bindings import Bindings
 from penncloud.services.identity.logins.requesters import AccessChanged, Requester, account_for
 from penncloud.services.mail.mailbox.cells import (
     DELETED,
@@ -52,7 +53,7 @@ from penncloud.services.mail.mailbox.row import LATER, MAX_AHEAD_S, waiting_fold
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.headers import Headers, select_fields
 from penncloud.services.mail.message.summary import HEAD_BYTES, parse_head
-from penncloud.services.mail.sending.delayed import DISABLED, REVOKED
+from penncloud.services.mail.sending.delayed import DISABLED, REVOKED, changed_hands
 from penncloud.services.mail.sending.drafts import AlreadySent, Drafts
 from penncloud.services.mail.sending.notices import Notices
 from penncloud.services.mail.sending.outbox import Outbox, Submission, sent_mark
@@ -78,7 +79,7 @@ _UNCONFIRMED: Final = tr(
 class _Reply(Stored, frozen=True):
     """The message in a group's mailbox that a scheduled message answers, and its keyword for that."""
 
-    group: str
+    group: AccountKey
     message_id: str
     keyword: str
 
@@ -95,6 +96,7 @@ class _Plan(Stored, frozen=True, omit_defaults=True):
     end: str | None = None  # why it returns to Drafts; empty if the user has cancelled it
     end_wording: Wording | None = None
     reply: _Reply | None = None
+    bindings: Bindings = ()  # of the recipients
 
 
 _PLANS: Final = MAILBOX_ROWS.columns(
@@ -153,7 +155,8 @@ class Scheduling:
         message = evolve(message, bcc=recipients.bcc, date=send_at, message_id=message_id)
         addresses = tuple(map(str, recipients.addresses))
         revocation = await revocation_id(self._common.table, user)
-        plan = _Plan(send_at, message.sender.address, addresses, revocation)
+        bindings = await self._common.references.bind(addresses)
+        plan = _Plan(send_at, message.sender.address, addresses, revocation, bindings=bindings)
         folder = await mailbox.folder_list.for_purpose("scheduled")
         content = self._drafts.limited(user, compose(message, environment.entropy(12).hex()))
         async with mailbox.storing(content) as stored:
@@ -277,6 +280,16 @@ class Scheduling:
     async def follow_disabling(self, user: str) -> None:
         await self._end_all(user, DISABLED)
 
+    async def envelopes(self, user: str) -> list[tuple[str, tuple[str, ...], Bindings]]:
+        """Return the id, the recipients and their bindings for each message that waits to be sent."""
+        plans = [x async for x in self._mailbox(user).row.scan(_PLANS) if x.value.end is None]
+        return [(each.key, each.value.recipients, each.value.bindings) for each in plans]
+
+    async def end_for(self, user: str, id_: str, address: str) -> None:
+        """Return a scheduled message to Drafts, because the owner of a recipient's address is gone."""
+        await self._end(self._mailbox(user), id_, changed_hands(address))
+        await self._common.jobs.schedule(LATER, user)
+
     async def count(self, user: str) -> int:
         """Return the number of a user's messages that wait to be sent."""
         return sum(each.end is None for each in await self._mailbox(user).row.values(_PLANS))
@@ -392,6 +405,8 @@ class Scheduling:
                 return await self._fail(mailbox, message, REVOKED)
             elif plan.claimed is not None and plan.claimed < now - _CLAIM_S:
                 return await self._fail(mailbox, message, _UNCONFIRMED)
+            elif ended := await self._ended_recipients(plan, message):
+                return await self._fail(mailbox, message, changed_hands(min(ended)))
             elif (kept := await _if_kept(mailbox, message)) is not None:
                 claimed = replace(plan, claimed=plan.claimed or now)
                 await mailbox.row.write([kept, *slot.replace(claimed)])
@@ -403,6 +418,10 @@ class Scheduling:
         await self._mark_reply(plan.reply, is_set=False)
         await mailbox.row.even_if_closed.delete(_PLANS[id_])
         return True
+
+    async def _ended_recipients(self, plan: _Plan, message: MailboxMessage) -> set[str]:
+        made_s = message.entry.added or 0.0
+        return await self._common.references.ended(plan.recipients, plan.bindings, made_s)
 
     async def _fail(self, mailbox: Mailbox[Manage], message: MailboxMessage, reason: str) -> bool:
         await self._end(mailbox, message.entry.id, reason)

@@ -223,8 +223,12 @@ class Distribution:
         is_local = post.stage == "local"
         async for each in self._row.scan(SUBSCRIBERS.after(post.after)):
             subscriber = each.value
-            is_active = subscriber.state == "active" and self._roster.is_current(subscriber)
-            if is_active and bool(self._roster.user_of(subscriber.address)) == is_local:
+            is_in_stage = bool(self._roster.user_of(subscriber.address)) == is_local
+            if (
+                is_in_stage
+                and subscriber.state == "active"
+                and await self._roster.is_valid(subscriber)
+            ):
                 addresses.append(subscriber.address)
                 if len(addresses) == limit:
                     return addresses, replace(post, after=each.key)

@@ -16,6 +16,7 @@ from functools import partial
 from typing import Final
 
 from attrs import frozen
+from msgspec.structs import replace
 from twisted.logger import Logger
 
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -327,6 +328,8 @@ class Intake(ListReceiver):
             own_author=self._address_of(origin.author) if origin.is_submitted else "",
             verified_author=self._verified_author(entry, origin, reason),
         )
+        authors = post.own_author, post.verified_author
+        post = replace(post, bindings=await self._common.references.bind(authors))
         # The guard fails if another post was stored since the checks above.
         conditions = [*guard.replace(True), tombstone.if_unchanged()]
         await mailing_list.add_work(

@@ -46,7 +46,8 @@ async def announce(found: MailingList, post: Post) -> None:
     url = f"/account/groups/{found.name}/list/held/{post.id}"
     for user in await found.moderators():
         await found.common.notifications.add(user, Notification(key, HELD.name, title, text, url))
-    if post.own_author and post.reason != "restored" and not post.is_announced:
+    is_new = post.reason != "restored" and not post.is_announced
+    if post.own_author and is_new and not await found.has_author_left(post):
         text = tr(
             "Your post “{subject}” will be sent once a manager approves it.", subject=post.subject
         )

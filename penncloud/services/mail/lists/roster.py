@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -26,6 +26,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.formats.addresses import comparable, without_tag
+from penncloud.services.identity.bindings import name_in, reused_names
 from penncloud.services.mail.lists.rows import (
     ACTIVE,
     ADDRESSES,
@@ -64,6 +65,7 @@ class Roster:
         self._list = mailing_list
         self._row = mailing_list.row
         self._tokens = tokens
+        self._references = mailing_list.common.references
         self._now = mailing_list.common.environment.now
         self._domains = [comparable(f"@{x}")[1:] for x in mailing_list.common.cluster.domains]
 
@@ -95,13 +97,43 @@ class Roster:
 
     async def find(self, address: str) -> Subscriber | None:
         found = await self._row.get(SUBSCRIBERS[self.key(address)])
-        return found if found and self.is_current(found) else None
+        return found if found and await self.is_valid(found) else None
+
+    async def is_valid(self, subscriber: Subscriber) -> bool:
+        """Return whether a subscriber `is_current`, and the address has not changed hands."""
+        return self.is_current(subscriber) and not await self._has_ended(subscriber)
+
+    async def _has_ended(self, subscriber: Subscriber) -> bool:
+        address = subscriber.address
+        if self.user_of(address) in self._list.group.members:
+            return False
+        # An outside member can be subscribed long after it was added to the group.
+        made_s = 0 if subscriber.source == "group" else subscriber.since
+        return bool(await self._references.ended([address], subscriber.bindings, made_s))
+
+    async def _bound(self, subscribers: Mapping[str, Subscriber]) -> dict[str, Subscriber]:
+        """Bind those of some new subscribers that are no members to the present owners of their names."""
+        others = (each.address for each in subscribers.values() if each.source != "group")
+        local = set(self._references.local(others))
+        identities = await reused_names(self._row.table, local)
+        return {
+            key: replace(each, bindings=(identities[name_in(each.address)],))
+            if each.address in local and name_in(each.address) in identities
+            else each
+            for key, each in subscribers.items()
+        }
 
     async def add(self, subscribers: Iterable[Subscriber]) -> int:
         """Add the subscribers that are not stored yet. Return their number. Raises TooManySubscribers."""
         now = int(self._now())
         new = {self.key(x.address): replace(x, since=x.since or now) for x in subscribers}
-        return await self._change_all(list(new), lambda key, old: old or new[key])
+        new = await self._bound(new)
+
+        def change(key: str, old: Subscriber | None) -> Subscriber:
+            return new[key] if old is None or key in ended else old
+
+        ended = {key for key, x in new.items() if x.bindings and not await self.find(x.address)}
+        return await self._change_all(list(new), change)
 
     async def restore(self, saved: Subscriber) -> bool:
         """Restore a subscriber from a backup. Return whether anything changed. Raises TooManySubscribers.
@@ -123,7 +155,8 @@ class Roster:
     async def subscribe(self, address: str) -> None:
         """Subscribe an address whose owner has confirmed that. Raises TooManySubscribers."""
         now = int(self._now())
-        new = Subscriber(address, since=now, source="confirmed", confirmed=now)
+        bindings = await self._references.bind([address])
+        new = Subscriber(address, since=now, source="confirmed", confirmed=now, bindings=bindings)
         if self.is_member(address):
             new = replace(new, source="group")
 

@@ -17,6 +17,7 @@ from penncloud.services.base.jobs.queue import MARGIN_S, JobKind
 from penncloud.services.base.records import COUNTER, MARK, TEXT, RowKind, json_of
 from penncloud.services.base.strictness import BOTH, ranked
 from penncloud.services.common import Common
+from penncloud.services.identity.bindings import Bindings
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import Group
 from penncloud.services.mail.storage.bodies import TOMBSTONE_CELLS, TOMBSTONES
@@ -93,6 +94,7 @@ class Subscriber(Stored, frozen=True, omit_defaults=True):
     source: Literal["added", "confirmed", "group"] = "added"  # "group" ends with the membership
     bounces: tuple[int, ...] = ()  # the days on which the bounced posts were sent
     confirmed: int = 0  # the Unix time at which its owner has subscribed it, also as a member
+    bindings: Bindings = ()
 
 
 class Post(Stored, frozen=True, omit_defaults=True):
@@ -112,6 +114,7 @@ class Post(Stored, frozen=True, omit_defaults=True):
     managers_digest: int = 0  # identifies the notified managers, so new ones are notified too
     copy: str = ""  # the id of the body that subscribers get
     after: str = ""  # the last subscriber who has it in this stage
+    bindings: Bindings = ()  # of the author
 
 
 class Pace(Stored, frozen=True):
@@ -174,6 +177,11 @@ class MailingList:
         managers = [await accounts.get(each) for each in self.group.managers]
         enabled = [each for each in managers if each and not each.disabled]
         return [each.name for each in enabled or await accounts.administrators()]
+
+    async def has_author_left(self, post: Post) -> bool:
+        """Return whether the address of a post's author has changed hands."""
+        authors = post.own_author, post.verified_author
+        return bool(await self.common.references.ended(authors, post.bindings))
 
     async def add_work(self, operations: Sequence[SubOperation]) -> None:
         """Apply a mutation and schedule the distribution job, which then runs even if this server dies."""

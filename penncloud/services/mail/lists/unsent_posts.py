@@ -57,6 +57,8 @@ async def tell_author(found: MailingList, post: Post) -> None:
     author = post.own_author or post.verified_author
     if not author or post.reason == "restored":  # That post may have been sent before the restore.
         return
+    if await found.has_author_left(post):
+        return
     subject = post.subject or tr("(no subject)")
     if not post.has_expired:
         text = tr("A manager has declined your post “{subject}”.", subject=subject)

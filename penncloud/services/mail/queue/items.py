@@ -37,7 +37,17 @@ from penncloud.platform.i18n import tr, trn
 from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.platform.stored import Stored
 from penncloud.services.base.idempotency import DAY_AND_ID, day_of, days_with_marks
-from penncloud.services.base.records import MARK, TEXT, Column, Row, RowKind, hex_digits, json_of
+from penncloud.services.base.records import (
+    MARK,
+    TEXT,
+    AccountKey,
+    Column,
+    Row,
+    RowKind,
+    hex_digits,
+    json_of,
+)
+from penncloud.services.identity.bindings import Bindings
 from penncloud.services.mail.storage.bodies import (
     TOMBSTONE_CELLS,
     TOMBSTONES,
@@ -78,7 +88,7 @@ class Lease(Stored, frozen=True):
 class Charge(Stored, frozen=True):
     """Recipients to count towards a user's daily limit."""
 
-    user: str
+    user: AccountKey
     count: int
     limit: int
 
@@ -103,7 +113,7 @@ class Item(Stored, frozen=True):
     message_id: str  # id of the stored body
     # The local sender, who gets delivery reports. With `forward`, the last of its addresses.
     # Empty: there are no reports.
-    user: str
+    user: AccountKey
     sender: str  # sender of the envelope; empty for the null sender
     recipients: list[Recipient]
     created: float  # Unix seconds
@@ -125,7 +135,7 @@ class Item(Stored, frozen=True):
     lists: tuple[str, ...] = ()
     forward: Forward | None = None
     # The group whose mailbox gets the copy and the delivery reports, instead of that of `user`.
-    group: str = ""
+    group: AccountKey = ""
     # Submissions only: `max_recipients_per_day` of the server that has accepted it.
     daily_limit: int | None = None
     # Submissions only: see `old_targets`.
@@ -138,6 +148,7 @@ class Item(Stored, frozen=True):
     is_from_other_account: bool | msgspec.UnsetType = msgspec.UNSET
     # Unix time at which it was last taken off hold. The time until it expires begins again then.
     released: float | msgspec.UnsetType = msgspec.UNSET
+    bindings: Bindings = ()  # of `user`, `group`, `lists`, and the mailboxes of the local recipients
 
     @property
     def concurrency_key(self) -> str:

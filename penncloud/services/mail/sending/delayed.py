@@ -23,6 +23,10 @@ REVOKED: Final = tr("your password was reset, or other access to your account wa
 DISABLED: Final = tr("your account was disabled")
 
 
+def changed_hands(address: str) -> str:
+    return tr("the user, group or alias {address} was deleted", address=address)
+
+
 @frozen
 class DelayedMail:
     """Checks delayed submissions again before they are sent. Every method raises Unavailable."""
@@ -36,7 +40,13 @@ class DelayedMail:
     async def process(self, outbox: Outbox, claimed: Claimed) -> None:
         """Send a submission with the `outbox` that has its lease, or return it. Raises LeaseLost."""
         item = claimed.item
+        ended = await self._ended_names(item)
+        if item.user in ended:  # Nobody is left who could be told.
+            await outbox.cancel(claimed, "The account of the author has been deleted")
+            return
         reason = await self._why_stopped(item) if item.delay_s else ""
+        if ended and not reason:
+            reason = changed_hands(min(ended))
         # After a crash, some recipients may have the message already.
         if reason and not await outbox.has_begun(item):
             await self._return_to_drafts(outbox, claimed, reason)
@@ -50,6 +60,11 @@ class DelayedMail:
             if claimed := await self._queue.claim_unsent(item_id):
                 with suppress(LeaseLost):
                     await self._return_to_drafts(self._outbox, claimed, REVOKED)
+
+    async def _ended_names(self, item: Item) -> set[str]:
+        """Return the mailboxes and addresses of a submission that have changed hands while it waited."""
+        names = [item.user, item.group, *item.lists, *await self._outbox.mailboxes_of(item)]
+        return await self._common.references.ended(names, item.bindings, item.created)
 
     async def _why_stopped(self, item: Item) -> str:
         account = await find_unrevoked(self._common.table, item.user)

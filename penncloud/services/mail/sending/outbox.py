@@ -15,7 +15,7 @@ cancels it.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -277,6 +277,8 @@ class Outbox:
         if message.group or message.keeps_copy:
             references.append(mailbox_reference("sent", message.group or user))
         await writer.finish(references)
+        names = [user, message.group, *message.lists, *_mailboxes_in(references)]
+        bindings = await self.addresses.references.bind(names)
         now = self._environment.now()
         item = Item(
             id=item_id,
@@ -295,6 +297,7 @@ class Outbox:
             old_targets=message.old_targets,
             daily_limit=self.max_recipients_per_day,
             is_from_other_account=self.addresses.is_elsewhere(message.sender) or msgspec.UNSET,
+            bindings=bindings,
         )
         claimed = None
         try:
@@ -338,8 +341,9 @@ class Outbox:
         await self._bodies.collect_later(item.message_id)
         await self._queue.finish(claimed)
         self.trace.record_queued("canceled", traced, item, detail)
-        limits = SendingLimits(self._local_delivery.mailbox(item.user))
-        await limits.count_recipients(-len(item.recipients), self.max_recipients_per_day)
+        if item.user:
+            limits = SendingLimits(self._local_delivery.mailbox(item.user))
+            await limits.count_recipients(-len(item.recipients), self.max_recipients_per_day)
 
     async def send_notice(
         self,
@@ -430,6 +434,10 @@ class Outbox:
         else:
             await self._route(claimed, summary, head)
 
+    async def mailboxes_of(self, item: Item) -> list[str]:
+        """Return the owners of the local mailboxes that get a submission."""
+        return _mailboxes_in(await self._bodies.references(item.message_id))
+
     async def _route(self, claimed: Claimed, summary: Summary, head: bytes) -> None:
         """Deliver a submission to its local recipients, and replace it by an item for each other domain."""
         item = claimed.item
@@ -439,9 +447,7 @@ class Outbox:
         token = f"submission-{item.id}"
         inbox = NewEntry(token, item.message_id, summary, item.sender, author=author)
         # The accounts were found when the message was accepted. Groups may have changed since.
-        prefix = mailbox_reference("inbox", "")
-        references = await self._bodies.references(item.message_id)
-        names = [each.removeprefix(prefix) for each in references if each.startswith(prefix)]
+        names = await self.mailboxes_of(item)
         vacations: Mapping[str, Vacation] = {}
         left: Sequence[str] = ()
         known: Resolved = {}
@@ -730,6 +736,11 @@ def _origin_of(token: str) -> str:
     """Return from where a message was sent, for the mail log. Each caller has its own form of tokens."""
     origins = {"smtp-": "Mail client", "api ": "API", "scheduled ": "Scheduled message"}
     return next((name for start, name in origins.items() if token.startswith(start)), "Web app")
+
+
+def _mailboxes_in(references: Iterable[str]) -> list[str]:
+    prefix = mailbox_reference("inbox", "")
+    return [each.removeprefix(prefix) for each in references if each.startswith(prefix)]
 
 
 def _lists(local: Mapping[Address, Destination]) -> tuple[str, ...]:

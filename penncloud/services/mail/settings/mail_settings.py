@@ -22,6 +22,7 @@ from penncloud.services.base.records import BYTES, Layout, Slot, json_of
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import BadAddress, parse_address
+from penncloud.services.identity.bindings import Bindings
 from penncloud.services.identity.profiles import ProfileChange, check_full_name
 from penncloud.services.mail.mailbox.apart import INBOX_VIEW, PEOPLE, UNMUTED, Category
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
@@ -123,6 +124,7 @@ class MailSettings(Stored, frozen=True):
     # The version of the spam filter's model. It is here for the same reason as `has_push`.
     junk_model: str = ""
     sorting: Sorting = msgspec.field(default_factory=Sorting)
+    bindings: Bindings = ()  # of the `forwarding_targets`
 
     @property
     def forwarding_targets(self) -> frozenset[str]:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.revocable import Revocable, revocable_key
 from penncloud.services.base.rights import Edit, Manage, Read
@@ -34,11 +35,13 @@ from penncloud.services.mail.settings.filters import (
 from penncloud.services.mail.settings.mail_settings import (
     FORWARDING_FIELDS,
     MAX_FILTERS,
+    SETTINGS,
     AutoForward,
     BadRule,
     MailSettings,
     change_settings,
     read_settings,
+    replace_settings,
 )
 
 
@@ -182,29 +185,16 @@ class Rules:
         requester: Requester,
     ) -> None:
         owner = mailbox.name
-        old = new = MailSettings()
-
-        def checked(stored: MailSettings) -> MailSettings:
-            nonlocal old, new
-            old, new = stored, change(stored)
-            if len(new.filters) > MAX_FILTERS:
-                raise BadRule(tr("there can be at most {limit} filters", limit=MAX_FILTERS))
-            if len(new.forwarding_targets) > MAX_FORWARDS:
-                raise BadRule(
-                    tr(
-                        "forwarding and filters together can have at most {limit} addresses",
-                        limit=MAX_FORWARDS,
-                    )
-                )
-            return new
+        old, new = await self._store(mailbox, change)
 
         def undone(stored: MailSettings) -> MailSettings:
             if (stored.filters, stored.forwarding) == (new.filters, new.forwarding):
-                return replace(stored, filters=old.filters, forwarding=old.forwarding)
+                return replace(
+                    stored, filters=old.filters, forwarding=old.forwarding, bindings=old.bindings
+                )
             # The old addresses must not return after a revocation.
             return stored.without_targets(added)
 
-        await change_settings(mailbox, checked)
         before, after = old.forwarding_targets, new.forwarding_targets
         if added := after - before:
             try:
@@ -223,6 +213,30 @@ class Rules:
         for address in sorted(added):
             title = tr("Your mail is forwarded to {address}", address=address)
             await self._common.credential_issuer.announce(owner, title, "/mail/settings#forwarding")
+
+    @retry_on_conflict
+    async def _store(
+        self, mailbox: Mailbox[Edit], change: Callable[[MailSettings], MailSettings]
+    ) -> tuple[MailSettings, MailSettings]:
+        """Check and store a change of the forwarding or the filters. Return the old and the new settings."""
+        stored = await mailbox.row.read(SETTINGS)
+        old = stored.value_or(MailSettings())
+        new = change(old)
+        if len(new.filters) > MAX_FILTERS:
+            raise BadRule(tr("there can be at most {limit} filters", limit=MAX_FILTERS))
+        if len(new.forwarding_targets) > MAX_FORWARDS:
+            raise BadRule(
+                tr(
+                    "forwarding and filters together can have at most {limit} addresses",
+                    limit=MAX_FORWARDS,
+                )
+            )
+        _, bindings = await self._common.references.rebind(
+            old.forwarding_targets, new.forwarding_targets, old.bindings
+        )
+        new = replace(new, bindings=bindings)
+        await mailbox.row.write(await replace_settings(mailbox, stored, new))
+        return old, new
 
     async def _addresses(self, owner: str, typed: Sequence[str]) -> tuple[str, ...]:
         """Return the addresses in typed lists, each once. A name without a domain is a local address."""
