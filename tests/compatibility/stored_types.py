@@ -190,7 +190,7 @@ def _class_name(name: str) -> str:
     return name.rpartition(".")[2]
 
 
-def _all_structs() -> Iterator[type]:
+def all_structs() -> Iterator[type]:
     (package,) = map(Path, import_module("penncloud").__path__)
     for path in sorted(package.rglob("*.py")):
         if re.search(r"(?m)^class \w+\([^)]*\b(Stored|Struct)\b", path.read_text()):
@@ -220,7 +220,7 @@ def _own_schema() -> Schema:
             encoding = re.sub(r"`#\d+`", "a value", label)
             pattern = re.sub(r"\{\w+\}|[A-Z]+", "*", f"{row.pattern} {column.pattern}")
             schema.columns[pattern] = {encoding: Form(items=items)}
-    for each in _all_structs():
+    for each in all_structs():
         try:
             info = inspect.type_info(each)
         except (NameError, TypeError):  # msgspec cannot decode it, so it is not stored.

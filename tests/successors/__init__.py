@@ -1,0 +1,1 @@
+"""A name that changes hands takes nothing with it."""
