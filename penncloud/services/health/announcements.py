@@ -83,7 +83,8 @@ async def announce(common: Common, news: Announcement) -> bool:
     if begun or ended:
         subject = Listed.of((f"[{domain}]", _title(begun, ended)), " ")
         body = _body(begun, ended, common.http.lb_url.rstrip("/"))
-        users = {x.recovery_address.lower(): x.name for x in administrators if x.recovery_address}
+        recovery = {await common.references.recovery_address(x): x.name for x in administrators}
+        users = {address.lower(): name for address, name in recovery.items() if address}
         users |= {f"{each.name}@{domain}": each.name for each in administrators}
 
         async def send(address: str) -> None:
