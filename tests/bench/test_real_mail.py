@@ -55,6 +55,12 @@ class RealMailTests(SynchronousTestCase):
         output = self.output_of("bench.backups", "--messages=20")
         self.assertRegex(output, r"\| restore, s \| [\d.]*[1-9]")
 
+    def test_photos_are_backed_up_and_restored_beside_restic(self):
+        if not shutil.which("restic"):
+            raise SkipTest("needs restic")
+        output = WORKING_TREE.run("-m", "bench.backups", "--photos-mb=8").decode()
+        self.assertRegex(output, r"(?s)\| 2 photos.*\| restore, s \| [\d.]*[1-9]")
+
     def test_the_disk_space_of_mail_is_measured(self):
         output = self.output_of("bench.mail_disk", "--steps=2", "--messages=20")
         self.assertRegex(output, r"further byte.*\d\.\d")
