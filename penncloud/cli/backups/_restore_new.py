@@ -20,7 +20,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from penncloud.cli._default_cloud import DefaultData
+from penncloud.cli._progress import Progress
 from penncloud.cli.backups._privacy import is_private_setup
+from penncloud.cli.backups._restore_checkpoints import Checkpoints
 from penncloud.cli.running.up import mail_domain
 from penncloud.deploy.data_directory import cloud_configuration as shared
 from penncloud.deploy.data_directory.configuration import (
@@ -48,6 +50,7 @@ from penncloud.services.backups.storage.contents import typed_cells
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.formats.addresses import BadAddress, parse_address
 from penncloud.services.mail.backups.saved_domains import find_domains
+from penncloud.store.offline.servers import distribute
 
 _DEFAULT_DOMAIN: Final = Cluster().domain
 _HOW_TO_SET: Final = "run `penncloud settings --set cluster.domain=DOMAIN` after the restore"
@@ -118,6 +121,12 @@ def _is_no_content(layout: Layout, path: Path) -> bool:
     return path.name == "lost+found"
 
 
+def describe_options(arguments: argparse.Namespace) -> str:
+    """Return a text that differs if the options would lead to another cloud."""
+    names = (*_OPTIONS, "reopen", "new_passwords", "is_private")
+    return repr([getattr(arguments, name) for name in names])
+
+
 def can_restore_offline(arguments: argparse.Namespace) -> bool:
     """Return whether the restore can write the servers' files directly, with no server running.
 
@@ -135,7 +144,7 @@ def new_cloud(arguments: argparse.Namespace, setup: SavedSetup) -> Iterator[NewC
     """Yield a cloud to fill, and then start it with the saved settings."""
     layout = Layout.at(arguments.data)
     layout.create()
-    # While this marker exists, rerunning the command restarts the restore.
+    # While this marker exists, rerunning the command continues the restore.
     mark = DirectoryLock(str(layout.restoring))
     try:
         yield NewCloud(arguments, layout, setup)
@@ -161,24 +170,38 @@ class NewCloud:
         }
         self._other_ports = ports
 
-    def fill_offline(self, restore: Callable[[Topology], None]) -> None:
-        """Configure the cloud, and let `restore` write the servers' files. An error deletes them all."""
+    def fill_offline(
+        self, checkpoints: Checkpoints, restore: Callable[[Topology], None], progress: Progress
+    ) -> list[str]:
+        """Configure the cloud, and let `restore` write the servers' files. Return what is missing in them.
+
+        An error deletes them all, unless `checkpoints` lets the next attempt continue.
+        """
         layout = self._layout
         lock = DirectoryLock(str(layout.root))
         try:
             layout.unfinished_tables.mkdir(exist_ok=True)
             sync_directory(layout.restoring)
-            _delete_unfinished(layout)
-            restore(self._configure())
+            if checkpoints.copies() is None:
+                _delete_unfinished(layout, keeps_tables=checkpoints.has_tablets())
+                restore(self._configure())
+            copies = checkpoints.copies()
+            assert copies is not None
+            show = partial(progress.show, "Copying to the servers")
+            distribute(layout.unfinished_tables, layout.root, copies.holders, show)
         except Exception:
-            _give_up(layout)
+            if checkpoints.has_tablets() or checkpoints.copies():
+                print(f"To continue, run the same command again. To give up, delete {layout.root}.")
+            else:
+                _give_up(layout)
             raise
         finally:
             lock.release()
         _delete_tables(layout)
+        return copies.missing
 
-    def fill_running(self, restore: Callable[[], object]) -> None:
-        """Call `restore` while the cloud runs for this machine alone."""
+    def fill_running(self, restore: Callable[[], int]) -> int:
+        """Call `restore` while the cloud runs for this machine alone, and return its exit code."""
         layout = self._layout
         data = f"--data={layout.root}"
         if layout.unfinished_tables.exists():
@@ -192,10 +215,11 @@ class NewCloud:
         print(f"Starting a new cloud in {layout.root}", flush=True)
         try:
             _penncloud("up", "--detach", data, "--host=127.0.0.1", "--advertise=", *options)
-            restore()
+            code = restore()
         finally:
             _penncloud("down", data)
         self._apply_saved_settings()
+        return code
 
     def _configure(self) -> Topology:
         """Write the configuration of a first start on the loopback address, and add the saved settings."""
@@ -218,10 +242,12 @@ class NewCloud:
         shared.agree(layout, before)
 
 
-def _delete_unfinished(layout: Layout) -> None:
-    """Delete all that an offline restore has written. Its markers stay."""
+def _delete_unfinished(layout: Layout, *, keeps_tables: bool = False) -> None:
+    """Delete what an offline restore has written. Its markers stay."""
     servers = [*layout.root.glob("storage-[0-9]*"), *layout.root.glob("coordinator-[0-9]*")]
-    for directory in (*servers, layout.etc, *layout.unfinished_tables.iterdir()):
+    # The checkpoints are the first of these, so they never outlast what they describe.
+    tables = [] if keeps_tables else sorted(layout.unfinished_tables.iterdir())
+    for directory in (*tables, *servers, layout.etc):
         shutil.rmtree(directory)
     layout.create()
     sync_directory(layout.root)

@@ -13,7 +13,8 @@ from penncloud.cli._command import DONE, actor
 from penncloud.cli._connector import connector_of
 from penncloud.cli._preview import print_preview
 from penncloud.cli._progress import Progress
-from penncloud.cli.backups._restore_steps import accept_gaps, adopt_plan, choices_of, naming_damage
+from penncloud.cli.backups._restore_checkpoints import Checkpoints
+from penncloud.cli.backups._restore_steps import adopt_plan, choices_of, names_of, naming_damage
 from penncloud.deploy.agents.backup_host import BackupHost
 from penncloud.deploy.data_directory.configuration import read_cluster
 from penncloud.deploy.data_directory.layout import Layout
@@ -40,15 +41,19 @@ def restore_offline(
     manifest: Manifest,
     progress: Progress,
     topology: Topology,
+    *,
+    checkpoints: Checkpoints,
 ) -> None:
-    """Restore into a data directory that has only its configuration and `Layout.unfinished_tables`."""
+    """Restore into a data directory that has only its configuration and `Layout.unfinished_tables`.
+
+    The tables and values stay there, and `checkpoints` gets the servers that need them.
+    """
     layout = Layout.at(arguments.data)
     cluster = read_cluster(layout)
     storages = [_storage_section(layout.configuration(x.id)) for x in topology.of("storage")]
     path = str(layout.first_configuration("coordinator"))
     initial_tablets = section(Coordinator, read_file(path)["coordinator"], path).initial_tablets
     identities = [identity("storage", x, x.port, 0, data_version=DATA_VERSION) for x in storages]
-    on_gaps = partial(accept_gaps, progress, allow_missing=arguments.allow_missing)
 
     async def finish(cloud: Cloud, servers: NewCluster, plan: AccessPlan) -> None:
         print_preview(Preview.of([CREDENTIALS_LOST, *plan.shown]), is_dry_run=False)
@@ -88,7 +93,7 @@ def restore_offline(
                     cloud.features,
                     report=progress.print,
                     progress=progress.show,
-                    on_gaps=on_gaps,
+                    checkpoints=checkpoints,
                 )
                 with naming_damage(manifest):
                     plan = await ingestion.run(
@@ -97,7 +102,8 @@ def restore_offline(
                 await finish(cloud, servers, plan)
         finally:
             await disk.close()
-        await servers.write(layout.unfinished_tables)
+        holders = await servers.write(layout.unfinished_tables)
+        checkpoints.add_copies(holders, names_of(ingestion.gaps))
         return DONE
 
     progress.print(f"Checking and restoring {manifest.name}")
@@ -105,7 +111,6 @@ def restore_offline(
         connector_of(arguments).run(run)
     except DiskFull as error:
         raise DiskFull(f"{layout.root} has not enough space for {manifest.name}") from error
-    progress.print(f"Restored {manifest.name}")
 
 
 def _storage_section(path: Path) -> Storage:

@@ -20,8 +20,10 @@ from penncloud.services.backups.storage.one_owner import (
     not_restored,
     open_saved_cloud,
     restore_parts,
+    saved_hashes,
 )
 from penncloud.services.backups.storage.repository import Manifest, Repository
+from penncloud.services.backups.storage.saved_table import describe_damage
 from penncloud.services.backups.storage.trial_table import TrialTable
 from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.base.restoration import Restoration
@@ -77,6 +79,13 @@ def restore_owner(
     day = time.strftime("%Y-%m-%d", time.gmtime(manifest.at))
 
     consequences: list[Consequence] = []
+    parts: dict[str, Restoration] = {}
+    damaged_rows: set[bytes] = set()
+
+    def report_damage(row: bytes, reason: str) -> None:
+        if row not in damaged_rows:
+            progress.print(f"Not restored: {describe_damage(row, reason)}")
+        damaged_rows.add(row)
 
     def report(feature: str, item: str, problem: str) -> None:
         if not problem:
@@ -84,17 +93,22 @@ def restore_owner(
         if problem:
             progress.print(f"Not restored: {item}: {problem}")
         else:
-            progress.show(f"{feature}: {item}")
+            part = parts[feature]
+            progress.show(f"{feature}: {item}", part.done / part.total if part.total else None)
 
     async def run(cloud: Cloud) -> int:
         owner = cloud.renamed.key(typed)
         progress.print(f"Reading {manifest.name}")
-        parts = {
-            name: Restoration(owner, day, partial(report, name), folder, arguments.replace)
+        hashes = saved_hashes(repository, manifest)
+        parts.update(
+            (
+                name,
+                Restoration(owner, day, partial(report, name), folder, arguments.replace, hashes),
+            )
             for name in _PARTS
             if not arguments.only or name in arguments.only
-        }
-        with open_saved_cloud(cloud, repository, manifest) as saved:
+        )
+        with open_saved_cloud(cloud, repository, manifest, report_damage) as saved:
             async for name in restore_parts(
                 cloud, saved, actor(), owner, parts, into_new_owner=arguments.into_new_owner
             ):
@@ -116,7 +130,7 @@ def restore_owner(
             if folder[0] != owner and await find_group(cloud.table, owner):
                 progress.print(f"Paths in the team folder begin with “{owner}/”.")
             return FAILED
-        return FAILED if any(each.failed for each in done) else DONE
+        return FAILED if damaged_rows or any(each.failed for each in done) else DONE
 
     async def try_out(cloud: Cloud) -> int:
         with closing(TrialTable(cloud.table)) as table:

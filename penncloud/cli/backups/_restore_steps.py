@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import argparse
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from penncloud.cli._backup_target import newest_with_later_key
+from penncloud.cli._command import DONE, FAILED
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups._source import warn
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.backups.plan.state import Made, StoredPlan, is_in_future
-from penncloud.services.backups.storage.contents import ContentsMissing, Gap, describe_gaps
+from penncloud.services.backups.storage.contents import Gap
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import CellName
 from penncloud.services.backups.storage.planned import made_of
@@ -62,7 +63,8 @@ def naming_damage(manifest: Manifest) -> Iterator[None]:
         yield
     except BackupDamaged as error:
         raise BackupDamaged(
-            f"{manifest.name} is damaged: {error}\nNothing was changed. --name selects another backup."
+            f"{manifest.name} is damaged: {error}\nNothing was changed. --name selects another backup,"
+            " and `penncloud extract` saves what is readable in this one."
         ) from error
 
 
@@ -84,13 +86,19 @@ def use_up_final(repository: Repository, manifest: Manifest) -> None:
         )
 
 
-def accept_gaps(progress: Progress, gaps: dict[CellName, Gap], *, allow_missing: bool) -> None:
-    """Report the contents that a backup lacks. Raises ContentsMissing unless that is allowed."""
-    if not allow_missing:
-        raise ContentsMissing(
-            gaps, "Nothing was changed. To restore everything else, use --allow-missing."
-        )
-    progress.print(describe_gaps(gaps))
+def names_of(gaps: dict[CellName, Gap]) -> list[str]:
+    return sorted({gap.needed_by for gap in gaps.values()})
+
+
+def report_missing(arguments: argparse.Namespace, progress: Progress, names: Sequence[str]) -> int:
+    """Name all that a restore has left out, and return the exit code."""
+    if not names:
+        return DONE
+    progress.print(f"files and messages with missing contents: {len(names):,}")
+    for name in names:
+        progress.print(f"  {name}")
+    progress.print("Everything else is restored.")
+    return DONE if arguments.allow_missing else FAILED
 
 
 async def adopt_plan(

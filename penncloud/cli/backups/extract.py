@@ -32,6 +32,7 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.backups.plan.plan import is_bucket
 from penncloud.services.backups.storage.backup_cells import table_of_backup
+from penncloud.services.backups.storage.checking import identity_of
 from penncloud.services.backups.storage.saved_table import OnDamage, SavedTable
 from penncloud.services.leaving.exports import MISSING
 
@@ -111,7 +112,7 @@ def _open_source(arguments: argparse.Namespace, output: Path) -> Iterator[_Sourc
         manifest = select_backup(arguments, repository)
         yield _Source(
             name=manifest.name,
-            identity=f"{manifest.name} {manifest.digest}",
+            identity=identity_of(manifest),
             time=manifest.at,
             domains=list(manifest.domains),
             open_table=lambda on_damage: table_of_backup(repository, manifest, on_damage),

@@ -31,6 +31,8 @@ from penncloud.cli._progress import Progress
 from penncloud.cli.backups import _restore_new
 from penncloud.cli.backups._privacy import is_private_host, was_private
 from penncloud.cli.backups._restore_access import restore_access
+from penncloud.cli.backups._restore_check import BackupCheck
+from penncloud.cli.backups._restore_checkpoints import Checkpoints
 from penncloud.cli.backups._restore_offline import restore_offline
 from penncloud.cli.backups._restore_owner import (
     add_owner_options,
@@ -44,10 +46,11 @@ from penncloud.cli.backups._restore_questions import (
     may_ask,
 )
 from penncloud.cli.backups._restore_steps import (
-    accept_gaps,
     adopt_plan,
     choices_of,
+    names_of,
     naming_damage,
+    report_missing,
     select_backup,
     use_up_final,
 )
@@ -56,24 +59,20 @@ from penncloud.cli.backups._writers import Pause, running_writers, wait_until_se
 from penncloud.cli.running import _configuration
 from penncloud.cli.running._questions import optional_input
 from penncloud.deploy.data_directory import cloud_configuration as shared
+from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.backups.plan.state import StoredPlan
 from penncloud.services.backups.storage.access import (
     CREDENTIALS_LOST,
-    AccessCells,
     AccessPlan,
     SavedAccess,
     plan_access,
     restore_with_plan,
 )
 from penncloud.services.backups.storage.closed_access import is_reopenable
-from penncloud.services.backups.storage.contents import (
-    verify_backup,
-)
 from penncloud.services.backups.storage.create import get_cluster_id
-from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import (
     Target,
@@ -99,7 +98,7 @@ def add_to(commands: Any) -> None:
         details="If --data is an empty directory, this starts a new cloud there, with the domain of the"
         " original, and its settings if the backup is encrypted. A running cluster requires --replace,"
         " even a new one, because it contains the admin account. The number of servers can differ from"
-        " the original.",
+        " the original. If the command is interrupted, run it again to continue.",
         example="penncloud restore /srv/backups --key-file recovery-key.txt --data /srv/cloud",
     )
     add_target_options(restore, "file with the recovery key of encrypted backups (-: stdin)")
@@ -119,7 +118,7 @@ def add_to(commands: Any) -> None:
     restore.add_argument(
         "--allow-missing",
         action="store_true",
-        help="restore the backup even if it lacks the contents of some files or emails",
+        help="accept that the contents of some files or emails are missing or damaged in the backup",
     )
     restore.add_argument(
         "--keep-settings",
@@ -168,14 +167,10 @@ def run_restore(arguments: argparse.Namespace) -> int:
         is_new = _restore_new.is_new(arguments)
         arguments.is_private = _stays_private(arguments, manifest, is_new=is_new)
         if not is_new:
-            get_cluster(arguments)  # Report a wrong option before the long check.
-            access = _verify(arguments, repository, manifest, progress)
-            return _restore(arguments, repository, manifest, progress, access, is_new=False)
-        is_offline = _restore_new.can_restore_offline(arguments) and not arguments.dry_run
-        # An offline restore has nothing to lose, so it checks the backup while it writes.
-        access = [] if is_offline else _verify(arguments, repository, manifest, progress)
+            return _restore(arguments, repository, manifest, progress, is_new=False)
         if arguments.dry_run:
-            return _preview_new_cloud(arguments, repository, manifest, access)
+            return _preview_new_cloud(arguments, repository, manifest, progress)
+        is_offline = _restore_new.can_restore_offline(arguments)
         arguments.replace = arguments.stop_frontends = True
         if may_ask(arguments, repository, manifest):
             arguments.reopen = ask_what_to_reopen(manifest, progress)
@@ -183,12 +178,17 @@ def run_restore(arguments: argparse.Namespace) -> int:
         job = arguments, repository, manifest, progress
         with _restore_new.new_cloud(arguments, setup) as cloud:
             if is_offline:
-                cloud.fill_offline(partial(restore_offline, *job))
+                options = _restore_new.describe_options(arguments)
+                checkpoints = Checkpoints(Layout.at(arguments.data), manifest, options)
+                restore = partial(restore_offline, *job, checkpoints=checkpoints)
+                missing = cloud.fill_offline(checkpoints, restore, progress)
+                progress.print(f"Restored {manifest.name}")
+                code = report_missing(arguments, progress, missing)
             else:
-                cloud.fill_running(partial(_restore, *job, access, is_new=True))
+                code = cloud.fill_running(partial(_restore, *job, is_new=True))
             use_up_final(repository, manifest)
         _report_withheld(setup, progress)
-        return DONE
+        return code
 
 
 def _stays_private(arguments: argparse.Namespace, manifest: Manifest, *, is_new: bool) -> bool:
@@ -203,10 +203,12 @@ def _preview_new_cloud(
     arguments: argparse.Namespace,
     repository: Repository,
     manifest: Manifest,
-    access: Sequence[SavedCell],
+    progress: Progress,
 ) -> int:
     async def run(environment: Environment) -> int:
-        saved = SavedAccess(repository, manifest, DECLARATIONS, access)
+        check = BackupCheck(repository, manifest, progress, environment, None)
+        await check.run(allow_missing=True)
+        saved = SavedAccess(repository, manifest, DECLARATIONS, check.access)
         plan = await saved.plan_without_cloud(choices_of(arguments), environment.now())
         text = f"A new cloud starts in {arguments.data}, with the data of {manifest.name}."
         new_cloud = Consequence("change", "cloud", manifest.name, text)
@@ -254,28 +256,11 @@ def _report_withheld(setup: SavedSetup, progress: Progress) -> None:
         )
 
 
-def _verify(
-    arguments: argparse.Namespace, repository: Repository, manifest: Manifest, progress: Progress
-) -> list[SavedCell]:
-    """Verify the backup before anything is deleted: what it lacks may exist only in the cluster.
-
-    Return its cells that have access rules.
-    """
-    progress.print(f"Checking {manifest.name}")
-    access = AccessCells(DECLARATIONS)
-    with naming_damage(manifest):
-        gaps = verify_backup(repository, manifest, DECLARATIONS, progress.show, [access.add])
-    if gaps:
-        accept_gaps(progress, gaps, allow_missing=arguments.allow_missing)
-    return access.found
-
-
 def _restore(
     arguments: argparse.Namespace,
     repository: Repository,
     manifest: Manifest,
     progress: Progress,
-    access: Sequence[SavedCell],
     *,
     is_new: bool,
 ) -> int:
@@ -295,9 +280,14 @@ def _restore(
             features=cloud.features,
             progress=progress.show,
         )
+        check = BackupCheck(
+            repository, manifest, progress, environment, None if arguments.dry_run else table
+        )
+        # What the backup lacks may exist only in a running cloud.
+        checked = await check.run(allow_missing=is_new or arguments.allow_missing)
         async with started(directory):
             check_data_version(repository, manifest, target.features)
-            plan_with = partial(plan_access, repository, manifest, target, cells=access)
+            plan_with = partial(plan_access, repository, manifest, target, cells=check.access)
             if arguments.dry_run:
                 if not arguments.replace:
                     await check_empty(target)
@@ -326,9 +316,16 @@ def _restore(
                 # Only now, because until the frontends have stopped, people can revoke more.
                 plan = await plan_with(choices_of(arguments))
                 _print_plan(manifest, plan, is_new=is_new)
+                await check.save(checked.progress)
                 async with started(target.loader):
                     await restore_with_plan(
-                        repository, manifest, target, plan, audit=cloud.audit, actor=actor()
+                        repository,
+                        manifest,
+                        target,
+                        plan,
+                        audit=cloud.audit,
+                        actor=actor(),
+                        lost=checked.lost,
                     )
                 progress.print(f"Restored {manifest.name}")
                 if not is_new:
@@ -344,7 +341,8 @@ def _restore(
                 await _restore_settings(cloud, manifest, progress)
             if not is_new:
                 await wait_until_serving(environment, directory, before)
-        return FAILED if pause.not_started else DONE
+        code = report_missing(arguments, progress, names_of(checked.gaps))
+        return FAILED if pause.not_started else code
 
     return with_table(arguments, run)
 

@@ -16,7 +16,7 @@ from penncloud.cli._progress import Progress
 from penncloud.cli.exporting.writer import Writer
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
-from penncloud.services.backups.storage.saved_table import SavedTable
+from penncloud.services.backups.storage.saved_table import SavedTable, describe_damage
 from penncloud.services.base.blobs import BlobDamaged
 from penncloud.services.base.declarations import (
     Bookmark,
@@ -46,10 +46,7 @@ class Extraction:
     def report_damage(self, row: bytes, reason: str) -> None:
         """Record that cells are missing. This is the table's `OnDamage`."""
         self._is_damaged = True
-        records = f"records of {row.decode(errors='replace')}" if row else "records"
-        self._writer.add_loss(
-            self._subject, f"{records} are unreadable, so items may lack ({reason})"
-        )
+        self._writer.add_loss(self._subject, describe_damage(row, reason))
 
     async def run(
         self, table: SavedTable, environment: Environment, domains: Sequence[str], typed: str | None

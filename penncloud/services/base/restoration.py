@@ -8,7 +8,8 @@ from typing import Any, Final
 
 from attrs import define, field
 
-from penncloud.services.base.records import MARK, TEXT, Row, RowKind, Span
+from penncloud.platform.stored import Stored
+from penncloud.services.base.records import MARK, TEXT, Row, RowKind, Span, json_of
 from penncloud.store.table import BACKUP_ROW, Table
 
 BACKUPS_ROW: Final = RowKind(
@@ -18,6 +19,28 @@ RESTORED: Final = BACKUPS_ROW.column(
     "restored", TEXT, "the Unix time at which the latest restore began"
 )
 MOVED: Final = BACKUPS_ROW.column("moved", MARK, "the latest restore was that of a final backup")
+
+
+class CheckProgress(Stored, frozen=True):
+    """How far a restore into a running cloud has checked its backup, at the Unix time `at`.
+
+    The values of the first `checked` cells are intact, unless they are in the `damaged_packs`.
+    """
+
+    backup: str
+    at: float = 0.0
+    checked: int = 0
+    damaged_packs: tuple[str, ...] = ()
+
+
+RESTORE_CHECK: Final = BACKUPS_ROW.column(
+    "restore-check", json_of(CheckProgress), "how far an interrupted restore has checked its backup"
+)
+RESTORE_WRITES: Final = BACKUPS_ROW.column(
+    "restore-writes",
+    TEXT,
+    "the backup that a restore is writing, after it has deleted the old data",
+)
 
 
 async def was_moved(table: Table) -> bool:
@@ -37,6 +60,7 @@ class Restoration:
     day: the date of the backup, for names. folder: only this one, with all below it; levels as a tuple.
     replaces: the saved content of a changed file becomes the current one. Otherwise it is put beside that.
     report: called with each restored item and the empty text, or with an item and its problem.
+    saved_hash: returns the SHA-256 of a saved value by row and column, if that is known without reading it.
     """
 
     owner: str
@@ -44,6 +68,7 @@ class Restoration:
     report: Callable[[str, str], None]
     folder: Sequence[str] = ()
     replaces: bool = False
+    saved_hash: Callable[[bytes, bytes], bytes | None] = lambda *_: None
     actor: str = field(init=False, default="")  # for the audit log
     # The owner was created after the backup. Otherwise, a missing setting was probably removed on purpose.
     is_new_owner: bool = field(init=False, default=False)
@@ -51,6 +76,9 @@ class Restoration:
     present: int = field(init=False, default=0)
     failed: int = field(init=False, default=0)
     remarks: list[str] = field(init=False, factory=list)
+    # For the progress, in a unit of the feature's choice. `total` is 0 if it is not known.
+    total: int = field(init=False, default=0)
+    done: int = field(init=False, default=0)
 
     @property
     def checks_contents(self) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import shutil
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -58,25 +58,25 @@ class NewCluster:
         for each in storages:
             accepted(self._machine.apply(RegisterNode(0, each, 0)))
 
-    async def write(self, source: Path) -> None:
-        """Give the servers the tablets of a closed `OfflineTable`, whose files are taken from `source`."""
+    async def write(self, source: Path) -> dict[str, list[str]]:
+        """Give the servers the tablets of the closed `OfflineTable` in `source`, but not yet their files.
+
+        Return the servers that need each file, for `distribute`.
+        """
         manifest = decode_manifest((source / MANIFEST).read_bytes(), MANIFEST)
         tablets = self._place(manifest.tablets)
-        holders: dict[str, list[Path]] = defaultdict(list)
+        holders: dict[str, list[str]] = defaultdict(list)
         for server in self._storages:
             own = {x.id: manifest.tablets[x.id] for x in tablets if server in x.members}
             await self._write_storage(server, manifest, own)
             for name in _files_of(source, own):
-                holders[name].append(self._root / server / name)
-        for name, paths in holders.items():
-            _distribute(source / name, paths)
-        for server in self._storages:
-            for directory in (TABLES, VALUES, ROOT):
-                sync_directory(self._root / server / directory)
+                holders[name].append(server)
+            sync_directory(self._root / server / ROOT)
         accepted(self._machine.apply(CreateTablets(0, tablets)))
         for server in self._coordinators:
             await self._write_coordinator(server)
         sync_directory(self._root)
+        return dict(holders)
 
     def _place(self, states: Mapping[int, TabletState]) -> list[TabletRecord]:
         return [
@@ -137,13 +137,27 @@ def _files_of(source: Path, tablets: Mapping[int, TabletState]) -> set[str]:
     return names
 
 
-def _distribute(file: Path, paths: Sequence[Path]) -> None:
-    """Move a file to the first path, and copy it to the others.
+def distribute(
+    source: Path,
+    root: Path,
+    holders: Mapping[str, Sequence[str]],
+    progress: Callable[[float], None],
+) -> None:
+    """Move each file to its first server, and copy it to the others. It continues after an interruption.
 
     Hard links would share damage, and the holes that a server punches into its value files.
     """
-    for path in paths[1:]:
-        shutil.copy(file, path)
-        with path.open("rb") as copy:
-            os.fsync(copy.fileno())
-    file.rename(paths[0])
+    for number, (name, servers) in enumerate(holders.items()):
+        first, *others = (root / server / name for server in servers)
+        is_moved = not (source / name).exists()
+        for path in others:
+            if not (is_moved and path.exists()):
+                shutil.copy(first if is_moved else source / name, path)
+                with path.open("rb") as copy:
+                    os.fsync(copy.fileno())
+        if not is_moved:
+            (source / name).rename(first)
+        progress(number / len(holders))
+    for server in {server for servers in holders.values() for server in servers}:
+        for directory in (TABLES, VALUES):
+            sync_directory(root / server / directory)

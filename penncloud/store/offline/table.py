@@ -59,6 +59,26 @@ class OfflineTable(ReadMethods, MutationMethods):
         self._versions.append(version)
         return self._engine.scan_tablet(tablet)
 
+    async def keep_tablets(self, count: int) -> None:
+        """Use the first tablets that an interrupted process has added and not changed, and drop the next."""
+        for tablet in range(1, count + 1):
+            state = self._engine.checkpoint_of(tablet)
+            self._starts.append(state.lo)
+            self._versions.append(state.version)
+        while self._engine.has(count := count + 1):
+            await self._engine.drop_tablet(count)
+
+    def cells(self, max_value: int) -> Iterator[ScannedCell]:
+        """Yield the cells of all tablets, with truncated values."""
+        for tablet in range(1, len(self._starts) + 1):
+            yield from self._engine.scan_tablet(tablet, max_value=max_value)
+
+    def value(self, row: bytes, col: bytes) -> bytes:
+        """Return the value of a cell that exists."""
+        found = self._engine.get(self._tablet_of(row), row, col)
+        assert found is not None
+        return found.value
+
     async def flush(self) -> None:
         """Write all mutations to table files, so that the log can be discarded."""
         for tablet, version in enumerate(self._versions, 1):
@@ -132,7 +152,7 @@ class OfflineTable(ReadMethods, MutationMethods):
 async def new_table(
     environment: Environment, disk: Disk, role: config.Storage
 ) -> AsyncIterator[OfflineTable]:
-    """Yield a table without tablets on an empty disk. Afterwards, the engine's tables have all its cells."""
+    """Yield a table without tablets. Afterwards, the engine's tables have all its cells."""
     engine = Engine(disk, environment, engine_options(role, disk), CollectorRegistry())
     await engine.open()
     try:

@@ -22,7 +22,6 @@ from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.plan.confirmations import RECORD as CONFIRMED
 from penncloud.services.backups.plan.state import STATE, StoredPlan
 from penncloud.services.backups.storage.access import plan_access, restore_with_plan
-from penncloud.services.backups.storage.contents import ContentsMissing
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.repository import Repository, SavedCells
 from penncloud.services.backups.storage.restore import VerificationFailed
@@ -146,8 +145,16 @@ class ChecksTests(OfflineCase):
         self.save()
         self.assertIn("- Other mail accounts and migrations stop", self.restore("--dry-run"))
 
-    def test_damaged_value(self):
+    def test_damaged_layer(self):
         self.fill()
+        self.save()
+        layer = max(self.directory.glob("layers/*"))
+        layer.write_bytes(layer.read_bytes()[:-1] + b"!")
+        self.assertRaises(BackupDamaged, self.restore, "--single", "--domain=example.org")
+        self.assertEqual((self.layout.unfinished_tables.exists(), self.commands), (False, []))
+
+    def test_damaged_value_with_an_access_rule(self):
+        self.put(b"user/ada", b"account", os.urandom(5000))
         self.save()
         [pack] = self.directory.glob("packs/*")
         pack.write_bytes(pack.read_bytes()[:-1] + b"!")
@@ -178,15 +185,14 @@ class ChecksTests(OfflineCase):
         self.save()
         self.assert_refused(DataTooNew, "install the release")
 
-    def test_missing_content_needs_an_option(self):
+    def test_missing_content_is_named(self):
         world = MailAndFiles()
         self.run_now(world.upload("lost", b"x" * 500_000))
         cells = world.table.rows()
         for row in [each for each in cells if each.startswith(BLOB_ROWS)]:
             del cells[row]
         self.save(MemorySnapshot(world.table, 1), allow_missing=True)
-        self.assert_refused(ContentsMissing, "lost")
-        self.assertIn("lost", self.restore("--single", "--allow-missing"))
+        self.assertIn("alice: file 'lost'", self.restore("--single"))
         self.assertEqual(self.commands, ["up"])
 
 

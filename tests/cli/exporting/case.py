@@ -3,19 +3,25 @@
 import contextlib
 import io
 import random
+import subprocess
 from pathlib import Path
 
+from attrs import evolve
+from twisted.internet.defer import succeed
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._connector import Connector
 from penncloud.cli._main import run
 from penncloud.services.backups.storage.create import create_backup
+from penncloud.services.backups.storage.files import Directory
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.base.declarations import convert_old_data
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.references import mailbox_reference
 from penncloud.services.mail.message.summary import summarize
+from tests.cli.backups.offline import DiskClock
+from tests.processes.ports import free_base_port, port_options
 from tests.services.backups.case import MemorySnapshot
 from tests.services.leaving_world import LeavingWorld
 
@@ -38,6 +44,7 @@ class ExportCase(SynchronousTestCase):
         self.directory = Path(self.mktemp()).absolute()
         self.directory.mkdir()
         self.backups, self.output = self.directory / "backups", self.directory / "output"
+        self.data, self.ports = self.directory / "data", port_options(free_base_port())
 
     def upload(self, name, size):
         content = random.Random(name).randbytes(size)
@@ -84,6 +91,29 @@ class ExportCase(SynchronousTestCase):
 
     def extract(self, code=0, *options, source=None):
         return self.command(code, "extract", source or self.backups, self.output, *options)
+
+    def count_reads(self, limit=None):
+        """Return the sizes of the reads from packs. After `limit` bytes, the target is unplugged."""
+        sizes, read = [], Directory.read
+
+        def counted(files, name, offset, size):
+            if limit is not None and sum(sizes) >= limit:
+                raise FileNotFoundError(2, "No such file or directory")
+            data = read(files, name, offset, size)
+            sizes.append(len(data) if name.startswith("packs/") else 0)
+            return data
+
+        self.patched = self.patch(Directory, "read", counted)
+        return sizes
+
+    def restore_offline(self, code, *options):
+        """Restore the backup into `data`, in which no server is started, and return the output."""
+        clock = DiskClock()
+        environment = evolve(self.world.environment, reactor=clock, give_way=lambda: succeed(None))
+        self.connector.run = lambda command: clock.complete(command(environment))
+        self.patch(subprocess, "run", lambda words, **_: subprocess.CompletedProcess(words, 0, ""))
+        options += (*self.ports, "--set=storage.memtable_bytes=65536", "--domain=example.org")
+        return self.command(code, "restore", self.backups, f"--data={self.data}", *options)
 
     def damage(self, root, content):
         """Change one byte in the first file below `root` that has this content."""

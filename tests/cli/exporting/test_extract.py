@@ -5,29 +5,23 @@ import json
 import mailbox
 import os
 import shutil
-import subprocess
 from contextlib import closing
 from datetime import datetime
 
 import icalendar
-from attrs import evolve
-from twisted.internet.defer import succeed
 
 from penncloud.cli._progress import Progress
 from penncloud.cli.exporting.directory import DirectoryOutput, open_journal
 from penncloud.cli.exporting.writer import Writer
 from penncloud.platform.disks.lockfile import DirectoryLock
-from penncloud.services.backups.storage.files import Directory
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.base.declarations import small_file
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.identity.rows import USER_INDEX_ROW
 from penncloud.store.lsm.keys import pack
 from penncloud.store.lsm.record import encode
-from tests.cli.backups.offline import DiskClock
 from tests.cli.exporting.case import MB, ExportCase, tree_of
 from tests.compatibility.make_release_data import RELEASES
-from tests.processes.ports import free_base_port, port_options
 from tests.tiers import sample
 
 
@@ -90,20 +84,6 @@ class ReleaseTests(ExportCase):
 
 
 class BackupTests(ExportCase):
-    def count_reads(self, limit=None):
-        """Return the sizes of the reads from packs. After `limit` bytes, the target is unplugged."""
-        sizes, read = [], Directory.read
-
-        def counted(files, name, offset, size):
-            if limit is not None and sum(sizes) >= limit:
-                raise FileNotFoundError(2, "No such file or directory")
-            data = read(files, name, offset, size)
-            sizes.append(len(data) if name.startswith("packs/") else 0)
-            return data
-
-        self.patched = self.patch(Directory, "read", counted)
-        return sizes
-
     def test_damaged_value_costs_one_file_and_is_listed_by_every_run(self):
         contents = {name: self.upload(name, MB + 9000) for name in "abc"}
         self.back_up()
@@ -243,16 +223,8 @@ class DataDirectoryTests(ExportCase):
         self.back_up()
 
     def restore(self, *options):
-        """Return a data directory with the backup's data, in which no server has started."""
-        root, clock = self.directory / "data", DiskClock()
-        environment = evolve(self.world.environment, reactor=clock, give_way=lambda: succeed(None))
-        self.connector.run = lambda command: clock.complete(command(environment))
-        self.patch(
-            subprocess, "run", lambda command, **_: subprocess.CompletedProcess(command, 0, "")
-        )
-        options += (*port_options(free_base_port()), "--set=storage.memtable_bytes=65536")
-        self.command(0, "restore", self.backups, f"--data={root}", "--domain=example.org", *options)
-        return root
+        self.restore_offline(0, *options)
+        return self.data
 
     def test_running_machine_is_refused(self):
         root = self.restore("--single")

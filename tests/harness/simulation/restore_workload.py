@@ -14,7 +14,6 @@ from typing import Any, Final, cast
 from twisted.internet.task import deferLater
 
 from penncloud.platform.config import Cluster
-from penncloud.platform.scheduling.long_work import chunks
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.repository import Digest, Manifest, SavedTablet
 from penncloud.services.backups.storage.restore import Target, VerificationFailed, restore_backup
@@ -38,14 +37,14 @@ class _Backup:
 
     def __init__(self, rng: random.Random, number: int) -> None:
         self.version = number * _VERSIONS_APART
-        self.values = {
+        self.contents = {
             (row, b"c%d" % column): rng.randbytes(rng.choice((0, 50, 500, 500, 60_000)))
             for row in _ROWS
             for column in rng.sample(range(20), 10)
         }
-        self._cells = [SavedCell(*name, 1, len(x), x) for name, x in self.values.items()]
+        self._cells = [SavedCell(*name, 1, len(x), x) for name, x in self.contents.items()]
         digest = Digest()
-        digest.add_values(self._cells, self.values.values())
+        digest.add_values(self._cells, self.contents.values())
         cell_bytes = rng.choice((0, _LARGE_TABLET_BYTES))
         self.manifest = Manifest(
             name=f"backup{number}",
@@ -65,9 +64,11 @@ class _Backup:
     def cells(self, name: str, tablet: SavedTablet) -> Iterator[SavedCell]:
         return iter(self._cells)
 
-    def with_values(self, manifest: Manifest) -> Iterator[tuple[list[SavedCell], list[bytes]]]:
-        for cells in chunks(self._cells, 20):
-            yield cells, [cell.value for cell in cells]
+    def all_cells(self, name: str, tablets: list[SavedTablet]) -> Iterator[SavedCell]:
+        return iter(self._cells)
+
+    def values(self, cells: list[SavedCell]) -> list[bytes]:
+        return [cell.value for cell in cells]
 
 
 class Restores(Workload):
@@ -139,7 +140,7 @@ class Restores(Workload):
         for row in _ROWS:
             page = await user.access.table.scan(row, deadline_s=deadline_s)
             found.update({(row, cell.col): cell.value for cell in page.cells})
-        if differences := found.items() ^ backup.values.items():
+        if differences := found.items() ^ backup.contents.items():
             self.report(
                 f"after the restore of {backup.manifest.name}, {min(differences)[0]} differs"
             )

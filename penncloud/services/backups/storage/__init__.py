@@ -15,6 +15,7 @@
 - `pruning`: free the space of data that no backup needs
 - `planned`: follow the plan of automatic backups
 - `watch`: record the progress of that
+- `checking`: read a backup for a restore, also if values are damaged
 - `restore`: write the cells of a backup into a running cluster
 - `writing`: send those cells in batches
 - `ingestion`: write them as the tables of a cluster that does not run yet

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, suppress
 from typing import Any, Final, TypeVar
 
@@ -37,7 +37,7 @@ from penncloud.services.backups.storage.closed_access import (
     summary,
 )
 from penncloud.services.backups.storage.kept_mail import keep_mail
-from penncloud.services.backups.storage.layers import SavedCell
+from penncloud.services.backups.storage.layers import CellName, SavedCell
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import Substitutes, Target, restore_backup
 from penncloud.services.backups.storage.saved_table import SavedTable
@@ -302,6 +302,7 @@ async def restore_with_plan(
     *,
     audit: AuditLog,
     actor: str,
+    lost: Collection[CellName] = (),
 ) -> None:
     """Replace the cluster's contents with a backup, as `restore_backup` does, and record that."""
     row = BACKUPS_ROW.open(target.table).with_deadline(_DEADLINE_S)
@@ -321,6 +322,7 @@ async def restore_with_plan(
         has_journal=True,
         min_begun=_begun_version(plan.present),
         is_move=plan.is_move,
+        lost=lost,
     )
     await audit_restore(audit, actor, manifest, plan.shown)
     closed = CLOSED.put(plan.closed) if plan.closed else CLOSED.delete()

@@ -7,7 +7,7 @@ deletes it.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
 from operator import attrgetter
@@ -16,15 +16,23 @@ from typing import Final
 from penncloud.platform.cache import Cache
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.storage.files import BackupDamaged
-from penncloud.services.backups.storage.layers import Frame, Layer, SavedCell, Stack, keys_of
+from penncloud.services.backups.storage.layers import (
+    CellName,
+    Frame,
+    Layer,
+    SavedCell,
+    Stack,
+    keys_of,
+)
 from penncloud.services.backups.storage.repository import Manifest, Repository, SavedTablet
 from penncloud.services.backups.storage.saved_table import CellSource, OnDamage, SavedTable
-from penncloud.store.lsm.keys import hash_key
+from penncloud.store.lsm.keys import hash_key, pack
 from penncloud.store.server.backup_messages import DELETED
 from penncloud.store.table import StorageFailed, Unavailable
 
 _CACHE_BYTES: Final = 16 * 1024 * 1024
 _CELL_BYTES: Final = 300
+_LACKING: Final = "they were damaged when the backup was made"
 
 _Block = tuple[list[bytes], list[SavedCell]]
 
@@ -32,8 +40,9 @@ _Block = tuple[list[bytes], list[SavedCell]]
 def table_of_backup(repository: Repository, manifest: Manifest, on_damage: OnDamage) -> SavedTable:
     """Return a table with the cells of a backup. Those of a backup without indexes are all copied first."""
     if all(each.index is not None or each.layer == "" for each in manifest.tablets):
-        return SavedTable(_BackupCells(repository, manifest.tablets), on_damage)
-    table = SavedTable(_BackupCells(repository, []), on_damage)
+        cells = _BackupCells(repository, manifest.tablets, manifest.lacking)
+        return SavedTable(cells, on_damage)
+    table = SavedTable(_BackupCells(repository, [], ()), on_damage)
     for tablet in manifest.tablets:
         try:
             table.add(repository.cells(manifest.name, tablet))
@@ -52,7 +61,10 @@ def check_reachable(repository: Repository) -> None:
 
 
 class _BackupCells(CellSource):
-    def __init__(self, repository: Repository, tablets: list[SavedTablet]) -> None:
+    def __init__(
+        self, repository: Repository, tablets: list[SavedTablet], lacking: Iterable[CellName]
+    ) -> None:
+        self._lacking = sorted(pack(*each) for each in lacking)
         self._repository = repository
         self._cells = repository.indexed(tablets)
         # The others have only the chunks of a bucket, which nobody scans.
@@ -64,6 +76,9 @@ class _BackupCells(CellSource):
         )
 
     def get(self, row: bytes, col: bytes) -> SavedCell | None:
+        key = pack(row, col)
+        if self._lacks(key, key + b"\0"):
+            raise StorageFailed("DAMAGED", _LACKING)
         with self._errors_of_table():
             return self._cells.get(row, col)
 
@@ -74,6 +89,8 @@ class _BackupCells(CellSource):
     def between(
         self, low: bytes, high: bytes, on_gap: Callable[[str], None]
     ) -> Iterator[SavedCell]:
+        if self._lacks(low, high):
+            on_gap(_LACKING)
         while low < high and (number := bisect_left(self._ends, low + b"\0")) < len(self._ends):
             problems: list[BackupDamaged] = []
             with self._errors_of_table():
@@ -82,6 +99,9 @@ class _BackupCells(CellSource):
                 check_reachable(self._repository)
                 on_gap(str(problems[0]))
             yield from cells
+
+    def _lacks(self, low: bytes, high: bytes) -> bool:
+        return bisect_left(self._lacking, low) < bisect_left(self._lacking, high)
 
     def _next_cells(
         self, number: int, low: bytes, high: bytes, problems: list[BackupDamaged]

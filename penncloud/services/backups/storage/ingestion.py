@@ -3,20 +3,23 @@
 The backup is read once, in the order of the store's keys. The digest is that of the cells as they are read
 back from the tables, so one comparison checks both the backup and the result.
 
-The tablets are divided as in `restore`, and each gets a version above the saved ones.
+The tablets are divided as in `restore`, and each gets a version above the saved ones. An interrupted restore
+continues after the last complete tablet, so a small backup is divided further.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from itertools import chain
-from operator import attrgetter, lt
-from typing import Final
+from operator import itemgetter, lt
+from typing import Final, Protocol
 
+import msgspec
 from attrs import define, field
 
 from penncloud.platform.scheduling.long_work import chunks
+from penncloud.platform.text.sizes import size_text
 from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.storage.access import (
     AccessCells,
@@ -24,10 +27,13 @@ from penncloud.services.backups.storage.access import (
     SavedAccess,
     apply_offline,
 )
-from penncloud.services.backups.storage.contents import Gap, GapSearch
+from penncloud.services.backups.storage.checking import add_unread, batches, read_intact
+from penncloud.services.backups.storage.contents import Gap, GapSearch, with_lacking
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import CellName, Cursor, Run, SavedCell, keys_of
 from penncloud.services.backups.storage.repository import (
+    MIN_PACKED_BYTES,
+    CellObserver,
     Digest,
     Manifest,
     Repository,
@@ -46,27 +52,44 @@ from penncloud.services.base.access_rules import Choices
 from penncloud.services.base.declarations import Feature, convert_old_data
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
-from penncloud.store.lsm.keys import hash_key
+from penncloud.store.lsm.keys import ABOVE_ALL, hash_key
 from penncloud.store.lsm.merging import merged_runs
+from penncloud.store.lsm.tablet import ScannedCell
 from penncloud.store.offline.table import OfflineTable
-from penncloud.store.placement.tablets import Tablet, even_ranges
+from penncloud.store.placement.tablets import HASH_SPACE, Tablet, even_ranges
 from penncloud.store.wire.limits import MAX_COL_BYTES, MAX_ROW_BYTES, MAX_VALUE_BYTES
 
-# The values of a batch are in memory together. They are read pack by pack, so larger batches download
-# fewer blocks of a bucket twice.
-_BATCH_BYTES: Final = 32 * 1024 * 1024
-_BATCH_CELLS: Final = 20_000
 # Cells that are hashed together, of up to 1 MiB each.
 _COMPARED_CELLS: Final = 64
+# Tablets are halved until there are so many, or they are smaller than this.
+_MIN_TABLETS: Final = 32
+_MIN_HALVED_BYTES: Final = 8_000_000
 
-_size: Final = attrgetter("size")
+
+class Ingested(msgspec.Struct, frozen=True):
+    """A complete tablet. `lost` are the cells with damaged values, which `digest` includes."""
+
+    hi: int
+    digest: str
+    bytes: int
+    lost: list[CellName]
+
+
+class Checkpoints(Protocol):
+    """Keeps the list of complete tablets durably."""
+
+    def tablets(self) -> list[Ingested]: ...
+
+    def add_tablet(self, number: int, tablet: Ingested) -> None: ...
+
+    def forget_tablets(self) -> None: ...
 
 
 @define
 class Ingestion:
-    """A restore into a table without tablets. `features` must use that table.
+    """A restore into a table without tablets, or with those of `checkpoints`. `features` must use the table.
 
-    `on_gaps` gets the contents that the backup lacks, if there are any, and may raise an exception.
+    `gaps` are afterwards the contents that the backup lacks, or whose values are damaged.
     """
 
     _repository: Repository
@@ -74,7 +97,8 @@ class Ingestion:
     _features: Sequence[Feature]
     _report: Callable[[str], None]
     _progress: ShowProgress
-    _on_gaps: Callable[[dict[CellName, Gap]], None]
+    _checkpoints: Checkpoints
+    gaps: dict[CellName, Gap] = field(init=False, factory=dict)
     _written_bytes: int = field(init=False, default=0)
 
     async def run(
@@ -83,28 +107,28 @@ class Ingestion:
         """Write, compare and repair all cells, and close the access that may have been revoked since.
 
         Raises DataTooNew, BackupDamaged, VerificationFailed, ConfigurationError if a choice selects nothing,
-        and the errors of `table`, which is then useless.
+        Unavailable, and the errors of `table`. It is then useless, unless `checkpoints` has tablets.
         """
         repository, manifest = self._repository, self._manifest
         check_data_version(repository, manifest, self._features)
-        digest = Digest()
         owned = OwnedRows(self._features)
         access = AccessCells(self._features)
-        search = GapSearch([type(each) for each in self._features])
-        with closing(search), closing(Scratch(SavedCell)) as scratch:
-            cursor = Cursor(_sorted_runs(repository, manifest, scratch))
-            for tablet in _tablets(manifest, initial_tablets):
-                runs = self._read(tablet, cursor, [search.add, owned.add, access.add])
-                version = minimum_version(manifest, tablet) + 1
-                written = await table.add_tablet(tablet.lo, tablet.hi, version, runs)
-                for cells in chunks(written, _COMPARED_CELLS):
-                    digest.add_scanned(cells)
-            self._compare(digest)
-            if gaps := search.finish(repository.value):
-                self._on_gaps(gaps)
-        await BACKUPS_ROW.open(table).put(RESTORED, f"{now:f}")
-        saved = SavedAccess(repository, manifest, self._features, access.found)
+
+        def read(cell: SavedCell) -> bytes:
+            return cell.value if len(cell.value) == cell.size else table.value(cell.row, cell.col)
+
+        with closing(GapSearch([type(each) for each in self._features])) as search:
+            done = await self._write_tablets(
+                table, initial_tablets, [search.add, owned.add, access.add]
+            )
+            self._compare(done)
+            lost = [name for tablet in done for name in tablet.lost]
+            self.gaps = with_lacking(search.finish(read), [*manifest.lacking, *lost])
+        cells = [SavedCell(x.row, x.col, x.version, x.size, read(x)) for x in access.found]
+        saved = SavedAccess(repository, manifest, self._features, cells)
         plan = await saved.plan_without_cloud(choices, now)
+        self._checkpoints.forget_tablets()  # From here on, they differ from the backup.
+        await BACKUPS_ROW.open(table).put(RESTORED, f"{now:f}")
         await apply_offline(table, plan)
         # A new cloud has no upgrade to roll back.
         await Migrations(table).start_over(DATA_VERSION)
@@ -112,74 +136,118 @@ class Ingestion:
         await owned.repair()
         return plan
 
+    async def _write_tablets(
+        self, table: OfflineTable, initial_tablets: int, observers: Sequence[CellObserver]
+    ) -> list[Ingested]:
+        """Add the missing tablets, and return all. The observers get the cells of all."""
+        done = self._checkpoints.tablets()
+        await table.keep_tablets(len(done))
+        self._written_bytes = sum(each.bytes for each in done)
+        if done:
+            self._report(f"Continuing after {size_text(self._written_bytes)}")
+        for scanned in chunks(table.cells(MIN_PACKED_BYTES)):
+            cells = list(map(_as_saved, scanned))
+            for observe in observers:
+                observe(cells)
+        start = done[-1].hi if done else 0
+        with closing(Scratch(SavedCell)) as scratch:
+            cursor = Cursor(_sorted_runs(self._repository, self._manifest, scratch, start))
+            for tablet in _tablets(self._manifest, initial_tablets, start):
+                done.append(await self._write_tablet(table, tablet, cursor, observers))
+                if tablet.hi < HASH_SPACE or len(done) > 1:
+                    self._checkpoints.add_tablet(len(done), done[-1])
+        return done
+
+    async def _write_tablet(
+        self, table: OfflineTable, tablet: Tablet, cursor: Cursor, observers: Sequence[CellObserver]
+    ) -> Ingested:
+        digest = Digest()
+        lost: list[SavedCell] = []
+        runs = self._read(tablet, cursor, observers, lost)
+        version = minimum_version(self._manifest, tablet) + 1
+        written = await table.add_tablet(tablet.lo, tablet.hi, version, runs)
+        for cells in chunks(written, _COMPARED_CELLS):
+            digest.add_scanned(cells)
+        add_unread(digest, lost)
+        return Ingested(tablet.hi, digest.hex(), digest.bytes, [(x.row, x.col) for x in lost])
+
     def _read(
         self,
         tablet: Tablet,
         cursor: Cursor,
-        observers: Sequence[Callable[[Sequence[SavedCell]], None]],
+        observers: Sequence[CellObserver],
+        lost: list[SavedCell],
     ) -> Iterator[tuple[list[bytes], list[bytes]]]:
-        """Yield the keys and values of a tablet in batches."""
-        last_key = hash_key(tablet.lo)
-        for batch in _batches(cursor.up_to(hash_key(tablet.hi))):
-            keys = [key for key, _ in batch]
-            cells = [cell for _, cell in batch]
+        """Yield the keys and values of a tablet in batches. Cells with damaged values go to `lost`."""
+        last_key, label = hash_key(tablet.lo), self._repository.label
+        saved = map(itemgetter(1), chain.from_iterable(cursor.up_to(hash_key(tablet.hi))))
+        for batch in batches(saved, self._manifest):
+            keys = keys_of(batch)
             is_sorted = all(map(lt, [last_key, *keys], keys))
-            if not (is_sorted and _are_within_limits(cells)):
-                raise BackupDamaged(
-                    f"{self._repository.label}: {self._manifest.name} has invalid or unsorted cells"
-                )
+            if not (is_sorted and _are_within_limits(batch)):
+                raise BackupDamaged(f"{label}: {self._manifest.name} has invalid or unsorted cells")
             last_key = keys[-1]
+            cells, values, damaged = read_intact(self._repository, batch)
+            if damaged:
+                self._refuse_lost_access(damaged)
+                lost += damaged
+                keys = keys_of(cells)
             for observe in observers:
                 observe(cells)
-            yield keys, self._repository.values(cells)
-            self._written_bytes += sum(map(_size, cells))
+            yield keys, values
+            self._written_bytes += sum(each.size for each in batch)
             self._progress("Restoring", self._written_bytes / max(1, self._manifest.bytes))
 
-    def _compare(self, digest: Digest) -> None:
-        if digest.hex() != self._manifest.digest:
+    def _refuse_lost_access(self, damaged: Sequence[SavedCell]) -> None:
+        """Raise BackupDamaged for a cell with an access rule, because it may have limited some access."""
+        access = AccessCells(self._features)
+        access.add(damaged)
+        self._repository.values(access.found)
+
+    def _compare(self, tablets: Sequence[Ingested]) -> None:
+        total = sum(int(each.digest, 16) for each in tablets) % 2**256
+        if f"{total:064x}" != self._manifest.digest:
+            self._checkpoints.forget_tablets()
             self._repository.verify(self._manifest, self._progress)
             raise VerificationFailed(
                 "the backup is intact, but the files that were written differ from it; check the disk"
             )
-        self._report(describe_verified(digest))
+        self._report(describe_verified(self._manifest))
 
 
-def _tablets(manifest: Manifest, initial_count: int) -> Iterator[Tablet]:
-    """Yield the ranges of the new tablets, in order."""
+def _as_saved(cell: ScannedCell) -> SavedCell:
+    value = cell.value if len(cell.value) == cell.size_bytes else b""
+    return SavedCell(cell.row, cell.col, cell.version, cell.size_bytes, value)
+
+
+def _tablets(manifest: Manifest, initial_count: int, start: int) -> Iterator[Tablet]:
+    """Yield the ranges of the new tablets in order, from the hash `start` on."""
     waiting = even_ranges(initial_count)[::-1]
     while waiting:
         lo, hi = waiting.pop()
         tablet = Tablet(id=0, lo=lo, hi=hi, epoch=0, primary="", members=())
         at = split_point(manifest, tablet)
-        if at is None:
-            yield tablet
-        else:
+        is_wide = (hi - lo) * _MIN_TABLETS > HASH_SPACE
+        if at is None and is_wide and manifest.bytes * (hi - lo) > _MIN_HALVED_BYTES * HASH_SPACE:
+            at = (lo + hi) // 2
+        if at is not None:
             waiting += [(at, hi), (lo, at)]
+        elif hi > start:
+            yield Tablet(id=0, lo=max(lo, start), hi=hi, epoch=0, primary="", members=())
 
 
 def _sorted_runs(
-    repository: Repository, manifest: Manifest, scratch: Scratch[SavedCell]
+    repository: Repository, manifest: Manifest, scratch: Scratch[SavedCell], start: int
 ) -> Iterator[Run]:
-    """Return all cells of a backup in order. Those without an index are sorted in `scratch`."""
+    """Return the cells from the hash `start` on, in order. Those without an index are sorted in `scratch`."""
+    low = hash_key(start)
     unsorted = [each for each in manifest.tablets if each.index is None]
     for cells in chunks(repository.all_cells(manifest.name, unsorted)):
-        scratch.add(zip(keys_of(cells), cells, strict=True))
+        scratch.add(item for item in zip(keys_of(cells), cells, strict=True) if item[0] >= low)
     of_scratch = (list(zip(keys_of(x), x, strict=True)) for x in chunks(scratch.values()))
-    indexed = [each for each in manifest.tablets if each.index is not None]
-    return merged_runs([of_scratch, repository.indexed(indexed).runs()])
-
-
-def _batches(runs: Iterable[Run]) -> Iterator[Run]:
-    batch: Run = []
-    size_bytes = 0
-    for item in chain.from_iterable(runs):
-        batch.append(item)
-        size_bytes += item[1].size
-        if size_bytes >= _BATCH_BYTES or len(batch) >= _BATCH_CELLS:
-            yield batch
-            batch, size_bytes = [], 0
-    if batch:
-        yield batch
+    indexed = repository.indexed([each for each in manifest.tablets if each.index is not None])
+    of_indexed = indexed.runs_between(low, ABOVE_ALL) if start else indexed.runs()
+    return merged_runs([of_scratch, of_indexed])
 
 
 def _are_within_limits(cells: Sequence[SavedCell]) -> bool:

@@ -5,13 +5,15 @@ The services read the backup as a table, see `saved_table`. The backup is never 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Iterator, Mapping
-from contextlib import closing, contextmanager
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
 
 from twisted.internet.defer import CancelledError
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.storage.backup_cells import table_of_backup
+from penncloud.services.backups.storage.checking import hash_of
+from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.backups.storage.restore import check_data_version
 from penncloud.services.backups.storage.saved_table import OnDamage, refuse_damage
@@ -33,10 +35,26 @@ class DifferentOwner(PennCloudError):
 def open_saved_cloud(
     cloud: Common, repository: Repository, manifest: Manifest, on_damage: OnDamage = refuse_damage
 ) -> Iterator[Common]:
-    """Yield the services with the data of a backup. Raises BackupDamaged, DataTooNew."""
-    check_data_version(repository, manifest, cloud.features)
+    """Yield the services with the data of a backup. Raises DataTooNew."""
+    with suppress(BackupDamaged):  # The table reports it.
+        check_data_version(repository, manifest, cloud.features)
     with closing(table_of_backup(repository, manifest, on_damage)) as table:
         yield type(cloud)(table, cloud.environment, cloud.cluster)
+
+
+def saved_hashes(
+    repository: Repository, manifest: Manifest
+) -> Callable[[bytes, bytes], bytes | None]:
+    """Return a function for `Restoration.saved_hash`. It finds nothing in a backup without indexes."""
+    cells = repository.indexed([each for each in manifest.tablets if each.index is not None])
+
+    def find(row: bytes, col: bytes) -> bytes | None:
+        with suppress(BackupDamaged):
+            if cell := cells.get(row, col):
+                return hash_of(cell)
+        return None
+
+    return find
 
 
 async def restore_parts(

@@ -1,7 +1,8 @@
 """Restoring a backup into a running cluster of any size. For a new data directory, see `ingestion`.
 
 The steps are: delete the contents of the cluster, prepare its tablets, write all cells, read everything and
-compare the digest.
+compare the digest. After an interruption, the first step keeps the cells that are as in the backup, and they
+are not written again.
 
 The cells arrive in the order of their hashes. If tablets split only when they are full, each split would copy
 cells again, and leave a half that gets no more. So the empty tablets are first split like the saved ones.
@@ -15,7 +16,9 @@ halves. Otherwise the tablet executes additional mutations.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
+from functools import cached_property, partial
+from hashlib import sha256
 from itertools import compress, count
 from typing import Final
 
@@ -24,26 +27,41 @@ from attrs import field, frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.plan.state import ADVANCE, JOURNAL_OF, RESTORE_ROWS
+from penncloud.services.backups.storage.backup_cells import check_reachable
 from penncloud.services.backups.storage.changes import is_saved
-from penncloud.services.backups.storage.layers import SavedCell
+from penncloud.services.backups.storage.checking import add_unread, batches, hash_of, identity_of
+from penncloud.services.backups.storage.files import BackupDamaged
+from penncloud.services.backups.storage.layers import CellName, SavedCell
 from penncloud.services.backups.storage.repository import (
+    MIN_PACKED_BYTES,
+    CellObserver,
     Digest,
     Manifest,
     Repository,
+    SavedCells,
     ShowProgress,
     no_progress,
 )
+from penncloud.services.backups.storage.scratch import Scratch
 from penncloud.services.backups.storage.writing import CellWriter
 from penncloud.services.base import migrations
 from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.declarations import Feature, convert_old_data
 from penncloud.services.base.records import Row
-from penncloud.services.base.restoration import BACKUPS_ROW, MOVED, RESTORED
+from penncloud.services.base.restoration import (
+    BACKUPS_ROW,
+    MOVED,
+    RESTORE_CHECK,
+    RESTORE_WRITES,
+    RESTORED,
+)
 from penncloud.store.client.loader import DEADLINE_S, Loader
 from penncloud.store.client.snapshot import Snapshot
 from penncloud.store.lsm.entry import DeleteEffect, PutEffect
+from penncloud.store.lsm.keys import pack
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap, row_hash
-from penncloud.store.table import MOVE_CREDENTIALS, Table
+from penncloud.store.server.backup_messages import SnapshotCell
+from penncloud.store.table import BLOB_ROWS, MOVE_CREDENTIALS, StorageFailed, Table
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
 # Tablets that are prepared at the same time, and mutations of each that advance its version.
@@ -101,16 +119,17 @@ async def restore_backup(
     has_journal: bool = False,
     min_begun: int = 0,
     is_move: bool = False,
+    lost: Collection[CellName] = (),
 ) -> None:
     """Make the contents of the cluster equal to the backup, except for `substitutes` and `kept_rows`.
 
     No other client may write during that time. With `has_journal`, the journal is tied to this restore.
     `min_begun` is the version of the data that an interrupted restore has deleted. For `is_move`, see
-    `was_moved`.
+    `was_moved`. The `lost` cells are left out, because their values are damaged.
 
     Raises DataTooNew, and NotEmpty if the cluster contains data and `replace` is false. After BackupDamaged,
     VerificationFailed and Unavailable the cluster contains a part of the backup. Restoring again with
-    `replace` starts from the beginning.
+    `replace` continues, except after VerificationFailed.
     """
     check_data_version(repository, manifest, target.features)
     if not replace:
@@ -125,37 +144,107 @@ async def restore_backup(
     backups_row = BACKUPS_ROW.open(target.table).with_deadline(DEADLINE_S)
     moved = MOVED.mark() if is_move else MOVED.delete()
     await backups_row.mutate([moved, *(each.put(restore_id) for each in columns)])
-    await _delete_contents(target, kept_rows)
-    await _prepare_tablets(manifest, target)
     substitutes = substitutes or {}
-    await _write_substitutes(target, substitutes)
-    digest = Digest()  # of the backup's cells that are not written
-    owned = OwnedRows(target.features)
-    owned.add_rows(row for (row, _), value in substitutes.items() if value is not None)
-    writer = target.writer()
-    special_rows = {*kept_rows, *(row for row, _ in substitutes)}
-    written_bytes = 0
-    for cells, values in repository.with_values(manifest):
-        owned.add(cells)
-        puts = []
-        for cell, value in zip(cells, values, strict=True):
+    with closing(_Written(repository, manifest, substitutes)) as written:
+        is_resumed = await backups_row.get(RESTORE_WRITES) == identity_of(manifest)
+        if not is_resumed:
+            await backups_row.delete(RESTORE_WRITES)
+        await _delete_contents(target, kept_rows, written if is_resumed else None)
+        await backups_row.put(RESTORE_WRITES, identity_of(manifest))
+        await _prepare_tablets(manifest, target)
+        await _write_substitutes(target, substitutes)
+        owned = OwnedRows(target.features)
+        owned.add_rows(row for (row, _), value in substitutes.items() if value is not None)
+        digest = Digest()  # of the backup's cells that are not written
+        left_out = {*substitutes, *lost}
+        special_rows = {*kept_rows, *(row for row, _ in left_out)}
+
+        def wanted(cell: SavedCell) -> bool:
             row = cell.row
-            if row in special_rows and (row in kept_rows or (row, cell.col) in substitutes):
-                digest.add_values([cell], [value])
-            else:
-                puts.append(PutEffect(row, cell.col, value))
-        await writer.add(puts)
-        written_bytes += sum(map(len, values))
-        target.progress("Restoring", written_bytes / max(1, manifest.bytes))
-    await writer.finish()
-    target.report(f"{writer.cells:,} cells written")
+            if row in special_rows and (row in kept_rows or (row, cell.col) in left_out):
+                add_unread(digest, [cell])
+                return False
+            return not written.has(cell)
+
+        try:
+            await _write_cells(repository, manifest, target, wanted, owned.add)
+        except BackupDamaged:
+            check_reachable(repository)
+            await backups_row.delete(RESTORE_CHECK)  # The next check finds the damage.
+            raise
     # In async replication, a failover can have lost the mutations that advanced a version.
     await _advance_versions(manifest, target)
-    await _verify(manifest, target, substitutes, kept_rows, digest)
+    try:
+        await _verify(manifest, target, substitutes, kept_rows, digest)
+    except (VerificationFailed, StorageFailed):
+        await backups_row.delete(RESTORE_WRITES)
+        raise
     # The moment of the backup can be in the middle of a conversion or a job.
     await versions.start_over(min(begun, DATA_VERSION))
     await convert_old_data(target.features)
     await owned.repair()
+    await backups_row.mutate([RESTORE_WRITES.delete(), RESTORE_CHECK.delete()])
+
+
+class _Written:
+    """The cells that an interrupted restore of a backup has written, and that are unchanged. Close it."""
+
+    def __init__(
+        self, repository: Repository, manifest: Manifest, substitutes: Substitutes
+    ) -> None:
+        self.cells = 0
+        self._repository = repository
+        self._indexed = [each for each in manifest.tablets if each.index is not None]
+        self._substitutes = substitutes
+        self._keys = Scratch(bool)
+
+    @cached_property
+    def _saved(self) -> SavedCells:
+        return self._repository.indexed(self._indexed)
+
+    async def add(self, cell: SnapshotCell, read: Callable[[], Awaitable[bytes]]) -> bool:
+        """Record a cell of the cluster if it is as in the backup, and return whether it is."""
+        saved = self._saved.get(cell.row, cell.col) if self._indexed else None
+        if saved is None or saved.size != cell.size or (cell.row, cell.col) in self._substitutes:
+            return False
+        # A chunk is written only once, so it need not be read.
+        if not cell.row.startswith(BLOB_ROWS):
+            try:
+                value = cell.value if len(cell.value) == cell.size else await read()
+            except StorageFailed:
+                return False
+            if sha256(value).digest() != hash_of(saved):
+                return False
+        self._keys.add([(pack(cell.row, cell.col), True)])
+        self.cells += 1
+        return True
+
+    def has(self, cell: SavedCell) -> bool:
+        return self.cells > 0 and self._keys.get(pack(cell.row, cell.col)) is not None
+
+    def close(self) -> None:
+        self._keys.close()
+
+
+async def _write_cells(
+    repository: Repository,
+    manifest: Manifest,
+    target: Target,
+    wanted: Callable[[SavedCell], bool],
+    observe: CellObserver,
+) -> None:
+    writer, done_bytes = target.writer(), 0
+    for batch in batches(repository.all_cells(manifest.name, manifest.tablets), manifest):
+        observe(batch)
+        cells = list(filter(wanted, batch))
+        values = repository.values(cells)
+        await writer.add(
+            PutEffect(x.row, x.col, value) for x, value in zip(cells, values, strict=True)
+        )
+        done_bytes += sum(each.size for each in batch)
+        target.progress("Restoring", done_bytes / max(1, manifest.bytes))
+    await writer.finish()
+    target.report(f"{writer.cells:,} cells written")
 
 
 class OwnedRows:
@@ -222,24 +311,34 @@ async def check_empty(target: Target) -> None:
         await snapshot.close()
 
 
-async def _delete_contents(target: Target, kept_rows: Collection[bytes]) -> None:
+async def _delete_contents(
+    target: Target, kept_rows: Collection[bytes], written: _Written | None
+) -> None:
     writer = target.writer()
     snapshot = await target.take_snapshot()
     try:
         for tablet in snapshot.tablets:
-            async for page in snapshot.cells(tablet, 0):
-                await writer.add(
-                    DeleteEffect(cell.row, cell.col)
+            async for page in snapshot.cells(tablet, MIN_PACKED_BYTES if written else 0):
+                cells = [
+                    cell
                     for cell in page
                     # The jobs that would delete these credentials are deleted too.
                     if (is_saved(cell) or cell.col.startswith(MOVE_CREDENTIALS))
                     and cell.row not in kept_rows
-                )
+                ]
+                if written:
+                    read = partial(snapshot.value, tablet)
+                    cells = [
+                        x for x in cells if not await written.add(x, partial(read, x.row, x.col))
+                    ]
+                await writer.add(DeleteEffect(cell.row, cell.col) for cell in cells)
     finally:
         await writer.finish()
         await snapshot.close()
     if writer.cells:
         target.report(f"{writer.cells:,} cells deleted")
+    if written:
+        target.report(f"Continuing: {written.cells:,} cells are restored already")
 
 
 async def _write_substitutes(target: Target, substitutes: Substitutes) -> None:
@@ -379,8 +478,9 @@ async def _verify(
             f" {manifest.cells:,} cells with {manifest.bytes:,} bytes, or their contents differ;"
             " check that frontends and mail servers are stopped"
         )
-    target.report(describe_verified(digest))
+    target.report(describe_verified(manifest))
 
 
-def describe_verified(digest: Digest) -> str:
-    return f"verified: {digest.cells:,} cells, {digest.bytes:,} bytes, digest {digest.hex()[:16]}"
+def describe_verified(manifest: Manifest) -> str:
+    sizes = f"{manifest.cells:,} cells, {manifest.bytes:,} bytes"
+    return f"verified: {sizes}, digest {manifest.digest[:16]}"

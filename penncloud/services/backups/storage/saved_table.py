@@ -40,6 +40,11 @@ def refuse_damage(_row: bytes, reason: str) -> None:
     raise StorageFailed("DAMAGED", reason)
 
 
+def describe_damage(row: bytes, reason: str) -> str:
+    records = f"records of {row.decode(errors='replace')}" if row else "records"
+    return f"{records} are unreadable, so items may be missing ({reason})"
+
+
 class CellSource:
     """The saved cells of a `SavedTable`. This base class has none.
 

@@ -19,7 +19,7 @@ from contextlib import suppress
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.blobs import BlobRef, is_lost, is_readable, skipping_lost
+from penncloud.services.base.blobs import BlobRef, chunk_cells, is_lost, is_readable, skipping_lost
 from penncloud.services.base.records import Row
 from penncloud.services.base.references import BackupCell, Reference, ReferenceFinder
 from penncloud.services.base.restoration import Restoration
@@ -95,7 +95,12 @@ class FileRestore:
         """Restore the requested folders and files, and report each. Raises QuotaExceeded, Unavailable."""
         wanted = self._restoration
         folders = {ROOT: ROOT}  # the current folder ids by the saved ones
-        if wanted.folder and not await self._has_wanted_folder():
+        has_wanted = False
+        async for path, entry in self._saved.descendants(ROOT):
+            if wanted.includes(path):
+                has_wanted = True
+                wanted.total += 0 if entry.is_folder else entry.size
+        if wanted.folder and not has_wanted:
             return
         await self._prepare_team_folder()
         documents = await document_rows(self._saved)
@@ -109,6 +114,7 @@ class FileRestore:
                 if entry.is_folder:
                     folders[entry.id] = await self._folder(entry, folders[entry.folder])
                     continue
+                wanted.done += entry.size
                 folder_id, document = folders[entry.folder], documents.get(entry.id)
                 await self._copy_newer(path, entry, folder_id, document, deleted)
                 if written := await self._file(entry, folder_id, document):
@@ -133,10 +139,6 @@ class FileRestore:
             return
         if await find_group(tree.table, tree.user):
             await ensure_team_folder(tree)
-
-    async def _has_wanted_folder(self) -> bool:
-        includes = self._restoration.includes
-        return any([includes(path) async for path, _ in self._saved.descendants(ROOT)])
 
     async def _find(self, saved: Entry, folder_id: str) -> Entry | None:
         with suppress(NoSuchEntry):
@@ -270,7 +272,29 @@ class FileRestore:
             return False
         if present.blob.id == saved.blob.id:
             return True
+        if hashes := await self._saved_hashes(saved):
+            return await self._has_pieces(present, hashes)
         return await self._has_digest(present, await _digest(self._saved, saved))
+
+    async def _saved_hashes(self, saved: Entry) -> list[tuple[int, bytes]]:
+        """Return the size and SHA-256 of each chunk if all are known, so that nothing is downloaded."""
+        hashes = []
+        for part in await self._saved.blobs.parts(saved.blob):
+            for row, column, size in chunk_cells(part):
+                if part.is_compressed or not (known := self._restoration.saved_hash(row, column)):
+                    return []
+                hashes.append((size, known))
+        return hashes
+
+    async def _has_pieces(self, present: Entry, hashes: list[tuple[int, bytes]]) -> bool:
+        offset = 0
+        with skipping_lost():
+            for size, expected in hashes:
+                if await _digest(self._tree, present, offset, size) != expected:
+                    return False
+                offset += size
+            return True
+        return False
 
     async def _has_digest(self, present: Entry, digest: bytes) -> bool:
         with skipping_lost():
@@ -278,9 +302,11 @@ class FileRestore:
         return False
 
 
-async def _digest(tree: Tree[Read], file: Entry) -> bytes:
+async def _digest(
+    tree: Tree[Read], file: Entry, offset: int = 0, length: int | None = None
+) -> bytes:
     digest = hashlib.sha256()
-    async for piece in tree.read(file):
+    async for piece in tree.read(file, offset, length):
         digest.update(piece)
     return digest.digest()
 

@@ -63,6 +63,8 @@ class MailRestore:
         folders = [each.folder for each in await saved.folders() if each.folder.is_selectable]
         targets = {each.id: _counterpart(each, present) for each in folders}
         missing = await _missing(saved, mailbox, targets, present)
+        included = (each for each in folders if wanted.includes(each.name.split(SEPARATOR)))
+        wanted.total = sum(len(missing[each.id]) for each in included)
         for folder in sorted(folders, key=lambda each: each.name):
             if wanted.includes(folder.name.split(SEPARATOR)):
                 wanted.present += (await saved.folder(folder.id)).messages - len(missing[folder.id])
@@ -142,6 +144,7 @@ class MailRestore:
     async def _restore_folder(self, folder: Folder, uids: Sequence[int], target: str) -> None:
         wanted = self._restoration
         for uid in uids:
+            wanted.done += 1
             message = await self._saved.mailbox(wanted.owner).get(folder.id, uid)
             await self._restore_message(folder, message.entry, message.flags, target)
 
