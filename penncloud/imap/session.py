@@ -371,7 +371,7 @@ class ImapSession(Connection):
             raise Refused("[PRIVACYREQUIRED] Use TLS to log in")
 
     async def _log_in(self, user: str, password: str) -> str:
-        name = self._context.mail.addresses.user_name(user)
+        name = self._context.mail.addresses.renamed.parse_accepted(user)
         login = await self._context.authenticator.log_in_program(name, password, self.client)
         if login is None:
             self._errors += 1

@@ -80,7 +80,7 @@ class SubmissionService:
 
     async def log_in(self, login: str, password: str, client: str) -> UserDelivery | None:
         """Log a user in, or return None for wrong credentials. Raises TooManyAttempts, Unavailable."""
-        name = self.local_delivery.addresses.user_name(login)
+        name = self.local_delivery.addresses.renamed.parse_accepted(login)
         found = await self.authenticator.log_in_program(name, password, client)
         return None if found is None else UserDelivery(self, found.name, found, client)
 

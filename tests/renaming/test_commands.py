@@ -22,6 +22,7 @@ _READERS = {"get_user_name", "get_user_names", "get_optional_names"}
 CONVERTED_ELSEWHERE = {
     "_cluster.py get_optional_names": "its callers",
     "_leaving.py _delete_user": "_delete",
+    "_leaving.py _release": "Deletions.release",
     "channel.py _set": "_update",
     "ldap.py _link": "LdapAdministration.link_user",
     "user.py _run_with_name": "each command of `user`",

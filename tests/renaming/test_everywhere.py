@@ -40,9 +40,7 @@ KEEP_OLD_NAMES = {
     "no usernames": r"^/help/|openapi.json",
 }
 # Requests in which the name is part of an id that the cloud has issued.
-_HAS_ID = re.compile(
-    r"/offline/items/|/reset\b.*token=|/forms\b.*owner=|&base=x:y| /book/|booking.*\bowner~"
-)
+_HAS_ID = re.compile(r"/offline/items/|&base=x:y")
 
 
 @cache

@@ -33,3 +33,23 @@ class PageTests(FrontendCase):
         links = await admin.get("/admin/links")
         self.assertIn(">king</a>", links.text)
         self.assertIn("owned by king", links.text)
+
+    async def test_a_refused_login_does_not_tell_the_old_name(self):
+        await self.log_in("miller")
+        await self.frontend.context.cloud.renaming.rename("admin", "miller", "king")
+        browser = self.frontend.browser()
+        await browser.get("/login")
+        page = await browser.post("/login", {"name": "king", "password": "wrong"})
+        self.assertIn('value="king"', page.text)
+        self.assertNotIn("miller", page.text)
+
+    async def test_an_administrator_hides_and_releases_names(self):
+        cloud, admin = self.frontend.context.cloud, await self.log_in("admin")
+        await self.log_in("miller")
+        await admin.get("/admin/renames/miller")
+        await admin.post("/admin/renames/miller", {"new": "meant"})
+        await admin.post("/admin/renames/meant", {"new": "king", "hide": "on"})
+        self.assertTrue(cloud.renamed.hides_old("miller"))
+        self.assertIn("Release name: meant", (await admin.get("/admin/renames/king")).text)
+        await admin.post("/admin/renames/king", {"release": "meant"})
+        self.assertEqual(cloud.renamed.all_names("miller"), ["king", "miller"])

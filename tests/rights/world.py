@@ -152,6 +152,13 @@ class World:
         settings |= {"readers": readers, "managers": managers}
         self.send(ADMIN, f"PATCH /api/v1/groups/lab {json.dumps(settings)}", servers=servers)
 
+    def add_user(self, user: str) -> None:
+        self.send(ADMIN, f"POST /admin/add-user name={user}&password=$password")
+
+    def key(self, user: str) -> str:
+        """Return the key of a user's account, for calls of services."""
+        return self.servers.cloud.renamed.key(user)
+
     def _add_people(self) -> None:
         accounts = self.servers.cloud.accounts
         self.servers.wait(accounts.create(ADMIN, PASSWORD, reserved_names=True))
@@ -159,7 +166,7 @@ class World:
         _browse(self.servers, self._visitor, "GET /login")
         self._logins[ADMIN] = log_in(self.servers, ADMIN, SCOPES)
         for user in (*sorted(USERS - {ADMIN}), DEMOTED, COLLEAGUE, NEWCOMER):
-            self.send(ADMIN, f"POST /admin/add-user name={user}&password=$password")
+            self.add_user(user)
             if user in ADMINS:
                 self.send(ADMIN, f"POST /admin/users/{user}/promote")
             self._logins[user] = log_in(self.servers, user, _scopes(user))

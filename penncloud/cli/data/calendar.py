@@ -45,7 +45,9 @@ def add_to(commands: Any) -> None:
 def _list(arguments: argparse.Namespace) -> int:
     async def show(admin: CalendarAdministration, owner: str) -> None:
         views = await admin.calendars(owner)
-        found = [{"key": x.key, "title": x.title, "events": x.collection.count} for x in views]
+        found = [
+            {"key": x.shown_key, "title": x.title, "events": x.collection.count} for x in views
+        ]
         rows = [list(each.values()) for each in found]
         print_list(arguments, ("KEY", "NAME", "EVENTS"), rows, calendars=found)
 

@@ -97,7 +97,11 @@ def add_user_commands(actions: Any) -> None:
     )
     erase.add_argument("--yes", action="store_true", help="do not ask before erasing the data")
     release = add_command(
-        actions, "release", "release the name of a deleted user or group for reuse", _release
+        actions,
+        "release",
+        "release the name of a deleted user or group for reuse",
+        _release,
+        details="It also releases a name that a user got in a rename and no longer uses.",
     )
     deletions = add_command(
         actions, "deletions", "list deleted users and groups, and when they are erased", _list
@@ -323,8 +327,7 @@ def _release(arguments: argparse.Namespace) -> int:
     typed = get_user_name(arguments, arguments.name)
 
     async def run(cloud: Cloud) -> None:
-        name = cloud.renamed.key(typed)
-        await cloud.deletions.release(name, actor=actor())
+        await cloud.deletions.release(typed, actor=actor())
         print(f"Released the name {typed}.")
 
     return with_cloud(arguments, run)

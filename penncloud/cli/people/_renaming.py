@@ -24,6 +24,11 @@ def add_rename_command(actions: Any) -> None:
     )
     parser.add_argument("name", metavar="OLD", help="username or email address of the account")
     parser.add_argument("new_name", metavar="NEW", help="the new username")
+    parser.add_argument(
+        "--hide-old-names",
+        action=argparse.BooleanOptionalAction,
+        help="let logins and searches accept only the new name; to change only this, repeat the current name",
+    )
     add_dry_run_option(parser)
     add_cluster_options(parser)
 
@@ -32,11 +37,13 @@ def _rename(arguments: argparse.Namespace) -> int:
     typed = get_user_name(arguments, arguments.name)
 
     async def run(cloud: Cloud) -> None:
-        name = cloud.renamed.key(typed)
-        preview = await cloud.renaming.preview(name, arguments.new_name)
+        name, hides_old = cloud.renamed.key(typed), arguments.hide_old_names
+        preview = await cloud.renaming.preview(name, arguments.new_name, hides_old=hides_old)
         print_preview(preview, is_dry_run=arguments.dry_run)
         if not arguments.dry_run:
-            new = await cloud.renaming.rename(actor(), name, arguments.new_name)
+            new = await cloud.renaming.rename(
+                actor(), name, arguments.new_name, hides_old=hides_old
+            )
             print(f"The username is now {new}.")
 
     return with_cloud(arguments, run)

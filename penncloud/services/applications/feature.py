@@ -62,6 +62,7 @@ class ApplicationsFeature(Feature):
         # An offline token would work again if its login had outlasted the disabling.
         common.accounts.before_enabling.append(self.logins.review)
         common.renaming.previewers.append(partial(denied_logins, common, self.clients))
+        common.renaming.release_listeners.append(self.logins.forget_name)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {REVIEW_LOGINS: self.logins.follow_user, TELL_CLIENT: self.logins.follow_client}

@@ -173,8 +173,13 @@ class Logins:
         """End the logins of a deleted user. Only a digest of the name stays, to recognize its next owner."""
         for client in await self._provider_row.values(CLIENTS):
             await self.end(user, client)
-            await Usernames(self._common).forget(client, user)
+            await Usernames(self._common).forget(client, user, self._common.renamed.all_names(user))
         await self._common.jobs.cancel(REVIEW_LOGINS, user)
+
+    async def forget_name(self, user: str, name: str) -> None:
+        """Treat a name that a renamed user gives up like that of a deleted user."""
+        for client in await self._provider_row.values(CLIENTS):
+            await Usernames(self._common).forget(client, user, [name])
 
     @property
     def _provider_row(self) -> Row:

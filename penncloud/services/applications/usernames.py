@@ -6,7 +6,7 @@ would get the previous owner's data. An application that is registered again sti
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from attrs import frozen
@@ -63,13 +63,13 @@ class Usernames:
             return known.subject != user.subject
         return await self._is_taken_elsewhere(client, column, user.subject)
 
-    async def forget(self, client: Client, user: str) -> None:
-        """Keep only digests of a deleted user's names.
+    async def forget(self, client: Client, user: str, names: Sequence[str]) -> None:
+        """Keep only digests of names that a user no longer has.
 
         If the application knows one of them, all are reserved: its account may have been renamed too.
         """
         row = self._row(client.id)
-        columns = [self._column(username_of(each)) for each in self._common.renamed.all_names(user)]
+        columns = [self._column(username_of(each)) for each in names]
         own = [each for each in await row.get_many(columns) if each and each.name == user]
         if not own:
             return

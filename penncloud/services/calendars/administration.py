@@ -125,9 +125,9 @@ class CalendarAdministration:
 
     async def _named(self, owner: str, calendar: str) -> CalendarView[Manage]:
         views = await self.calendars(owner)
-        found = [each for each in views if each.key == calendar]
+        found = [each for each in views if calendar in (each.key, each.shown_key)]
         found = found or [each for each in views if each.title.casefold() == calendar.casefold()]
         if len(found) != 1:
-            keys = ", ".join(f"{each.key} ({each.title})" for each in views)
+            keys = ", ".join(f"{each.shown_key} ({each.title})" for each in views)
             raise NoSuchCollection(f"name one of the calendars of {owner} by its key: {keys}")
         return found[0]

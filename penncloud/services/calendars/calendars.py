@@ -177,6 +177,7 @@ class Calendars:
     async def open(self, user: str, key: str = DEFAULT) -> CalendarView[BusyTimes]:
         """Return the calendar with a `CalendarView.key`. Raises NoSuchCollection."""
         owner, separator, name = key.partition(SEPARATOR)
+        owner = self._common.renamed.key(owner)
         is_user = user and not is_guest(user)
         if is_user and not separator:
             return await self.as_owner(user, key)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Callable, Sequence
 from typing import Final
 from urllib.parse import unquote
 
 from attrs import frozen
+from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.notifications import (
@@ -21,8 +23,9 @@ from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.ical.todo_details import assignees_of
 from penncloud.services.calendars.ical.todos import is_done
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, event_url
+from penncloud.services.calendars.view import SEPARATOR, BusyTimes, CalendarView, Item, event_url
 from penncloud.services.collections.collections import Collection
+from penncloud.services.identity.renamed_users import shown_name
 
 REMINDER: Final = Kind("reminder", tr("Reminders of events and tasks"), is_mailed=False)
 ASSIGNED: Final = Kind("task", tr("Tasks assigned to you"))
@@ -32,6 +35,7 @@ ANSWER: Final = Kind("invitation_answer", tr("Responses to your invitations"), i
 _MAX_KEY_BYTES: Final = 200
 _PROBLEM_IN: Final = "problem-in"
 # Keys with such a prefix name their calendar. For other keys, the notification's URL does.
+_OWNER_IN_URL: Final = re.compile(rf"(?<=^/calendar/)[^/]+?(?={SEPARATOR})")
 _BY_KEY: Final = tuple(f"{FEATURE}/{each}/" for each in (REMINDER.name, SHARED.name, _PROBLEM_IN))
 _EVENTS: Final = "/events/"
 
@@ -74,6 +78,7 @@ class CalendarNotifications(Source):
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
     ) -> SourceNotifications:
+        stored = [replace(each, url=self._with_username(each.url)) for each in stored]
         checked = [x for x in stored if x.key.startswith(_BY_KEY) or _EVENTS in x.url]
         found, rows = [each for each in stored if each not in checked], list[bytes]()
         for view in await self._calendars.of(user) if checked else ():
@@ -90,6 +95,10 @@ class CalendarNotifications(Source):
             ]
             rows += [CALENDAR_ROWS.row(view.owner)] if own else []
         return SourceNotifications(found, len(found), rows)
+
+    def _with_username(self, url: str) -> str:
+        """Return the URL of a shared calendar's page with the owner's current name, as `event_url` does."""
+        return _OWNER_IN_URL.sub(lambda found: shown_name(self._key(found[0])), url)
 
     def subject_of(self, notification: Notification) -> str:
         """Return the calendar and the name of the event or task, in the form of `event_url`."""

@@ -46,6 +46,7 @@ from penncloud.services.identity.links.limits import SAME_LIMITS, Limits
 from penncloud.services.identity.links.link import Linked, LinkState
 from penncloud.services.identity.rows import Group, is_guest
 from penncloud.store.table import SubOperation
+from penncloud.services.identity.renamed_users import shown_name
 
 ShareRight = Literal["busy", "read", "write"]
 EffectiveRight = Literal["none", "busy", "read", "write"]
@@ -315,7 +316,7 @@ class CalendarSharing:
             if view.is_of_group or view.is_own
             else view.collection.title or view.collection.name
         )
-        key = view.owner + SEPARATOR + view.collection.name
+        key = shown_name(view.owner) + SEPARATOR + view.collection.name
         notification = Notification(
             key=f"{share_key(view.owner, view.collection.id)}/{int(common.environment.now())}",
             kind=SHARED.name,

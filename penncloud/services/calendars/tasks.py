@@ -210,7 +210,7 @@ class Tasks:
             keep_reminder_clocks(old, draft, fields.zone)
         _write_details(draft, fields)
         if fields.assignee is not UNSET:
-            await self._assign(view, draft, fields.assignee)
+            await self._assign(view, draft, self._common.renamed.key(fields.assignee))
         if fields.rule is not UNSET:
             draft = rebuilt(old, [_with_rule(draft, fields.rule)])
         if fields.reminder is not UNSET:

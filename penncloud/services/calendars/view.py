@@ -90,6 +90,7 @@ from penncloud.services.collections.collections import (
 from penncloud.services.collections.contents import Contents
 from penncloud.services.collections.store import Collections
 from penncloud.services.collections.trash import Trashed
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import Conflict, StorageFailed, SubOperation, Table, Unavailable
 
@@ -231,7 +232,7 @@ def retry_on_change(
 
 
 def calendar_path(view: CalendarView[BusyTimes]) -> str:
-    return f"/calendar/{quote(view.key, safe='')}"
+    return f"/calendar/{quote(view.shown_key, safe='')}"
 
 
 def event_url(
@@ -292,6 +293,11 @@ class CalendarView(Generic[_Checked_co]):
     def key(self) -> str:
         """The calendar's name in the user's URLs. It is one path segment."""
         return ("" if self.is_own else self.owner + SEPARATOR) + self.collection.name
+
+    @property
+    def shown_key(self) -> str:
+        """The `key` with the owner's current username, for the URLs of pages. Apps keep the `key`."""
+        return ("" if self.is_own else shown_name(self.owner) + SEPARATOR) + self.collection.name
 
     @property
     def title(self) -> str:

@@ -229,7 +229,7 @@ class ChatSearch:
         """Return the usernames for `me`, `@grace`, addresses and full names; other names are of outsiders."""
         names: set[str] = set()
         for text in typed:
-            name = fold(self._common.renamed.parse(text)) or text
+            name = fold(self._common.renamed.parse_accepted(text)) or text
             if text.lower() == "me":
                 names.add(user)
             elif text.startswith("@") and await self._common.accounts.exists(name):

@@ -26,6 +26,7 @@ from penncloud.services.files.tree.entries import if_exists
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.renamed_users import shown_name
 
 REQUESTS: Final = Kind("access_request", tr("Requests for access to your files"))
 REQUEST_LIMIT: Final = Limit("access-request", events=20, window_s=86_400)
@@ -76,7 +77,7 @@ class AccessRequests:
             if entry.is_folder
             else tr("{person} requested access to a file", person=person),
             text=entry.name,
-            url=f"/file/request?id={address.key}&user={user}",
+            url=f"/file/request?id={address.id}&user={shown_name(user)}",
             actor=user,
         )
         pool = TaskPool(_USERS_AT_ONCE)

@@ -78,8 +78,9 @@ class AudienceDocuments(SharedDocuments):
         return self._document(owner, file)
 
     async def find(self, audience: str, urls: Iterable[str]) -> Document | None:
+        renamed = self._trees.storage.common.renamed
         for url in urls:
-            if (address := parse_address(url.partition(DOCUMENT_PATH)[2])) is None:
+            if (address := parse_address(url.partition(DOCUMENT_PATH)[2], renamed)) is None:
                 continue
             if moved := await find_moved(self._trees.table, address.entry_id):
                 address = Address(*moved)
@@ -115,7 +116,7 @@ class AudienceDocuments(SharedDocuments):
 
     def _document(self, owner: str, file: Entry) -> Document:
         origin = self._trees.storage.common.http.lb_url.rstrip("/")
-        path = DOCUMENT_PATH + Address(owner, file.id).key
+        path = DOCUMENT_PATH + Address(owner, file.id).id
         return Document(file.name, path, origin + path)
 
     @retry_on_conflict

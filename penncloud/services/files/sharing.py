@@ -557,7 +557,8 @@ class Sharing:
         self, user: str, recipients: Sequence[str], entry: Entry, terms: Terms
     ) -> None:
         person = await self._common.people.get(user)
-        who = f"{person.full_name} ({user})" if person.full_name else user
+        username = self._common.renamed.username(user)
+        who = f"{person.full_name} ({username})" if person.full_name else username
         paragraphs = [
             tr(
                 "{person} shared the folder “{name}” with you. You can find it in your files:",

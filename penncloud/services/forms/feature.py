@@ -134,7 +134,7 @@ class FormsFeature(Feature):
                 if not design.is_anonymous:
                     person = people[answer.author]
                     time = datetime.fromtimestamp(int(answer.created_s), zone).replace(tzinfo=None)
-                    cells += [time, answer.name or person.label, person.name, answer.address]
+                    cells += [time, answer.name or person.label, person.username, answer.address]
                 if has_waiting:
                     cells.append(Decimal(totals.position(answer.id)) or "")
                 rows.append(

@@ -53,6 +53,7 @@ from penncloud.services.identity.profiles import (
     check_typed_name,
 )
 from penncloud.services.identity.quotas import Quotas, Usage
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.identity.rows import GROUP_JSON_KEYS, TOGGLES, USER_ROWS, Group
 from penncloud.store.table import Table
 
@@ -514,7 +515,7 @@ def mail_after_disabling(account: Account) -> MailChoice:
 
 
 def reset_link(cloud_url: str, name: str, token: str) -> str:
-    return _link(cloud_url, "reset", name=name, token=token)
+    return _link(cloud_url, "reset", name=shown_name(name), token=token)
 
 
 def _link(cloud_url: str, page: str, **fields: str) -> str:

@@ -316,7 +316,7 @@ async def _find_people(
     matching = [
         each
         for each in found.people
-        if not each.is_disabled and not query.excludes(f"{each.name} {each.searched_names}")
+        if not each.is_disabled and not query.excludes(f"{each.username} {each.full_name}")
     ]
     matching.sort(key=lambda each: (each.username != typed, not fold(each.label).startswith(typed)))
     return Found(
@@ -332,5 +332,5 @@ def _result(person: Person, domain: str, parts: Parts) -> Result:
             PERSON.name, person.name, url, place=translate(tr("Group · {address}", address=address))
         )
     if parts.is_on("chat"):
-        url = f"/chat/with/{person.name}"
+        url = f"/chat/with/{person.username}"
     return Result(PERSON.name, person.label, url, place=address)

@@ -59,6 +59,7 @@ from penncloud.services.identity.profiles import (
 )
 from penncloud.services.identity.rows import GUEST, USER_ROWS, is_guest, read_group
 from penncloud.store.table import SubOperation, Table, Unavailable
+from penncloud.services.identity.renamed_users import RenamedUsers
 
 FOLLOW_PROFILE: Final = JobKind(
     "directory", "Copies the profile of a user to the directory.", is_per_owner=True
@@ -98,6 +99,7 @@ class People:
 
     _table: Table
     _jobs: Jobs
+    _renamed: RenamedUsers
 
     async def get(self, name: str) -> Person:
         """Return the profile of a user or guest. For any other name, it is empty."""
@@ -314,11 +316,16 @@ class People:
         copies = {each.key[1]: each for page in pages for each in page}
         people = Persons({name: person_of(name, each.value) for name, each in copies.items()})
         found = [
-            each for each in people.values() if is_match(typed, each.name, each.searched_names)
+            each for each in people.values() if is_match(typed, *self._searched(each))
         ]
         order = name_order(fold)
         found.sort(key=lambda each: (order(each.label), each.name))
         return Found(found, all(page.more for page in pages[1:] or pages))
+
+    def _searched(self, person: Person) -> tuple[str, ...]:
+        if self._renamed.hides_old(person.name):
+            return person.username, person.full_name
+        return person.name, person.searched_names
 
     async def suggest(self, text: str, *, with_groups: bool = False) -> list[Person]:
         """Return autocomplete suggestions for typed text: users, and optionally groups."""

@@ -9,12 +9,14 @@ from `account_name`. For an account that was never renamed, both are the same st
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextvars import Context
 from functools import cache
 from typing import Any, TypeVar, cast, get_args, get_origin
 
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import current_username
 from penncloud.platform.stored import Stored
 from penncloud.services.base.records import IS_ACCOUNT_KEY
 from penncloud.services.identity.user_names import user_name, user_names
@@ -22,11 +24,28 @@ from penncloud.services.identity.user_names import user_name, user_names
 _T = TypeVar("_T")
 
 
-class AccountNames(Stored, frozen=True):
-    """The names of a renamed account. `later` has all that it was ever given, without its key."""
+def shown_name(key: str) -> str:
+    """Return the current username for a URL, where `RenamedUsers` is not at hand. See `current_username`."""
+    return current_username.get()(key)
+
+
+def detached_context() -> Context:
+    """Return a context for work that belongs to no request. It has only the `current_username`."""
+    context = Context()
+    context.run(current_username.set, current_username.get())
+    return context
+
+
+class AccountNames(Stored, frozen=True, omit_defaults=True):
+    """The names of a renamed account.
+
+    later: all that it was given and that have not been released, without its key.
+    hides_old: logins and searches accept only the current name.
+    """
 
     current: str
     later: tuple[str, ...]
+    hides_old: bool = False
 
 
 class RenamedUsers:
@@ -56,6 +75,13 @@ class RenamedUsers:
         """Return the key for a typed name or mail address, see `user_name`."""
         return self.key(user_name(typed, self._domains))
 
+    def parse_accepted(self, typed: str) -> str:
+        """Like `parse`, for logins and searches. A hidden name gives a string that no account has."""
+        name = user_name(typed, self._domains)
+        key = self.key(name)
+        is_hidden = self.hides_old(key) and name != self.username(key)
+        return f"#{name}" if is_hidden else key
+
     def parse_new(self, typed: str) -> str:
         """Return the name that somebody has typed for a new account. It is not converted to a key."""
         return user_name(typed, self._domains)
@@ -72,6 +98,9 @@ class RenamedUsers:
         names = self._accounts.get(key)
         return key if names is None else names.current
 
+    def hides_old(self, key: str) -> bool:
+        return key in self._accounts and self._accounts[key].hides_old
+
     def with_key(self, key: str) -> str:
         """Return "USERNAME (KEY)" for a renamed account, so that a search for either finds it in a log."""
         username = self.username(key)
@@ -82,9 +111,18 @@ class RenamedUsers:
         names = self._accounts.get(key)
         return [key] if names is None else list(dict.fromkeys((names.current, key, *names.later)))
 
+    def unused_names(self, key: str) -> list[str]:
+        """Return the names that an account can give up: all but its key and its current name."""
+        return [each for each in self.all_names(key)[1:] if each != key]
+
     def address(self, key: str) -> str:
         """Return the main mail address of a user or group."""
         return f"{self.username(key)}@{self._domains[0]}"
+
+    def with_username(self, address: str) -> str:
+        """Return a mail address with the current username, if it is a local one that has an account's key."""
+        key, _, domain = address.rpartition("@")
+        return f"{self.username(key)}@{domain}" if domain in self._domains else address
 
     def all_addresses(self, key: str) -> list[str]:
         """Return the addresses of all names of an account in all domains, the main one first."""

@@ -9,7 +9,8 @@ After a crash before step 3, the name is an alias of the account, and renaming a
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from attrs import field, frozen
@@ -29,6 +30,7 @@ from penncloud.services.identity.accounts import (
     NameTaken,
     get_account,
 )
+from penncloud.services.identity.bindings import retire_name
 from penncloud.services.identity.cloud_settings import (
     HAS_APPLICATIONS,
     RENAMED_USERS,
@@ -66,15 +68,22 @@ class Renaming:
     _domains: list[str]
     # They get an account's key and its new name, and yield further consequences.
     previewers: list[Callable[[str, str], AsyncIterator[Consequence]]] = field(factory=list)
+    # They get an account's key and one of its names, before that is released.
+    release_listeners: list[Callable[[str, str], Awaitable[None]]] = field(factory=list)
 
-    async def preview(self, name: str, typed: str) -> Preview:
+    async def preview(self, name: str, typed: str, *, hides_old: bool | None = None) -> Preview:
         """Return the consequences of `rename`, and raise its errors. Nothing is changed."""
         account, new = await self._check(name, typed)
-        old = self._settings.renamed.username(account.name)
+        renamed = self._settings.renamed
+        old, was_hiding = renamed.username(account.name), renamed.hides_old(account.name)
+        old_names = [each for each in renamed.all_names(account.name) if each != new]
+        if hides_old is None:
+            hides_old = was_hiding
+        logins = [_login(each, is_hidden=hides_old) for each in old_names]
         if new == old:
-            return Preview()
+            return Preview.of(logins if hides_old != was_hiding else ())
         has_applications = await SETTINGS_ROW.open(self._table).get(HAS_APPLICATIONS, False)
-        found = _consequences(account, old, new, self._domains[0])
+        found = _consequences(account, old, new, self._domains[0]) + logins
         full_name = (await self._people.get(account.name)).full_name
         if full_name and not account.ldap_id:
             text = tr(
@@ -88,9 +97,12 @@ class Renaming:
             found += [each async for each in previewer(account.name, new)]
         return Preview.of(found)
 
-    async def rename(self, actor: str, name: str, typed: str) -> str:
+    async def rename(
+        self, actor: str, name: str, typed: str, *, hides_old: bool | None = None
+    ) -> str:
         """Give the account that has or had `name` a new username, and return that.
 
+        `hides_old` sets whether logins and searches refuse its other names, also if the username stays.
         Raises NoSuchAccount, AccountLeaving, BadName, NameTaken and TooManyNames.
         """
         account, new = await self._check(name, typed)
@@ -99,8 +111,13 @@ class Renaming:
         if new != old:
             if new != key:
                 await self._claim(key, new)
-            await self._change(key, lambda names: replace(names, current=new))
+            await self._change(key, partial(_with_current, key, new))
             await self._audit.record(actor, "rename user", f"{old} to {new}")
+        if hides_old not in (None, renamed.hides_old(key)) and len(renamed.all_names(key)) > 1:
+            await self._change(key, lambda names: replace(names, hides_old=hides_old))
+            await self._audit.record(
+                actor, "refuse old names" if hides_old else "accept old names", key
+            )
         await self.follow(key)
         return new
 
@@ -117,6 +134,23 @@ class Renaming:
         """Free the later names of a deleted account."""
         if key in await SETTINGS_ROW.open(self._table).get(RENAMED_USERS, {}):
             await self._change(key, lambda _: AccountNames(key, ()))
+
+    async def release_unused(self, actor: str, name: str) -> bool:
+        """Free a name that an existing account got in a rename, and no longer has as its username.
+
+        Return False for any other name.
+        """
+        renamed = await self._settings.read_renamed()
+        key = renamed.key(name)
+        account = await self._accounts.get(key) if name in renamed.unused_names(key) else None
+        if account is None or account.is_leaving:
+            return False
+        await retire_name(self._table, name)
+        for listener in self.release_listeners:
+            await listener(key, name)
+        await self._change(key, partial(_without, name))
+        await self._audit.record(actor, "release name", name)
+        return True
 
     async def findings(self) -> list[Finding]:
         """Report later names that a group or alias has too, as a crash while creating it can leave them."""
@@ -149,9 +183,7 @@ class Renaming:
         # A new user, group or alias is written before it looks at the claimed names.
         is_user = await USER_INDEX_ROW.open(self._table).read(USER_NAMES[new])
         if is_user or await find_name(self._table, new, owner=key):
-            await self._change(
-                key, lambda names: replace(names, later=tuple(x for x in names.later if x != new))
-            )
+            await self._change(key, partial(_without, new))
             raise NameTaken(tr("The username {name} is taken.", name=new))
 
     @retry_on_conflict
@@ -177,6 +209,18 @@ class Renaming:
             accounts[key] = names
         await self._jobs.mutate(row, slot.replace(accounts or None), FOLLOW_RENAME, key)
         await self._settings.read_renamed()
+
+
+def _with_current(key: str, new: str, names: AccountNames) -> AccountNames:
+    if new not in (key, *names.later):  # It was released since it was claimed.
+        raise NameTaken(tr("The username {name} is taken.", name=new))
+    return replace(names, current=new)
+
+
+def _without(name: str, names: AccountNames) -> AccountNames:
+    if name == names.current:  # It has become the username meanwhile.
+        raise NameTaken(tr("The username {name} is taken.", name=name))
+    return replace(names, later=tuple(each for each in names.later if each != name))
 
 
 def _check_limits(accounts: dict[str, AccountNames], key: str) -> None:
@@ -213,21 +257,31 @@ def _consequences(account: Account, old: str, new: str, domain: str) -> list[Con
         "{address} stays an alias. Mail apps send from it until they are changed.",
         address=old_address,
     )
-    login = tr(
-        "Connected apps and links keep working, and {old} still logs in. Nobody else can get "
-        "that name.",
-        old=old,
-    )
     found = [
         Consequence("change", "username", new, renamed),
         Consequence("change", "address", new_address, sender),
         Consequence("change", "address", old_address, alias),
-        Consequence("change", "login", old, login),
     ]
     if account.ldap_id or account.link:
         text = tr("The name in the directory or at the identity provider does not change.")
         found.append(Consequence("change", "directory", old, text))
     return found
+
+
+def _login(old: str, *, is_hidden: bool) -> Consequence:
+    if is_hidden:
+        text = tr(
+            "Logins and searches no longer accept {old}. Apps that log in with it need the new name."
+            " Links keep working.",
+            old=old,
+        )
+        return Consequence("loss", "login", old, text)
+    text = tr(
+        "Connected apps and links keep working, and {old} still logs in. Nobody else can get "
+        "that name.",
+        old=old,
+    )
+    return Consequence("change", "login", old, text)
 
 
 def _application_warning(old: str, new: str) -> Consequence:

@@ -149,7 +149,7 @@ class IdentityServices:
 
     @cached_property
     def people(self) -> People:
-        return People(self.table, self.jobs)
+        return People(self.table, self.jobs, self.renamed)
 
     @cached_property
     def authenticator(self) -> Authenticator:

@@ -83,7 +83,7 @@ class Recovery:
         except (AccountChanged, ManagedByDirectory):
             return
         paragraphs = (
-            tr("Hello {name},", name=name),
+            tr("Hello {name},", name=self._common.renamed.username(name)),
             tr(
                 "someone has asked for a new password for your account at {cloud}. With this link,"
                 " you can choose one within a day:",

@@ -304,11 +304,22 @@ class Deletions:
 
     @retry_on_conflict
     async def release(self, name: str, *, actor: str) -> None:
-        """Make a deleted owner's name available again.
+        """Make all names of a deleted owner available again, or one that a renamed user no longer uses.
 
         Raises DeletionRefused, and the errors of `complete`.
         """
+        if await self._common.renaming.release_unused(actor, name):
+            return
+        typed, name = name, self._common.renamed.key(name)
         deletion = await find_deletion(self._table, name)
+        if deletion is None and len(self._common.renamed.all_names(name)) > 1:
+            raise DeletionRefused(
+                tr(
+                    "{name} is the first or the current name of an account, and is released only after its"
+                    " deletion.",
+                    name=typed,
+                )
+            )
         if deletion is None:
             raise DeletionRefused(tr("The name {name} is not reserved.", name=name))
         if deletion.is_kept:

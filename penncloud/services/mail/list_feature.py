@@ -114,7 +114,7 @@ class ListsFeature(Feature):
         found = await find_list(self._common, owner)
         if found and await found.row.has_any():
             yield json_file("settings.json", await found.settings())
-            yield ExportedFile("subscribers.csv", export_subscribers(found.row))
+            yield ExportedFile("subscribers.csv", export_subscribers(found))
             for id_ in await found.row.keys(POSTS):
                 if (post := await found.row.get(POSTS[id_])) and post.stage == "held":
                     yield ExportedFile(f"held/{id_}.eml", self._mail.bodies.read(id_), post.time)

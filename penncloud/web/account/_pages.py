@@ -55,9 +55,12 @@ class AccountPages(LoginSteps):
 
     async def log_in(self, request: WebRequest) -> bytes:
         form = request.form()
-        name = self._user_name(form.text("name", ""))
+        typed, renamed = form.text("name", ""), self._cloud.renamed
+        name = renamed.parse_new(
+            typed
+        )  # The page shows it again, and must not tell the account's key.
         target = local_path(form.text("next", "/"))
-        meant = await self._cloud.authenticator.account_name(name)
+        meant = await self._cloud.authenticator.account_name(renamed.parse_accepted(typed))
         credentials = TypedPassword(meant, form.text("password", ""))
         try:
             response = await self._log_in_with(request, credentials, target)
@@ -187,7 +190,7 @@ class RecoveryPages(LoginSteps):
 
     async def forgot(self, request: WebRequest) -> bytes:
         """Mail a reset link to the recovery address. The response doesn't reveal whether it exists."""
-        name = self._user_name(request.form().text("name", ""))
+        name = self._cloud.renamed.parse_accepted(request.form().text("name", ""))
         cloud_url = self._context.config.lb_url
         await self._joining.recovery.request_link(name, request.client_address, cloud_url)
         directory = await self._cloud.feature(LdapFeature).admin.state()
@@ -196,7 +199,10 @@ class RecoveryPages(LoginSteps):
         )
 
     async def reset_form(self, request: WebRequest) -> bytes:
-        name, token = request.query.text("name", ""), request.query.text("token", "")
+        name, token = (
+            self._cloud.renamed.key(request.query.text("name", "")),
+            request.query.text("token", ""),
+        )
         try:
             link, _ = await self._cloud.accounts.check_reset_token(name, token)
         except InvalidLink as error:
@@ -206,7 +212,8 @@ class RecoveryPages(LoginSteps):
     async def reset(self, request: WebRequest) -> bytes:
         """Set a new password with a reset link, and log in."""
         form = request.form()
-        name, token, new = form.text("name", ""), form.text("token", ""), form.text("new", "")
+        name = self._cloud.renamed.key(form.text("name", ""))
+        token, new = form.text("token", ""), form.text("new", "")
         try:
             link, _ = await self._cloud.accounts.check_reset_token(name, token)
             if new != form.text("again", ""):
@@ -228,7 +235,7 @@ class RecoveryPages(LoginSteps):
         return self._context.page(
             request,
             "account/reset.html",
-            name=name,
+            name=self._cloud.renamed.username(name),
             token=token,
             link=link,
             is_invited=await self._joining.recovery.is_invited(name),

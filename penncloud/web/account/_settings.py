@@ -12,6 +12,7 @@ from penncloud.services.identity.logins.app_passwords import NewAppPassword, Too
 from penncloud.services.identity.logins.device_labels import device_label
 from penncloud.services.identity.oidc.provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.joining.recovery import BadRecoveryAddress
 from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import see_other, send_download
@@ -69,7 +70,7 @@ class AccountSettings(LoginSteps):
         """Send all of the account's data as a download."""
         name = request.login.name
         pieces = self._cloud.exports.zip(name, actor=name)
-        await send_download(request, f"penncloud-{name}.zip", "application/zip", pieces)
+        await send_download(request, f"penncloud-{shown_name(name)}.zip", "application/zip", pieces)
 
     async def create_app_password(self, request: WebRequest) -> bytes:
         """Create an app password and show it once."""

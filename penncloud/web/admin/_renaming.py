@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
 from penncloud.platform.i18n import account_name, tr
@@ -22,19 +23,37 @@ class RenamePages(AdminPages):
     async def show(self, request: WebRequest, name: str) -> bytes:
         """Ask for the new name. With the parameter `new`, show the consequences and ask to confirm."""
         key, typed = await self._key(name), request.query.text("new", "")
+        if not typed:
+            return self._form(
+                request, key, self._cloud.renamed.username(key), self._cloud.renamed.hides_old(key)
+            )
+        hides_old = bool(request.query.text("hide", ""))
         try:
-            preview = await self._cloud.renaming.preview(key, typed) if typed else Preview()
+            preview = await self._cloud.renaming.preview(key, typed, hides_old=hides_old)
         except _REFUSALS as error:
-            return self._form(request, key, typed, problem=sentence(error))
-        return self._form(request, key, typed, preview=preview)
+            return self._form(request, key, typed, hides_old, problem=sentence(error))
+        return self._form(request, key, typed, hides_old, preview=preview)
 
     async def rename(self, request: WebRequest, name: str) -> bytes:
-        key, typed = await self._key(name), request.form().text("new")
+        """Rename the user. With the field `release`, free one of the user's earlier names instead."""
+        key, form = await self._key(name), request.form()
+        if unused := form.text("release", ""):
+            return await self._release(request, key, unused)
+        typed, hides_old = form.text("new"), bool(form.text("hide", ""))
         try:
-            new = await self._cloud.renaming.rename(request.login.name, key, typed)
+            new = await self._cloud.renaming.rename(
+                request.login.name, key, typed, hides_old=hides_old
+            )
         except _REFUSALS as error:
-            return self._form(request, key, typed, problem=sentence(error))
+            return self._form(request, key, typed, hides_old, problem=sentence(error))
         return see_other(request, f"/admin/users/{new}")
+
+    async def _release(self, request: WebRequest, key: str, name: str) -> bytes:
+        renamed = await self._cloud.settings.read_renamed()
+        if name in renamed.unused_names(key):
+            with suppress(NameTaken):  # The page then shows it as the username.
+                await self._cloud.renaming.release_unused(request.login.name, name)
+        return see_other(request, f"/admin/renames/{renamed.username(key)}")
 
     async def _key(self, name: str) -> str:
         key = self._user_name(name)
@@ -47,6 +66,7 @@ class RenamePages(AdminPages):
         request: WebRequest,
         key: str,
         typed: str,
+        hides_old: bool,
         *,
         problem: str = "",
         preview: Preview | None = None,
@@ -57,5 +77,7 @@ class RenamePages(AdminPages):
             problem,
             name=self._cloud.renamed.username(key),
             new=self._cloud.renamed.parse_new(typed),
+            hides_old=hides_old,
+            unused_names=self._cloud.renamed.unused_names(key),
             preview=preview or Preview(),
         )

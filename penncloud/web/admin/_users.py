@@ -15,6 +15,7 @@ from penncloud.services.identity.administration import SignUpClosed, mail_after_
 from penncloud.services.identity.groups import GroupFull
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.profiles import BadProfile
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.joining.imports import users_as_csv
 from penncloud.services.mail.addresses.disabled_users import BadForward
 from penncloud.web.admin._layout import CSV, AdminPages
@@ -258,7 +259,7 @@ class UserPages(AdminPages):
             return await self.confirm_disabling(request, name, sentence(error))
         except (BadSize, GroupFull) as error:
             return await self.user(request, name, sentence(error))
-        return see_other(request, f"/admin/users/{name}?done={action}")
+        return see_other(request, f"/admin/users/{shown_name(name)}?done={action}")
 
     async def create_reset_link(self, request: WebRequest, name: str) -> bytes:
         """Show a link with which a user can choose a new password."""

@@ -16,10 +16,14 @@ api = Endpoints(ADMIN_SCOPE)
 
 
 class NewUsername(Body, frozen=True):
-    """A user's new name. With `dry_run`, nothing is changed."""
+    """A user's new name. With `dry_run`, nothing is changed.
+
+    With `hide_old_names`, logins and searches accept only the new name. Without it, the earlier choice stays.
+    """
 
     name: NewName
     dry_run: bool = False
+    hide_old_names: bool | None = None
 
 
 class Renamed(msgspec.Struct):
@@ -39,9 +43,9 @@ class Renamed(msgspec.Struct):
     Refusal(409, "too_many_names", TooManyNames),
 )
 async def rename_user(call: Call, name: Name, body: NewUsername) -> Renamed:
-    """Change a username and the mail address. The old name remains an alias and a login."""
+    """Change a username and the mail address. The old name remains an alias, and by default a login."""
     key, renaming = call.name(name), call.cloud.renaming
-    preview = await renaming.preview(key, body.name)
+    preview = await renaming.preview(key, body.name, hides_old=body.hide_old_names)
     if not body.dry_run:
-        await renaming.rename(call.user, key, body.name)
+        await renaming.rename(call.user, key, body.name, hides_old=body.hide_old_names)
     return Renamed(call.cloud.renamed.username(key), preview.consequences)

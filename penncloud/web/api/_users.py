@@ -26,6 +26,7 @@ from penncloud.services.identity.logins.api_tokens import (
 from penncloud.services.identity.logins.revocation import Revoked
 from penncloud.services.identity.passwords import MAX_BYTES, MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.profiles import BadProfile
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.leaving.deletions import DeletionRefused, DeletionStatus
 from penncloud.services.mail.addresses.disabled_users import BadForward
 from penncloud.web.core.api import Call, Endpoints
@@ -222,7 +223,9 @@ async def revoke_user_token(call: Call, name: Name, id: Name) -> None:
 async def export_user(call: Call, name: Name) -> Download:
     """Download all data of a user as a zip file."""
     name = (await call.cloud.user_admin.user(call.name(name))).account.name
-    return Download(f"penncloud-{name}.zip", call.cloud.exports.zip(name, actor=call.user))
+    return Download(
+        f"penncloud-{shown_name(name)}.zip", call.cloud.exports.zip(name, actor=call.user)
+    )
 
 
 @api.route("DELETE", "/users/{name}", NO_SUCH_USER, DELETION_REFUSED, _OWN_ACCOUNT, status=202)
@@ -321,5 +324,5 @@ async def erase_deleted(call: Call, name: Name) -> DeletionStatus:
 
 @api.route("POST", "/deletions/{name}/release", DELETION_REFUSED)
 async def release_name(call: Call, name: Name) -> None:
-    """Let the name of a deleted user or group be used again."""
-    await call.cloud.deletions.release(call.name(name), actor=call.user)
+    """Let the name of a deleted user or group be used again, or one that a renamed user no longer uses."""
+    await call.cloud.deletions.release(call.cloud.renamed.parse_new(name), actor=call.user)

@@ -46,6 +46,7 @@ def mount_public(app: Application, context: WebContext) -> None:
 
     @route(LINK_PATH + "<owner>/<name>", off_status=STATUS_FOR_APPS)
     async def show(request: WebRequest, owner: str, name: str) -> bytes | None:
+        owner = cloud.renamed.key(owner)
         view = await sharing.open_link(owner, name.removesuffix(".ics"))
         request.setHeader("x-robots-tag", "noindex")
         if name.endswith(".ics"):

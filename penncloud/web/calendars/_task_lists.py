@@ -79,7 +79,7 @@ class TaskLists(Pages):
         query, zone, overview = request.query, time_zone(request), await self.overview(request)
         key, view, are_done = query.text("list", ""), query.text("view", ""), query.text("done", "")
         view = "" if key else view if view in _VIEWS else "all"
-        shown = [each for each in overview.calendars if key in ("", each.key)]
+        shown = [each for each in overview.calendars if key in ("", each.key, each.shown_key)]
         if key and not shown:
             raise WebError(404, tr("This list does not exist, or you cannot see it."))
         reads = (self._rows(each, zone, are_done=bool(are_done)) for each in shown)

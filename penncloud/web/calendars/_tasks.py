@@ -197,6 +197,7 @@ class TaskPages(Pages):
             **await lists.frame(await lists.overview(request), [row, *subtasks], members),
             view="",
             key=view.key,
+            shown_key=view.shown_key,
             name=task.item.name,
             row=row,
             typed=typed,

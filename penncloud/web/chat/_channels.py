@@ -28,6 +28,7 @@ from penncloud.services.chat.model import (
 from penncloud.services.formats.folding import fold
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.profiles import Persons
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.web.chat._frame import (
     Title,
@@ -183,7 +184,7 @@ class _ChannelPages(ChatPages):
         name = self._user_name(name)
         # A link on another site must not add conversations to the user's list.
         if request.getHeader("sec-fetch-site") in ("cross-site", "same-site"):
-            return see_other(request, f"/chat/direct?{urlencode({'with': name})}")
+            return see_other(request, f"/chat/direct?{urlencode({'with': shown_name(name)})}")
         try:
             access = await self._cloud.chat.channels.direct(request.login.name, [name])
         except NoSuchAccount as error:

@@ -314,7 +314,7 @@ class Application:
                 raise WebError(401, tr("Please log in again."), challenge)
             return account
         login, password = credentials
-        name = self._context.cloud.mail.addresses.user_name(login)
+        name = self._context.cloud.renamed.parse_accepted(login)
         try:
             found = await authenticator.log_in_program(name, password, request.login_address)
         except TooManyAttempts as error:
@@ -392,6 +392,7 @@ class Application:
 
     async def _handle_error(self, request: WebRequest, failure: Failure) -> bytes | None:
         """Respond to a request whose route, or the search for it, failed. Called by Klein."""
+        current_username.set(self._context.cloud.renamed.username)
         if request.startedWriting:
             if not failure.check(ClientGone, AccessEnded):
                 self.log.failure("a response failed after its start", failure)

@@ -15,7 +15,6 @@ users whom that affects.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
-from contextvars import Context
 from functools import partial
 from typing import Any, Final, Protocol
 
@@ -30,6 +29,7 @@ from penncloud.services.base.records import Row
 from penncloud.services.identity.group_changes import NO_STAMP, AccessStamp
 from penncloud.services.identity.group_watches import GroupWatches
 from penncloud.services.identity.logins.sessions import Session
+from penncloud.services.identity.renamed_users import detached_context
 from penncloud.store.table import Table
 
 # Results that a feed keeps until its next change. Listeners that keep up all have the same cursor.
@@ -187,7 +187,7 @@ class WatchedFeed:
             if len(self._reads) > MAX_KEPT_READS:
                 del self._reads[next(iter(self._reads))]
             # It belongs to no request, also not to the one whose write has caused it.
-            outcome = Context().run(begin, self._read(cursor))
+            outcome = detached_context().run(begin, self._read(cursor))
             if isinstance(outcome, Deferred):
                 outcome.addBoth(read.finish)
             else:

@@ -79,7 +79,7 @@ def _profile(context: WebContext, user: str, full_name: str) -> bytes:
             f"{protocol}HostName": web.hostname or domain,
             f"{protocol}Port": web.port or (443 if has_tls else 80),
             f"{protocol}UseSSL": has_tls,
-            f"{protocol}Username": user,
+            f"{protocol}Username": context.cloud.renamed.username(user),
             f"{protocol}PrincipalURL": f"{PRINCIPALS_URL}/{user}/",
         }
         accounts.append(payload(f"com.apple.{protocol.lower()}.account", title, **settings))

@@ -28,7 +28,7 @@ from penncloud.web.files._entries import FilePages, describe, describe_found, ki
 
 class Addresses(FilePages):
     async def show(self, request: WebRequest, owner: str, entry_id: str) -> bytes:
-        address = parse_address(f"{owner}/{entry_id}")
+        address = parse_address(f"{owner}/{entry_id}", self._cloud.renamed)
         if address is None:
             raise WebError(404, tr("This is not the URL of a file or folder."))
         return await self.follow(request, address, has_viewer="download" not in _query(request))
@@ -50,12 +50,12 @@ class Addresses(FilePages):
             has_editor = page_query(entry) == DOCUMENT_QUERY
             is_document = has_editor and not query.keys() & {"preview", "version"}
             query = {"open" if is_document else "preview": ["1"]} | query
-        query["id"] = [each.key for each in await addresses_of(home.places, [entry])]
+        query["id"] = [each.id for each in await addresses_of(home.places, [entry])]
         url = url_of((*folder.names, entry.name))
         return see_other(request, f"{url}?{urlencode(query, doseq=True, safe='/')}")
 
     async def describe_link(self, request: WebRequest, url: SplitResult) -> LinkPreview | None:
-        address = parse_address(parse_qs(url.query).get("id", [url.path])[0])
+        address = parse_address(parse_qs(url.query).get("id", [url.path])[0], self._cloud.renamed)
         if address is None:
             return None
         folder, entry = await self._home(request).find_address(address)
@@ -75,20 +75,20 @@ class RequestPages(FilePages):
     """Pages for requesting access to a file (`/file/ask`), and for answering a request (`/file/request`)."""
 
     async def ask(self, request: WebRequest) -> bytes:
-        address = _address(request.form())
+        address = self._address(request.form())
         await self._requests.ask(request.login.name, address)
-        return see_other(request, f"/file/ask?id={address.key}")
+        return see_other(request, f"/file/ask?id={address.id}")
 
     async def asked(self, request: WebRequest) -> bytes:
         """Confirm that access was requested, or redirect to the file or folder once the user has access."""
-        address = _address(request.query)
+        address = self._address(request.query)
         if await if_exists(self._cloud.files.home(request.login.name).find_address(address)):
             return see_other(request, address.url)
         return self._context.page(request, "files/ask.html", path="/files", is_asked=True)
 
     async def show(self, request: WebRequest) -> bytes:
         """Show an access request, with the option to share the entry `id` with `user`."""
-        address, home = _address(request.query), self._home(request)
+        address, home = self._address(request.query), self._home(request)
         found = await home.find_address(address)
         await self._cloud.sharing.origin(request.login.name, found[1])
         asker = self._user_name(request.query.text("user"))
@@ -109,8 +109,8 @@ class RequestPages(FilePages):
     async def answer(self, request: WebRequest) -> bytes:
         """Answer an access request: share with the `role` "view" or "edit", or decline with "none"."""
         form = request.form()
-        address, asker = _address(form), self._user_name(form.text("user"))
-        role, url = form.text("role"), f"/file/request?id={address.key}&user={asker}"
+        address, asker = self._address(form), self._user_name(form.text("user"))
+        role, url = form.text("role"), f"/file/request?id={address.id}&user={self._cloud.renamed.username(asker)}"
         if role not in {"view", "edit", "none"}:
             raise WebError(400, tr("Choose whether to allow viewing or editing, or to decline."))
         _, entry = await self._home(request).find_address(address)
@@ -124,9 +124,8 @@ class RequestPages(FilePages):
     def _requests(self) -> AccessRequests:
         return AccessRequests(self._cloud, self._cloud.files)
 
-
-def _address(form: Form) -> Address:
-    address = parse_address(form.text("id"))
-    if address is None:
-        raise WebError(400, tr("This is not the URL of a file or folder."))
-    return address
+    def _address(self, form: Form) -> Address:
+        address = parse_address(form.text("id"), self._cloud.renamed)
+        if address is None:
+            raise WebError(400, tr("This is not the URL of a file or folder."))
+        return address

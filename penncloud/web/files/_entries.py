@@ -198,7 +198,7 @@ def describe(
     url = url or folder_url + quoted
     query = page_query(entry)
     page = url + query
-    key = stored_by and address_of(stored_by, entry.id).key
+    key = stored_by and address_of(stored_by, entry.id).id
     return {
         "name": entry.name,
         "kind": entry.kind,

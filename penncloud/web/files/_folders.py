@@ -120,8 +120,14 @@ class FolderPages(FilePages):
 
     async def path(self, request: WebRequest, path: str = "") -> bytes | None:
         home = self._home(request)
-        key = request.login.name, request.uri, wants_hidden(request), reader()
-        address = parse_address(request.query.text("id", ""))
+        key = (
+            request.login.name,
+            request.uri,
+            wants_hidden(request),
+            reader(),
+            self._cloud.renamed.version,
+        )
+        address = parse_address(request.query.text("id", ""), self._cloud.renamed)
         try:
             found = await self._pages.get(key, partial(self._find, request, home, path, address))
         except (NoSuchEntry, TooDeep) as error:
@@ -308,7 +314,7 @@ def _crumbs(folder: Folder, owner: str) -> list[dict[str, str]]:
             "name": name,
             "url": url,
             "id": each,
-            "page": url if each == ROOT else f"{url}?id={address_of(owner, each).key}",
+            "page": url if each == ROOT else f"{url}?id={address_of(owner, each).id}",
         }
         for (name, url), each in zip(breadcrumbs(folder), ids, strict=True)
     ]

@@ -76,7 +76,7 @@ class Editor(FilePages):
 
     async def page(self, request: WebRequest) -> bytes:
         home = self._home(request)
-        if address := parse_address(request.query.text("id", "")):
+        if address := parse_address(request.query.text("id", ""), self._cloud.renamed):
             found = await if_exists(home.find_address(address))
             if found is None:
                 return see_other(request, address.url)  # There, the user can ask for access.

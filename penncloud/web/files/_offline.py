@@ -8,7 +8,7 @@ from attrs import frozen
 
 from penncloud.platform.i18n import Size, tr
 from penncloud.services.base.concurrency import gather_limited
-from penncloud.services.files.home.addresses import Address, parse_address
+from penncloud.services.files.home.addresses import PREFIX, Address, parse_address
 from penncloud.services.files.tree.entries import Entry, if_exists
 from penncloud.web.core.context import Pages
 from penncloud.web.core.offline import OfflineItem
@@ -21,6 +21,7 @@ MAX_FILE_BYTES: Final = 25_000_000
 
 @frozen
 class _Chosen:
+    typed: str  # the address as the device lists it, which may be with an earlier username
     address: Address
     entry: Entry
     url: str
@@ -46,10 +47,10 @@ class _Chosen:
 class FileCopies(Pages):
     async def items(self, request: WebRequest) -> list[OfflineItem]:
         chosen = await self._find(request, request.query.text("files", ""))
-        key = " ".join(each.address.key for each in chosen)
+        key = " ".join(each.typed for each in chosen)
         version = [(each.url, each.entry.etag, bool(each.problem)) for each in chosen]
         contents = [
-            OfflineItem(x.address.key, (x.entry.name, x.entry.etag), file_url=x.content_url)
+            OfflineItem(x.typed, (x.entry.name, x.entry.etag), file_url=x.content_url)
             for x in chosen
             if not x.problem
         ]
@@ -62,13 +63,14 @@ class FileCopies(Pages):
     async def _find(self, request: WebRequest, text: str) -> list[_Chosen]:
         home = self._cloud.files.home(request.login.name)
 
-        async def find(address: Address) -> _Chosen | None:
-            found = await if_exists(home.find_address(address))
-            if found is None:
+        async def find(typed: str) -> _Chosen | None:
+            address = parse_address(typed, self._cloud.renamed)
+            found = address and await if_exists(home.find_address(address))
+            if address is None or not found:
                 return None
             folder, entry = found
-            return _Chosen(address, entry, url_of((*folder.names, entry.name)))
+            return _Chosen(typed, address, entry, url_of((*folder.names, entry.name)))
 
-        addresses = dict.fromkeys(filter(None, map(parse_address, text.split()[:MAX_FILES])))
+        addresses = dict.fromkeys(each.removeprefix(PREFIX) for each in text.split()[:MAX_FILES])
         chosen = await gather_limited(8, map(find, addresses))
         return [each for each in chosen if each and not each.entry.is_folder]

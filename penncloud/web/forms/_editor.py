@@ -57,7 +57,11 @@ class EditorPages:
 
     async def show_list(self, request: WebRequest) -> bytes:
         user, query, context = request.login.name, request.query, self._context
-        owner = "" if query.text("answered", "") else query.text("owner", "") or user
+        owner = (
+            ""
+            if query.text("answered", "")
+            else context.cloud.renamed.key(query.text("owner", "")) or user
+        )
         if owner:
             listed, last = await self._forms.owned(user, owner, query.text("after", ""), _PAGE)
         else:
@@ -85,7 +89,7 @@ class EditorPages:
         access = await self._forms.create(
             request.login.name,
             design,
-            owner=fields.text("owner", ""),
+            owner=self._context.cloud.renamed.key(fields.text("owner", "")),
             token=uid_of(fields, design.title),
         )
         return see_other(request, f"{path_of(access)}/edit")

@@ -18,6 +18,7 @@ from penncloud.services.identity.logins.app_passwords import (
     TooManyPasswords,
 )
 from penncloud.services.identity.logins.ways import Client
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
@@ -90,7 +91,11 @@ class LoginPages:
         if found is None:
             raise WebError(404, "The user has not granted access yet.")  # not translated
         name, password = found
-        result = {"server": request.base_url, "loginName": name, "appPassword": password}
+        result = {
+            "server": request.base_url,
+            "loginName": shown_name(name),
+            "appPassword": password,
+        }
         return json_response(request, result)
 
     async def page(self, request: WebRequest) -> bytes:

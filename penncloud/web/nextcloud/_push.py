@@ -96,7 +96,7 @@ class PushServer:
                 return None
             return delegation.user, partial(self._account_of, delegation)
         authenticator = self.cloud.authenticator
-        user = self.cloud.mail.addresses.user_name(name.lower())
+        user = self.cloud.renamed.parse_accepted(name.lower())
         login = await authenticator.log_in_program(user, secret, address)
         if login is None:
             return None

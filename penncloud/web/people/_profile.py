@@ -60,7 +60,7 @@ class ProfilePages(Pages):
             await self._cloud.user_admin.change_profile(
                 actor, person.name, changes, read_base(form)
             )
-        path = f"/admin/users/{person.name}/profile" if name else "/account/profile"
+        path = f"/admin/users/{person.username}/profile" if name else "/account/profile"
         return see_other(request, f"{path}?saved=1")
 
     async def photo(self, request: WebRequest, name: str) -> bytes:

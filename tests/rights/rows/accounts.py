@@ -64,8 +64,8 @@ def build(world):
     world.define(ACCOUNT, device=device["id"])
     _announce_a_check(world)
     transfer = Notification("leaving/1", "transfer", ACCOUNT.secret, "", "/files/#top")
-    world.servers.wait(world.servers.cloud.notifications.add(OWNER, transfer))
-    cause = MailCause((OWNER,))
+    world.servers.wait(world.servers.cloud.notifications.add(world.key(OWNER), transfer))
+    cause = MailCause((world.key(OWNER),))
     world.servers.wait(
         world.servers.cloud.mail.notices.send("nobody@penncloud", "Hi", "", cause=cause)
     )
@@ -76,7 +76,7 @@ def _announce_a_check(world):
     move_id = world.make(ACCOUNT, _MOVE["given"]).find(_MOVE["take"])
     world.make(ACCOUNT, f"POST /account/moves/{move_id} action=cancel")
     cloud, wait = world.servers.cloud, world.servers.wait
-    migration, person = wait(find_person(cloud, move_id, OWNER))
+    migration, person = wait(find_person(cloud, move_id, world.key(OWNER)))
     wait(announce(cloud, migration, person, CheckResult()))
 
 

@@ -50,7 +50,9 @@ def build(world):
         expires_s=_START_S,
     )
     column = REQUESTS[hashlib.sha256(_SECRET.encode()).hexdigest()[:32]]
-    world.servers.wait(OWNER_ROWS.open(world.servers.cloud.table, OWNER).put(column, request))
+    world.servers.wait(
+        OWNER_ROWS.open(world.servers.cloud.table, world.key(OWNER)).put(column, request)
+    )
 
 
 ROWS = [

@@ -33,7 +33,7 @@ def build(world):
     # No request causes an alert.
     alert = Notification("health/1", "health", CONSOLE.secret, "", "/admin")
     for user in sorted(ADMINS):
-        world.servers.wait(world.servers.cloud.notifications.add(user, alert))
+        world.servers.wait(world.servers.cloud.notifications.add(world.key(user), alert))
     world.make(CONSOLE, f'PATCH {V1}/settings {{"sign_up": "invitation"}}')
     world.make(CONSOLE, "POST /admin/settings/meetings meeting_service=meet.test")
     invited = world.make(CONSOLE, "POST /admin/users/invite note=$secret")

@@ -42,7 +42,7 @@ def build(world):
     key = world.fill("files/edits/$sheet/1", SHARED, SHARED.holder)
     for user in sorted(table.USERS - {SHARED.holder}):
         news = Notification(key, "unsaved_edits", "Not saved", "", "")
-        world.servers.wait(world.servers.cloud.notifications.add(user, news))
+        world.servers.wait(world.servers.cloud.notifications.add(world.key(user), news))
     world.define(SINGLE, edited_name="", beside="in/p.png")
     open_file(world, SINGLE, "Own", "single.txt")
     request = 'POST /api/v1/links {"path": "/$path/together.md", "can_edit": true}'

@@ -82,7 +82,7 @@ def _add_other_account(world):
     account = OtherAccount(
         address=address, servers=servers, login=None, label="a", position=position, checked=0.0
     )
-    row = ACCOUNT_ROWS.open(world.servers.cloud.table, OWNER)
+    row = ACCOUNT_ROWS.open(world.servers.cloud.table, world.key(OWNER))
     world.servers.wait(row.put(ACCOUNTS[account.id], account))
     world.define(OWN, other_account=account.id)
 

@@ -32,7 +32,9 @@ def build(world):
     page = world.make(SITE, "GET /account")
     icon = world.make(SITE, "GET /manifest.webmanifest").find('(/icons/[^"]+)')
     # Not through the API, which would also end the logins that other rows use.
-    reset = world.servers.wait(world.servers.cloud.accounts.create_reset_token("newcomer", "admin"))
+    reset = world.servers.wait(
+        world.servers.cloud.accounts.create_reset_token(world.key("newcomer"), "admin")
+    )
     world.define(SITE, style=page.find(r'(/static/[^"]+\.css)'), icon=icon, reset=reset)
     message = world.make(mail.OWN, "GET /mail/trash/1", {"x-fragment": "main"})
     world.define(SITE, mail_frame=message.find(r"(/static/\w+/mail-frame)"))

@@ -83,6 +83,7 @@ from penncloud.services.cooperation import NoticeSender, ReplyListener
 from penncloud.services.formats.addresses import comparable, parse_address, parse_address_list
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.store.table import Unavailable
+from penncloud.services.identity.renamed_users import shown_name
 
 CONFIRM_WITHIN_S: Final = 3600
 MAX_NAME_CHARS: Final = 100
@@ -209,7 +210,7 @@ class Bookings(ReplyListener, SlotGuard):
         """Return the booking with a secret. Raises NoSuchBooking and NoSuchBookingPage."""
         if not is_valid_name(owner):
             raise NoSuchBooking
-        booking_id = _digest(secret)
+        owner, booking_id = self._common.renamed.key(owner), _digest(secret)
         # The request is read first, because it is deleted after the booking is written.
         request = await OWNER_ROWS.open(self._common.table, owner).get(REQUESTS[booking_id])
         if booking := await self._row(owner).get(BOOKINGS[booking_id]):
@@ -521,7 +522,7 @@ class Bookings(ReplyListener, SlotGuard):
 
 
 def booking_path(owner: str, secret: str) -> str:
-    return f"{LINK_PATH}{owner}/booking/{secret}"
+    return f"{LINK_PATH}{shown_name(owner)}/booking/{secret}"
 
 
 def is_ambiguous(moment: datetime) -> bool:

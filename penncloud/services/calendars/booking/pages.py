@@ -83,10 +83,11 @@ class BookingPages:
 
     async def get(self, user: str, key: str) -> BookingPage:
         """Return a page that a user manages. Raises NoSuchBookingPage."""
-        owner = key.partition(SEPARATOR)[0]
+        name, _, page_id = key.partition(SEPARATOR)
+        owner = self._common.renamed.key(name)
         if owner in await self._owners(user):
             for page in await self.owned_by(owner):
-                if page.key == key:
+                if page.id == page_id:
                     return page
         raise NoSuchBookingPage
 
@@ -204,7 +205,7 @@ class BookingPages:
 
     async def open_link(self, owner: str, secret: str) -> OpenPage:
         """Open a page for a visitor. Raises NoSuchBookingPage."""
-        page = await self.find_linked(owner, secret)
+        page = await self.find_linked(self._common.renamed.key(owner), secret)
         if page and (opened := await self.find_open(page)):
             return opened
         raise NoSuchBookingPage

@@ -25,6 +25,7 @@ from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.view import BOOKING_PREFIX, SEPARATOR
 from penncloud.services.identity.links.kinds import LinkKind, is_manager
 from penncloud.services.identity.links.link import Linked, PublicLink
+from penncloud.services.identity.renamed_users import shown_name
 
 LINK_PATH: Final = "/book/"
 UID_PREFIX: Final = BOOKING_PREFIX
@@ -56,7 +57,7 @@ class BookingPage(Stored, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def key(self) -> str:
-        return f"{self.owner}{SEPARATOR}{self.id}"
+        return f"{shown_name(self.owner)}{SEPARATOR}{self.id}"
 
     @property
     def path(self) -> str:

@@ -368,7 +368,7 @@ async def _accept(
 def send_status(participant: Participant, shared: tuple[str, bool, int]) -> None:
     seen = participant.document
     status = messages.Status(
-        seen.file.name, seen.file.folder, seen.address.key, seen.can_edit, *shared
+        seen.file.name, seen.file.folder, seen.address.id, seen.can_edit, *shared
     )
     if status != participant.status:
         participant.connection.send(encode(status))

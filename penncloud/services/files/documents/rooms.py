@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable
-from contextvars import Context
 from typing import Any, Final
 
 from twisted.internet.defer import Deferred
@@ -17,6 +16,7 @@ from penncloud.services.files.documents.participants import Participant, Partici
 from penncloud.services.files.documents.room import BaseRoom
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.tree.entries import FilesError
+from penncloud.services.identity.renamed_users import detached_context
 
 MAX_ROOMS: Final = 500
 MAX_PER_ROOM: Final = 200
@@ -68,7 +68,7 @@ class Rooms:
         room.participants.add(participant)
         if running is None:
             # The room belongs to no request.
-            Context().run(Deferred.fromCoroutine, self._run((kind, document_id), room))
+            detached_context().run(Deferred.fromCoroutine, self._run((kind, document_id), room))
         room.wake()
         return room
 

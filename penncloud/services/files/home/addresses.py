@@ -29,6 +29,7 @@ from penncloud.services.identity.groups import find_group
 from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.services.word.word_files import is_word_file
 from penncloud.store.table import Table
+from penncloud.services.identity.renamed_users import RenamedUsers, shown_name
 
 NEW_OWNER_ROW: Final = RowKind("file-heirs", "Who has the files of deleted owners.")
 _NEW_OWNERS: Final = NEW_OWNER_ROW.columns(
@@ -48,8 +49,13 @@ class Address(NamedTuple):
         return f"{self.owner}/{self.entry_id}"
 
     @property
+    def id(self) -> str:
+        """The address in URLs. Unlike `key`, it has the owner's current username."""
+        return f"{shown_name(self.owner)}/{self.entry_id}"
+
+    @property
     def url(self) -> str:
-        return PREFIX + self.key
+        return PREFIX + self.id
 
 
 def address_of(owner: str, entry_id: str) -> Address:
@@ -57,10 +63,10 @@ def address_of(owner: str, entry_id: str) -> Address:
     return Address(owner, stored_id(entry_id))
 
 
-def parse_address(text: str) -> Address | None:
-    """Parse a file's permalink, given as its `key` or `url`. Return None if the string is neither."""
+def parse_address(text: str, renamed: RenamedUsers) -> Address | None:
+    """Parse a file's permalink, given as its `key`, `id` or `url`. Return None if the string is neither."""
     owner, _, entry_id = text.removeprefix(PREFIX).partition("/")
-    return Address(owner, entry_id) if is_valid_name(owner) and is_id(entry_id) else None
+    return Address(renamed.key(owner), entry_id) if is_valid_name(owner) and is_id(entry_id) else None
 
 
 def page_query(entry: Entry) -> str:

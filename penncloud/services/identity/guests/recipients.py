@@ -64,5 +64,5 @@ def matching(people: Iterable[Person], typed: str) -> list[Person]:
         each
         for each in people
         if not (each.is_disabled or each.is_group)
-        and is_match(words, "" if each.is_guest else each.name, each.full_name)
+        and is_match(words, "" if each.is_guest else each.username, each.full_name)
     ]

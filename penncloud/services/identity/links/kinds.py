@@ -27,6 +27,7 @@ from penncloud.services.identity.links.link import AnyLink, Linked, LinkState, P
 from penncloud.services.identity.rows import Group
 from penncloud.services.identity.services import IdentityServices
 from penncloud.store.table import Table
+from penncloud.services.identity.renamed_users import shown_name
 
 KindName = Literal["file", "calendar", "form", "booking"]
 
@@ -46,7 +47,7 @@ class LinkKind:
     `create` and `change` also raise UpgradePending.
 
     url, id, key: the formats of a link's path, of its id for administrators, and of its key in the index.
-        They can have the fields `owner`, `item` and `token`.
+        They can have the fields `owner`, `item` and `token`. Paths and ids have the owner's current name.
     index, entries: the row that lists the links of all owners, and its columns `OWNER KEY`. With `is_dated`,
         these have the time of creation instead of a mark.
     new_token: makes a token from a source of random bytes.
@@ -71,13 +72,13 @@ class LinkKind:
     limits_since: Migration | None = NEW_FORMATS
 
     def url_of(self, item: Linked[Any]) -> str:
-        return _fill(self.url, item)
+        return _fill(self.url, item, shown_name(item.owner))
 
     def id_of(self, item: Linked[Any]) -> str:
-        return _fill(self.id, item)
+        return _fill(self.id, item, shown_name(item.owner))
 
     def key_of(self, item: Linked[Any]) -> str:
-        return _fill(self.key, item)
+        return _fill(self.key, item, item.owner)
 
     async def state(
         self, table: Table, owner: Account | Group | None, link: PublicLink, now: float
@@ -201,5 +202,5 @@ class LinkChange(Generic[AnyLink]):
             await self._services.audit.record(actor, self._action, target)
 
 
-def _fill(template: str, item: Linked[Any]) -> str:
-    return template.format(owner=item.owner, item=item.item_id, token=item.link.token)
+def _fill(template: str, item: Linked[Any], owner: str) -> str:
+    return template.format(owner=owner, item=item.item_id, token=item.link.token)

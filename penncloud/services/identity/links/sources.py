@@ -109,8 +109,9 @@ class PublicLinks(GivenSource, Generic[AnyLink]):
         """Return the link with an id or URL. By default, these end with the owner and the token."""
         prefix = self.kind.url.partition("{")[0]
         if named := re.search(rf"(?:\A|{prefix}){_OWNER_AND_TOKEN}", text):
-            key = self.kind.key.format(owner=named[1], token=named[2])
-            return next(iter(await self.load(named[1], [key])), None)
+            owner = self._services.renamed.key(named[1])
+            key = self.kind.key.format(owner=owner, token=named[2])
+            return next(iter(await self.load(owner, [key])), None)
         return None
 
     async def state(self, owner: Account | Group | None, item: Linked[AnyLink]) -> LinkState:

@@ -14,7 +14,6 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
-from penncloud.services.base.records import Row
 from penncloud.services.base.rights import NotAllowed
 from penncloud.services.formats.csv_tables import NotATable
 from penncloud.services.mail.lists.member_files import read_members, write_members
@@ -121,13 +120,14 @@ class ManagedList:
         roster = self._subscriptions.roster(self._list)
         span = SUBSCRIBERS.starting_with(start.strip().lower()) if start else SUBSCRIBERS
         found = await self._list.row.take(span.after(roster.key(after) if after else None), limit)
+        shown = self._list.common.renamed.with_username
         return [
-            ListSubscriber(x.address, x.name, x.state, roster.is_member(x.address))
+            ListSubscriber(shown(x.address), x.name, x.state, roster.is_member(x.address))
             for x in found.values()
         ]
 
     def export(self) -> AsyncGenerator[bytes, None]:
-        return export_subscribers(self._list.row)
+        return export_subscribers(self._list)
 
     async def add(self, file: bytes, codec: str = "") -> AddedSubscribers:
         """Subscribe the addresses in a file without mailing them. Raises NotATable, TooManySubscribers."""
@@ -205,10 +205,12 @@ class ManagedList:
         await self._list.common.audit.record(self._label, action, self._list.name)
 
 
-async def export_subscribers(row: Row) -> AsyncGenerator[bytes, None]:
+async def export_subscribers(mailing_list: MailingList) -> AsyncGenerator[bytes, None]:
+    shown = mailing_list.common.renamed.with_username
     yield write_members((), is_start=True)
-    async for page in row.pages(SUBSCRIBERS):
-        yield write_members(page.values(), is_start=False)
+    async for page in mailing_list.row.pages(SUBSCRIBERS):
+        subscribers = (replace(each, address=shown(each.address)) for each in page.values())
+        yield write_members(subscribers, is_start=False)
 
 
 def _public(post: Post) -> HeldPost:

@@ -90,7 +90,7 @@ class Notices(NoticeSender):
         is_designed = logo or appearance.has_own_colour
         message = OutgoingMessage(
             sender=NamedAddress(sender, f"postmaster@{domain}"),
-            to=(NamedAddress("", address),),
+            to=(NamedAddress("", self._addresses.renamed.with_username(address)),),
             subject=title,
             text=text,
             date=self._environment.now(),

@@ -77,7 +77,7 @@ class WordRoutes(Pages):
             "name": file.name,
             "folder": file.folder,
             "folder_url": url_of(document.folder.names) if is_user else "",
-            "address": document.address.key,
+            "address": document.address.id,
             "etag": file.etag,
             "is_typed": file.is_typed,
             "can_edit": document.can_edit,

@@ -82,7 +82,7 @@ def _title(kind: Kind, thread: Thread, comment: Comment, person: str) -> str:
 
 
 def _url(address: Address, thread: Thread) -> str:
-    return f"/file/edit?id={address.key}#comment-{thread.id}"
+    return f"/file/edit?id={address.id}#comment-{thread.id}"
 
 
 def mentions_prefix(document_id: str) -> str:
@@ -90,7 +90,7 @@ def mentions_prefix(document_id: str) -> str:
 
 
 def mention_url(address: Address) -> str:
-    return f"/file/edit?id={address.key}#mention"
+    return f"/file/edit?id={address.id}#mention"
 
 
 async def current_comments(
