@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import Listed, Number, tr, trc, trn
+from penncloud.platform.text.durations import duration_message
 from penncloud.services.base.findings import Finding, Level
 from penncloud.services.health.container_advice import UP, or_in_container
 from penncloud.store.client.directory import ClusterView, NodeInfo
@@ -178,7 +179,9 @@ def _check_nodes(view: ClusterView, stopped: Collection[str]) -> Iterable[Findin
         since_s = min(node.seen_s for node in machine.nodes)
         servers = ", ".join(node.id for node in machine.nodes)
         text = tr(
-            "down for {duration}, with {servers}", duration=_duration(since_s), servers=servers
+            "down for {duration}, with {servers}",
+            duration=duration_message(since_s),
+            servers=servers,
         )
         if view.coordinators:
             rest = replace(view, nodes=[node for node in nodes if node.state != "dead"])
@@ -209,7 +212,7 @@ def _check_nodes(view: ClusterView, stopped: Collection[str]) -> Iterable[Findin
         )
     for node in missing:
         if not any(node in machine.nodes for machine in lost):
-            duration = _duration(node.seen_s)
+            duration = duration_message(node.seen_s)
             text = (
                 tr("dead for {duration}", duration=duration)
                 if node.state == "dead"
@@ -308,16 +311,6 @@ def _tablets_text(state: str, ids: Sequence[int]) -> str:
             "{count} damaged: {tablets}", "{count} damaged: {tablets}", count, tablets=tablets
         )
     return trn("{count} degraded: {tablets}", "{count} degraded: {tablets}", count, tablets=tablets)
-
-
-def _duration(seconds: float) -> str:
-    if seconds >= 2 * 86400:
-        return trn("{count} day", "{count} days", round(seconds / 86400))
-    if seconds >= 2 * 3600:
-        return trn("{count} hour", "{count} hours", round(seconds / 3600))
-    if seconds >= 2 * 60:
-        return trn("{count} minute", "{count} minutes", round(seconds / 60))
-    return tr("{seconds} s", seconds=Number(seconds))
 
 
 def _join(ids: Sequence[int]) -> str:
