@@ -9,11 +9,12 @@ continues after the last complete tablet, so a small backup is divided further.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from itertools import chain
 from operator import itemgetter, lt
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVar
 
 import msgspec
 from attrs import define, field
@@ -60,7 +61,10 @@ from penncloud.store.placement.tablets import HASH_SPACE, Tablet, even_ranges
 from penncloud.store.wire.limits import MAX_COL_BYTES, MAX_ROW_BYTES, MAX_VALUE_BYTES
 
 # Cells that are hashed together, of up to 1 MiB each.
-_COMPARED_CELLS: Final = 64
+_COMPARED_CELLS: Final = 32
+_THREADED_BYTES: Final = 1024 * 1024
+
+_T = TypeVar("_T")
 # Tablets are halved until there are so many, or they are smaller than this.
 _MIN_TABLETS: Final = 32
 _MIN_HALVED_BYTES: Final = 8_000_000
@@ -165,9 +169,9 @@ class Ingestion:
         lost: list[SavedCell] = []
         runs = self._read(tablet, cursor, observers, lost)
         version = minimum_version(self._manifest, tablet) + 1
-        written = await table.add_tablet(tablet.lo, tablet.hi, version, runs)
-        for cells in chunks(written, _COMPARED_CELLS):
-            digest.add_scanned(cells)
+        with closing(_read_ahead(runs)) as ahead:
+            written = await table.add_tablet(tablet.lo, tablet.hi, version, ahead)
+        _add_to_digest(digest, written)
         add_unread(digest, lost)
         return Ingested(tablet.hi, digest.hex(), digest.bytes, [(x.row, x.col) for x in lost])
 
@@ -218,6 +222,30 @@ class Ingestion:
 def _as_saved(cell: ScannedCell) -> SavedCell:
     value = cell.value if len(cell.value) == cell.size_bytes else b""
     return SavedCell(cell.row, cell.col, cell.version, cell.size_bytes, value)
+
+
+def _read_ahead(items: Iterator[_T]) -> Generator[_T, None, None]:
+    """Yield items, while a thread gets the next one. So the backup is read while the tables are written."""
+    with ThreadPoolExecutor(1) as thread:
+        following = thread.submit(next, items, None)
+        while (item := following.result()) is not None:
+            following = thread.submit(next, items, None)
+            yield item
+
+
+def _add_to_digest(digest: Digest, cells: Iterator[ScannedCell]) -> None:
+    """Add cells to a digest. A thread hashes large ones while the next are read."""
+    with ThreadPoolExecutor(1) as thread:
+        hashing: Future[None] | None = None
+        for part in chunks(cells, _COMPARED_CELLS):
+            if hashing is not None:
+                hashing.result()
+            if sum(cell.size_bytes for cell in part) >= _THREADED_BYTES:
+                hashing = thread.submit(digest.add_scanned, part)
+            else:
+                digest.add_scanned(part)
+        if hashing is not None:
+            hashing.result()
 
 
 def _tablets(manifest: Manifest, initial_count: int, start: int) -> Iterator[Tablet]:
