@@ -67,6 +67,11 @@ class Changes(msgspec.Struct, array_like=True):
     history: History = ()
     cleared: list[Cleared] = []
 
+    def end_at(self, key: bytes) -> None:
+        """Leave the keys from `key` on to the next piece."""
+        self.high = key
+        self.cleared = [each for each in self.cleared if each.low < key]
+
 
 def newer_tables(state: TabletState, version: int) -> tuple[int, int]:
     """Return how many of the newest tables can have changes after `version`, and a base version.

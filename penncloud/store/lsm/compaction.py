@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Sequence
-from itertools import accumulate, takewhile
+from itertools import accumulate, pairwise, takewhile
 from typing import Final, Protocol
 
 import msgspec
@@ -172,7 +172,16 @@ class Compactor(BackgroundWorker[_Job]):
 
         If compactions currently fail, flushes do not wait.
         """
-        return len(tablet.tables) >= STALL_TABLES and not tablet.damage and not self.is_paused
+        if len(tablet.tables) < STALL_TABLES or tablet.damage or self.is_paused:
+            return False
+        # The tables of a copy from another server follow each other, so a read searches only one of them.
+        adjacent = sum(
+            newer.properties.first_key > older.properties.last_key and not ref.after
+            for (newer, older), ref in zip(
+                pairwise(tablet.tables), tablet.state.tables, strict=False
+            )
+        )
+        return len(tablet.tables) - adjacent >= STALL_TABLES
 
     def _choose(self, requested: Collection[int]) -> tuple[int, _Job] | None:
         for number in requested:

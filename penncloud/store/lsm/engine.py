@@ -51,6 +51,7 @@ from penncloud.store.lsm.memtable import LargeCell, StoredCell
 from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.lsm.purge import FilePurger
 from penncloud.store.lsm.recovery import Replay
+from penncloud.store.lsm.resumed_import import ResumedImport
 from penncloud.store.lsm.scrub import Scrubber
 from penncloud.store.lsm.sizes import Estimate, estimate, has_foreign_rows, split_point
 from penncloud.store.lsm.snapshot import Snapshot
@@ -288,6 +289,13 @@ class Engine:
     async def begin_import(self, source: str, number: int, header: bytes) -> CheckpointImport:
         """Start to receive the checkpoint `number` of another server. Raises StoreDamaged, DiskError."""
         return await CheckpointImport.begin(self._store, source, number, header)
+
+    def resume_import(self, source: str, number: int, header: bytes) -> CheckpointImport:
+        """Continue an unfinished transfer with the checkpoint `number` of any server, see `resumed_import`.
+
+        The caller must close the earlier import. Raises StoreDamaged, TableDamaged, DiskFull.
+        """
+        return ResumedImport(self._store, source, number, header)
 
     async def finish_import(self, transfer: CheckpointImport) -> TabletRecovery:
         """Add a tablet that was completely received from another server, replacing one with its number.

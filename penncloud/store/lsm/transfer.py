@@ -14,8 +14,8 @@ Offsets count the bytes of all pieces. The sender can start at any piece, so an 
 continues.
 
 The receiver builds tables of its own. The manifest lists finished tables (`IncomingTablet`), with the number
-of bytes that they represent. After a restart, the transfer continues there. Each table takes two thirds of
-the remaining data: tables of equal size would have to be merged at once.
+of bytes that they represent. After a restart, the transfer continues there, or with another checkpoint
+(see `resumed_import`). So the size of a table limits what is sent twice.
 
 A receiver with an old copy gets only `changes`:
 
@@ -75,7 +75,9 @@ from penncloud.store.lsm.values import REFERENCE
 
 PIECE_BYTES: Final = 256 * 1024
 # The smallest table of the receiver, with its large values, that is finished before the end.
-_TABLE_BYTES: Final = 8 * 1024 * 1024
+_TABLE_BYTES: Final = 1024 * 1024
+# A larger tablet is received as this many tables.
+TABLES: Final = 32
 # Cells that are read for one piece of changes.
 _COMPARED_CELLS: Final = 20_000
 # Cleared ranges in one piece. The receiver reads a block of each table for each.
@@ -104,6 +106,37 @@ class Header(NamedTuple):
     meta_bytes: int
     size_bytes: int
 
+    @classmethod
+    def decode(cls, data: bytes) -> Header:
+        """Decode the first piece. Raises StoreDamaged."""
+        if len(data) not in (_HEADER.size, _HEADER.size + _BASE.size):
+            raise StoreDamaged("invalid header of a checkpoint")
+        return cls(*_HEADER.unpack_from(data))
+
+    def incoming(self, source: str, checkpoint_no: int, received_bytes: int) -> IncomingTablet:
+        """Return the state of a transfer that has just begun."""
+        return IncomingTablet(
+            source=source,
+            checkpoint_no=checkpoint_no,
+            version=self.version,
+            entry_epoch=self.entry_epoch,
+            lo=self.lo,
+            hi=self.hi,
+            meta_bytes=self.meta_bytes,
+            received_bytes=received_bytes,
+        )
+
+
+def check_space(store: Store, size_bytes: int) -> None:
+    """Raise DiskFull unless so many bytes can be received."""
+    if store.disk.free_bytes() < size_bytes + store.options.reserve_bytes:
+        raise DiskFull(f"no space for a checkpoint of {size_bytes} bytes")
+
+
+def _size_of(table: Table) -> int:
+    """Return the size of a table with its large values."""
+    return table.size_bytes + sum(table.properties.values.values())
+
 
 class Piece(msgspec.Struct, frozen=True):
     """One chunk of a tablet's data that is being copied to another server.
@@ -120,13 +153,15 @@ class ChangesWanted(NamedTuple):
     """Requests the changes from `key` on, for a replica of `tablet` at `version`.
 
     `shared` is the version of a checkpoint that the sender has made of its current copy, at most `version`,
-    or 0. It is None unless the receiver's entries are known to be the sender's.
+    or 0. It is None unless the receiver's entries are known to be the sender's. With `until`, the receiver
+    has only the cells below that key.
     """
 
     tablet: int
     version: int
     shared: int | None
     key: bytes
+    until: bytes = b""
 
 
 class _Turns:
@@ -165,7 +200,7 @@ class CheckpointExport:
         # The last base, and the ranges that were cleared after it.
         self._cleared: tuple[int, list[Cleared]] = 0, []
         self._meta = read_blob(store.disk, state.meta)
-        size = sum(table.size_bytes + sum(table.properties.values.values()) for table in tables)
+        size = sum(map(_size_of, tables))
         self._header = _HEADER.pack(
             *Header(
                 *(tablet, state.lo, state.hi, state.version, state.entry_epoch),
@@ -233,6 +268,8 @@ class CheckpointExport:
 
     async def read_changes(self, offset: int, wanted: ChangesWanted) -> Piece:
         """Return a piece of changes for a receiver with a stale replica. Raises ValueError, TableDamaged."""
+        if wanted.until and wanted.version > self._state.version:
+            raise ValueError("the receiver has begun with a newer checkpoint")
         if offset == 0:
             return Piece(self._header + _BASE.pack(wanted.tablet, wanted.version), False)
         if offset - _BASE.size < self._starts[0].offset:
@@ -246,6 +283,9 @@ class CheckpointExport:
         return Piece(data, changes.high is None, changes.high or b"")
 
     async def _find_changes(self, wanted: ChangesWanted) -> Changes:
+        is_new = bool(wanted.until) and wanted.key >= wanted.until
+        if is_new:
+            wanted = ChangesWanted(wanted.tablet, 0, None, wanted.key)
         base = wanted.version
         count, floor = newer_tables(self._state, 0 if wanted.shared is None else base)
         if floor and wanted.shared:
@@ -256,14 +296,15 @@ class CheckpointExport:
         if not floor and old_floor and wanted.shared is not None and oldest_base <= base:
             count, changes.floor = len(self._tables) - 1, old_floor
             self._add_cleared(changes, base)
+        if wanted.until:
+            changes.end_at(min(changes.high or wanted.until, wanted.until))
         high = changes.high or self._high
         size = compared = 0
         turns = _Turns(self._store, self._check_open)
-        for run in surviving(self._tables[:count], changes.low, high, drop_tombstones=False):
+        for run in surviving(self._tables[:count], changes.low, high, drop_tombstones=is_new):
             for key, cell in run:
                 if size >= PIECE_BYTES or compared >= _COMPARED_CELLS:
-                    changes.high = key
-                    changes.cleared = [each for each in changes.cleared if each.low < key]
+                    changes.end_at(key)
                     return changes
                 version = version_of(cell)
                 if version > base:
@@ -336,8 +377,6 @@ class CheckpointImport:
         self._meta = b""
         self._tables: list[Table] = []
         self._table: ReceivedTable | None = None
-        # Estimated size of what is not in finished tables. 0: unknown.
-        self._remaining_bytes = expected_bytes
         self._is_complete = self._is_working = self._is_closed = False
         try:
             for ref in state.tables:
@@ -345,29 +384,37 @@ class CheckpointImport:
         except BaseException:
             self.close()
             raise
+        # After a restart, the last table tells the size.
+        self._expect(expected_bytes or TABLES * sum(map(_size_of, self._tables[:1])))
+
+    def _expect(self, size_bytes: int) -> None:
+        self._table_bytes = max(size_bytes // TABLES, _TABLE_BYTES)
+
+    @property
+    def saved(self) -> IncomingTablet | None:
+        """The state in the manifest, from which a transfer can continue."""
+        return self.state
+
+    @property
+    def end_key(self) -> bytes:
+        """The key below which the finished tables have all cells, or b"" if there are none."""
+        return max((table.properties.last_key + b"\0" for table in self._tables), default=b"")
+
+    @property
+    def finished_bytes(self) -> int:
+        """The size of the finished tables, with their large values."""
+        return sum(map(_size_of, self._tables))
 
     @classmethod
     async def begin(
         cls, store: Store, source: str, checkpoint_no: int, data: bytes
     ) -> CheckpointImport:
         """Start a transfer from `source` with its first piece. Raises StoreDamaged, DiskError."""
-        if len(data) not in (_HEADER.size, _HEADER.size + _BASE.size):
-            raise StoreDamaged("invalid header of a checkpoint")
-        header = Header(*_HEADER.unpack_from(data))
-        state = IncomingTablet(
-            source=source,
-            checkpoint_no=checkpoint_no,
-            version=header.version,
-            entry_epoch=header.entry_epoch,
-            lo=header.lo,
-            hi=header.hi,
-            meta_bytes=header.meta_bytes,
-            received_bytes=len(data),
-        )
+        header = Header.decode(data)
+        state = header.incoming(source, checkpoint_no, len(data))
         if len(data) > _HEADER.size:
             return ChangesImport(store, header.tablet, state, *_BASE.unpack(data[_HEADER.size :]))
-        if store.disk.free_bytes() < header.size_bytes + store.options.reserve_bytes:
-            raise DiskFull(f"no space for a checkpoint of {header.size_bytes} bytes")
+        check_space(store, header.size_bytes)
         await store.edit(lambda manifest: manifest.with_incoming(header.tablet, state))
         return cls(store, header.tablet, state, header.size_bytes)
 
@@ -418,10 +465,13 @@ class CheckpointImport:
         if end is not None:
             # The last table is finished when the tablet is added to the engine.
             self._check_end(data[end:], table.cells)
-        elif table.size_bytes >= self._remaining_bytes * 2 // 3 >= _TABLE_BYTES:
+        else:
+            await self._finish_table_if_due()
+
+    async def _finish_table_if_due(self) -> None:
+        if self._table is not None and self._table.size_bytes >= self._table_bytes:
             await self._save(msgspec.structs.replace(self.state, tables=await self._finish_table()))
-            self._remaining_bytes -= table.size_bytes
-            self._tables.append(self._store.open_table(self.state.tables[0].file))
+            self._tables.insert(0, self._store.open_table(self.state.tables[0].file))
             self._close_table()
 
     async def _write_meta(self) -> None:
@@ -544,6 +594,13 @@ class ChangesImport(CheckpointImport):
         self._shares_history = True
         self._history: History = ()
 
+    @property
+    def saved(self) -> IncomingTablet | None:
+        return None
+
+    def _base_tables(self) -> Sequence[Table]:
+        return self._store.tablet(self._base).tables
+
     def _base_state(self) -> TabletState:
         state = self._store.manifest.tablets.get(self._base)
         if state is None or state.version != self._base_version:
@@ -561,7 +618,7 @@ class ChangesImport(CheckpointImport):
             raise StoreDamaged("changes of a checkpoint are missing")
         base = self._base_state()
         # A compaction may replace the tables meanwhile.
-        tables = [table.retain() for table in self._store.tablet(self._base).tables]
+        tables = [table.retain() for table in self._base_tables()]
         try:
             end, turns = hash_key(self.state.hi), _Turns(self._store, self._check_open)
             for run in find_updates(changes, base, tables, end, self.state.version):

@@ -3,7 +3,8 @@
 The learner sends SYNC with its last entry until the primary answers. If the primary still has the following
 entries, it sends them, as to any secondary. Otherwise it offers a checkpoint. The learner requests the
 pieces one by one, so it determines the speed, and verifies their checksums. Stored pieces are kept if the
-transfer is interrupted. The complete checkpoint replaces the learner's state, and entries follow.
+transfer is interrupted, even if another checkpoint is offered next. The complete checkpoint replaces the
+learner's state, and entries follow.
 
 A learner that has older data asks only for the changes since then. So if the primary's log has moved on
 during a long transfer, a shorter one follows.
@@ -15,6 +16,7 @@ from typing import Final
 from zlib import crc32
 
 from attrs import define, field
+from msgspec.structs import replace
 
 from penncloud.store.replication.messages import (
     Base,
@@ -92,7 +94,9 @@ class CatchUp:
         is_same = (self._source, self._offered) == (offer.sender, offer.checkpoint)
         if self._base is not None:
             # In another epoch, the sender may be a server that cannot send changes.
-            is_same = is_same and (self._epoch, self._base) == (offer.epoch, self._find_base(offer))
+            is_same = is_same and self._epoch == offer.epoch
+            # The stored part of a continued copy grows meanwhile.
+            is_same = is_same and (bool(self._base.until) or self._base == self._find_base(offer))
         if not is_same:
             self._begin(offer)
         state.send(self._request(offer.checkpoint.number))
@@ -118,7 +122,7 @@ class CatchUp:
         state, log = self.state, self.state.log
         own = Base(state.tablet, log.committed, log.epoch_at(log.committed) or 0)
         base = state.parent if state.uninitialized else own
-        return base if base and 0 < base.version <= offer.checkpoint.version else None
+        return base if base and 0 < base.version <= offer.checkpoint.version else state.partial
 
     def on_piece(self, piece: Piece) -> None:
         """Store the next chunk of the checkpoint being downloaded. Request it again if it is damaged."""
@@ -131,6 +135,9 @@ class CatchUp:
             # A request would make the primary send all further pieces twice.
             return
         if piece.base != self._base and (piece.offset or piece.base):
+            if not piece.offset and self._base and piece.base == replace(self._base, until=b""):
+                self._base = None  # A sender of 0.8 cannot continue the copy.
+                state.send(self._request(offered.number))
             return
         if crc32(piece.data) != piece.checksum:
             state.send(self._request(offered.number))

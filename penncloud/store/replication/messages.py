@@ -53,15 +53,17 @@ class Checkpoint:
     entry_epoch: int = 0
 
 
-class Base(msgspec.Struct, frozen=True, array_like=True):
+class Base(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """The old data that a replica has before it catches up: the log entries up to (version, entry_epoch).
 
-    `tablet` is its own, or one from which that was split.
+    `tablet` is its own, or one from which that was split. With `until`, it is an interrupted copy, which has
+    only the cells below that key. A sender of 0.8 does not know this field, and answers without it.
     """
 
     tablet: int
     version: int
     entry_epoch: int
+    until: bytes = b""
 
 
 class Prep(msgspec.Struct, frozen=True):

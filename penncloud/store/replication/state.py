@@ -117,6 +117,8 @@ class ReplicaState:
     unstored_pieces: int = 0
     # For an uninitialized replica: this server's copy of a tablet from which this one was split.
     parent: Base | None = None
+    # The stored beginning of a copy, which any later checkpoint can continue.
+    partial: Base | None = None
 
     # The highest epoch that is stored as sealed.
     sealed_stable: int = field(init=False)

@@ -31,7 +31,7 @@ from penncloud.store.lsm.transfer import (
     CheckpointExport,
     CheckpointImport,
 )
-from penncloud.store.replication.messages import Checkpoint, Staged, StagePiece
+from penncloud.store.replication.messages import Base, Checkpoint, Staged, StagePiece
 from penncloud.store.server.throttle import Throttle
 
 IDLE_S: Final = 300.0
@@ -181,6 +181,13 @@ class CheckpointTransfers:
             return None
         return Staged(incoming.state.source, _checkpoint_of(incoming), incoming.received_bytes)
 
+    def partial(self, tablet: int) -> Base | None:
+        """Return the stored beginning of a copy of a tablet, or None."""
+        incoming = self._incoming.get(tablet)
+        if incoming is None or incoming.saved is None or not incoming.end_key:
+            return None
+        return Base(tablet, incoming.saved.version, incoming.saved.entry_epoch, incoming.end_key)
+
     async def stage(self, tablet: int, piece: StagePiece) -> None:
         """Store a received piece. A piece at offset 0 starts a new transfer.
 
@@ -204,15 +211,15 @@ class CheckpointTransfers:
         self.received_bytes += len(piece.data)
 
     async def _begin(self, tablet: int, piece: StagePiece) -> None:
-        await self.forget(tablet)
         checkpoint, base = piece.checkpoint, piece.base
-        if (
-            base
-            and base.tablet == tablet
-            and self._engine.checkpoint_of(tablet).version < base.version
-        ):
-            await self._engine.checkpoint(tablet)
-        incoming = await self._engine.begin_import(piece.source, checkpoint.number, piece.data)
+        if base and base.until:
+            incoming = await self._resume(tablet, piece)
+        else:
+            await self.forget(tablet)
+            is_own = base is not None and base.tablet == tablet
+            if base and is_own and self._engine.checkpoint_of(tablet).version < base.version:
+                await self._engine.checkpoint(tablet)
+            incoming = await self._engine.begin_import(piece.source, checkpoint.number, piece.data)
         self._incoming[incoming.tablet] = incoming
         state = incoming.state
         if (incoming.tablet, state.version, state.entry_epoch) != (
@@ -222,6 +229,17 @@ class CheckpointTransfers:
         ):
             await self.forget(incoming.tablet)
             raise StoreDamaged("received another checkpoint than the one that was offered")
+
+    async def _resume(self, tablet: int, piece: StagePiece) -> CheckpointImport:
+        try:
+            if piece.base != self.partial(tablet):
+                raise StoreDamaged("the beginning of the copy has changed")
+            resumed = self._engine.resume_import(piece.source, piece.checkpoint.number, piece.data)
+        except (StoreDamaged, TableDamaged, DiskError):
+            await self.forget(tablet)
+            raise
+        self._incoming[tablet].close()
+        return resumed
 
     def _expected(self, tablet: int, source: str, checkpoint: Checkpoint) -> CheckpointImport:
         incoming = self._incoming.get(tablet)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from twisted.logger import Logger
 
@@ -10,12 +11,16 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.registration import TabletAssignment
 from penncloud.store.lsm.engine import TabletRecovery
 from penncloud.store.lsm.errors import TabletDamaged
+from penncloud.store.replication.messages import Base
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.replica_metadata import ReplicaMetadata
 from penncloud.store.server.replicas import Replicas
 from penncloud.store.server.split import Split
 from penncloud.store.server.tablet import TabletRange
+
+# An interrupted copy of a tablet is deleted after it has not been wanted for so long.
+SPARE_S: Final = 60.0
 
 
 class ReplicaLifecycle:
@@ -28,6 +33,8 @@ class ReplicaLifecycle:
         self._replicas = replicas
         # Number of tablets that were split on this server.
         self.splits = 0
+        # Interrupted copies, and since when they should be deleted.
+        self._spared: dict[int, tuple[Base, float]] = {}
 
     async def create(self, assigned: Sequence[TabletAssignment]) -> None:
         """Create newly assigned tablets, and the two new ones of a split.
@@ -111,10 +118,24 @@ class ReplicaLifecycle:
                 await driver.save_unreplicated()
             if driver is not drivers.get(tablet):
                 continue  # The next assignment names it again.
+            if self._is_spared(tablet):
+                continue
             if driver is None:
                 await self._delete(tablet)
             elif driver.assignment is None and not driver.write_queue.is_storing:
                 await self._drop(driver)
+
+    def _is_spared(self, tablet: int) -> bool:
+        """Return whether to keep an interrupted copy for now.
+
+        The coordinators give up a move when its target fails, and plan it again when that has returned.
+        """
+        partial, now = self._context.transfers.partial(tablet), self._context.clock.seconds()
+        if partial is None:
+            return False
+        if self._spared.get(tablet, (None, now))[0] != partial:
+            self._spared[tablet] = partial, now
+        return now - self._spared[tablet][1] < SPARE_S
 
     async def _drop(self, driver: ReplicaDriver) -> None:
         drivers = self._replicas.drivers
@@ -134,6 +155,7 @@ class ReplicaLifecycle:
     async def _delete(self, tablet: int) -> None:
         context = self._context
         await context.transfers.forget(tablet)
+        self._spared.pop(tablet, None)
         if context.engine.has(tablet):
             await context.engine.drop_tablet(tablet)
         if tablet in context.metadata:

@@ -159,7 +159,7 @@ class Purger:
                     continue
                 if driver.write_queue.is_storing:
                     raise Overloaded(f"tablet {tablet} is being copied")
-                driver.replica.state.staged = None
+                driver.replica.state.staged = driver.replica.state.partial = None
             await transfers.forget(tablet)
 
     async def _expire_replies(self) -> None:

@@ -174,6 +174,7 @@ class ReplicaDriver:
             options=context.options,
             promised_until=promised_until,
         )
+        self.replica.state.partial = context.transfers.partial(self.id)
         self.tablet = Tablet(
             context,
             TabletRange(self.id, self.lo, self.hi),
@@ -370,9 +371,18 @@ class ReplicaDriver:
         if wanted in self._reading:
             return
         context, base, changes = self._context, wanted.base, None
+        log = self.replica.log
+        if base is not None and base.until and base.version > log.checkpoint.version:
+            # The learner has begun with a newer checkpoint of another primary.
+            if base.version <= log.committed:
+                await context.engine.checkpoint(self.id)  # The learner asks again.
+                return
+            if not self.tablet.is_serving:
+                return
+            base = None  # These entries were lost.
         if base is not None:
-            shared = self.replica.log.checkpoint_before(base.version, base.entry_epoch)
-            changes = ChangesWanted(base.tablet, base.version, shared, wanted.key)
+            shared = log.checkpoint_before(base.version, base.entry_epoch)
+            changes = ChangesWanted(base.tablet, base.version, shared, wanted.key, base.until)
         self._reading.append(wanted)
         try:
             piece = await context.transfers.read(
@@ -445,6 +455,8 @@ class ReplicaDriver:
                 await self._install(ready.stage[-1].source, ready.install)
         except (StoreDamaged, TableDamaged) as error:
             raise TabletDamaged(self.id, str(error)) from error
+        finally:
+            self.replica.state.partial = context.transfers.partial(self.id)
         if self.uninitialized and ready.entries:
             await self._initialize(ready)
             return True

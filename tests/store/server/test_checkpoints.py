@@ -309,7 +309,7 @@ class TransferTests(SynchronousTestCase):
                 run(receiver.transfers.stage(1, received))
                 offset += len(piece.data)
             disk = receiver.machine.disk
-            names = disk.listdir("lsm/tables")
+            names = [x for x in disk.listdir("lsm/tables") if disk.size_bytes(f"lsm/tables/{x}")]
             name = names[number % len(names)]
             disk.flip_bit(f"lsm/tables/{name}", 8 * disk.size_bytes(f"lsm/tables/{name}") - 100)
             receiver.crash()

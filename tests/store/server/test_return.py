@@ -7,6 +7,8 @@ import random
 from attrs import evolve
 
 from penncloud.store.lsm import transfer
+from penncloud.store.lsm.compaction import STALL_TABLES
+from penncloud.store.server.lifecycle import SPARE_S
 from penncloud.store.wire.messages import Delete, Ok, Put, RequestId
 from tests.store.server.case import ServersTestCase
 from tests.store.server.servers import TABLET, Servers
@@ -141,7 +143,7 @@ class ReturnTests(ServersTestCase):
         servers.reconnect()
         self.assertLessEqual(self.files_sent_to("s3"), FILES + 4)
 
-    def test_a_new_copy_has_few_tables_and_is_written_once(self) -> None:
+    def start_new_copy(self) -> Servers:
         self.patch(transfer, "PIECE_BYTES", 5000)
         self.patch(transfer, "_TABLE_BYTES", 5000)
         servers = self.servers = self.serve()
@@ -151,5 +153,26 @@ class ReturnTests(ServersTestCase):
         servers.kill("s3", wipe=True)
         servers.until(lambda: not self.is_member("s3"))
         servers.hosts["s3"].start()
+        servers.until(lambda: "s3" in servers.up())
+        return servers
+
+    def test_tables_of_a_new_copy_hold_up_no_flush_and_are_merged(self) -> None:
+        engine = self.start_new_copy().node("s3").engine
+        self.servers.until(lambda: engine.has(TABLET))
+        self.assertGreaterEqual(len(engine.checkpoint_of(TABLET).tables), STALL_TABLES)
+        self.assertFalse(engine._compactor.is_behind(engine._tablets[TABLET]))
         self.files_sent_to("s3")
-        self.assertIn(len(servers.node("s3").engine.checkpoint_of(TABLET).tables), (3, 4, 5))
+        self.assertEqual(len(engine.checkpoint_of(TABLET).tables), 1)
+
+    def test_interrupted_move_is_kept_for_a_minute(self) -> None:
+        servers = self.start_new_copy()
+        transfers, coordinator = servers.node("s3")._context.transfers, servers.coordinator
+        servers.until(lambda: transfers.partial(TABLET) is not None)
+        coordinator.excluded, coordinator.dropped = {"s3"}, {"s3": [TABLET]}
+        kept = []
+        for pause_s in (0, SPARE_S - 10, 20):
+            servers.run(pause_s)
+            coordinator.assign_all()
+            servers.run(1)
+            kept.append(transfers.partial(TABLET) is not None)
+        self.assertEqual(kept, [True, True, False])

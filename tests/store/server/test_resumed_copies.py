@@ -1,0 +1,187 @@
+"""A new replica's copy continues after interruptions, in simulated clusters with the real coordinator."""
+
+from __future__ import annotations
+
+import random
+
+from twisted.internet.defer import Deferred
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.store.lsm import transfer
+from penncloud.store.replication.messages import Base, Piece
+from penncloud.store.server import peer_messages
+from penncloud.store.server.peers import Peers
+from tests.harness.simulation.cluster import Cluster, Settings
+from tests.harness.simulation.world import World
+from tests.tiers import second_tier
+
+CELLS = 400
+SIZE = 5000
+TOTAL = CELLS * SIZE
+
+
+async def _idle(access):
+    pass
+
+
+class ResumedCopyTests(SynchronousTestCase):
+    """One tablet, half of whose values are large. One server has lost its disk, and copies the tablet."""
+
+    def begin(self, storages=2, seed=1):
+        self.patch(transfer, "PIECE_BYTES", SIZE)
+        self.patch(transfer, "_TABLE_BYTES", SIZE)
+        self.random = random.Random(seed)
+        self.world = World(seed)
+        settings = Settings(
+            storages=storages,
+            frontends=0,
+            clients=0,
+            tablets=1,
+            memtable_bytes=2**22,
+            large_value_bytes=SIZE,
+            repair_after_s=1,
+        )
+        self.cluster = Cluster(self.world, settings, _idle, _idle)
+        self.cluster.start(0)
+        self.world.run(3)
+        self.access = self.cluster.auditor.node._access
+        self.expected = {}
+        [(self.tablet, record)] = self.cluster.tablets().items()
+        self.sender = self.world.hosts[record.primary]
+        self.receiver = next(each for each in self.cluster.storages if each is not self.sender)
+        self.receiver.kill(power=True)
+        self.receiver.wipe()
+        for number in range(CELLS):
+            self.put(number, SIZE - number % 2)
+        self.flush()
+        self.sent_bytes = 0
+        send = Peers.send
+
+        def count(peers, message):
+            if isinstance(message, Piece) and message.to == self.receiver.name:
+                self.sent_bytes += len(message.data)
+            send(peers, message)
+
+        self.patch(Peers, "send", count)
+        self.receiver.start()
+
+    def wait(self, work):
+        results = []
+        self.access.environment.reactor.callLater(
+            0, lambda: Deferred.fromCoroutine(work).addBoth(results.append)
+        )
+        self.until(lambda: bool(results))
+
+    def until(self, condition, seconds=200):
+        self.assertTrue(self.world.run(seconds, condition), self.world.errors)
+
+    def put(self, number, size):
+        row = b"row%d" % number
+        self.expected[row] = self.random.randbytes(size)
+        self.wait(self.access.table.put(row, b"c", self.expected[row]))
+
+    def flush(self):
+        flushed = self.sender.node.engine.checkpoint(self.tablet)
+        self.until(lambda: flushed.called)
+
+    def change(self):
+        """Overwrite, delete and add cells all over the tablet, and make a new checkpoint."""
+        for _ in range(5):
+            self.put(self.random.randrange(2 * CELLS), 20)
+            row = self.random.choice(sorted(self.expected))
+            del self.expected[row]
+            self.wait(self.access.table.delete(row, b"c"))
+        self.flush()
+
+    def copy(self, share):
+        self.until(lambda: self.sent_bytes >= share * TOTAL)
+
+    def finish(self):
+        """Return the share of the tablet that was sent twice."""
+        self.until(lambda: self.receiver.name in self.cluster.tablets()[self.tablet].members)
+        self.world.run(2)
+        for _ in range(2):
+            cells = self.receiver.node.engine.scan_tablet(self.tablet)
+            self.assertTrue({cell.row: cell.value for cell in cells} == self.expected)
+            self.receiver.kill(power=True, back_in_s=0.1)
+            self.world.run(5)
+        self.assertEqual(self.world.errors, [])
+        return self.sent_bytes / TOTAL - 1
+
+    def restart_sender(self):
+        self.receiver.pause()
+        self.change()
+        self.sender.kill(power=True, back_in_s=2)
+        self.receiver.resume()
+
+    def cut_network(self, seconds):
+        names = [name for name in self.world.hosts if name != self.receiver.name]
+        self.world.network.cut_links |= {(self.receiver.name, name) for name in names}
+        self.world.network.cut_links |= {(name, self.receiver.name) for name in names}
+        self.change()
+        self.world.run(seconds)
+        self.world.network.cut_links.clear()
+
+    def test_power_cut_of_the_receiver(self):
+        self.begin()
+        self.copy(0.6)
+        self.receiver.kill(power=True, back_in_s=2)
+        self.assertLess(self.finish(), 0.05)
+
+    def test_restart_of_the_sender_with_a_new_checkpoint(self):
+        self.begin()
+        self.copy(0.6)
+        self.restart_sender()
+        self.assertLess(self.finish(), 0.05)
+
+    @second_tier
+    def test_long_outage_of_the_network(self):
+        self.begin()
+        self.copy(0.6)
+        self.cut_network(400)
+        self.assertLess(self.finish(), 0.05)
+
+    def test_another_primary_with_an_older_checkpoint(self):
+        self.begin(storages=3)
+        self.receiver.pause()
+        self.change()
+        self.receiver.resume()
+        self.copy(0.6)
+        self.sender.kill(power=True)
+        self.assertLess(self.finish(), 0.05)
+
+    @second_tier
+    def test_many_interruptions_and_merges_of_the_sender(self):
+        self.begin()
+        for share in (0.2, 0.4, 0.45, 0.7, 0.9):
+            self.copy(share)
+            self.receiver.kill(power=True)
+            self.change()
+            if self.random.random() < 0.5:
+                merged = self.sender.node.engine.compact(self.tablet)
+                self.until(lambda merged=merged: merged.called)
+            self.sender.kill(power=True, back_in_s=1)
+            self.receiver.start()
+        self.assertLess(self.finish(), 5 * 0.05)
+
+    @second_tier
+    def test_slow_link_has_no_time_limit(self):
+        self.begin()
+        self.world.network.bandwidth_limits[self.sender.name, self.receiver.name] = 5000
+        self.until(lambda: self.sent_bytes >= TOTAL, 2000)
+        self.assertLess(self.finish(), 0.05)
+
+    def test_sender_of_0_8_starts_again(self):
+        self.begin()
+        self.copy(0.6)
+        message = peer_messages._message
+
+        def without_until(wire, sender, to):
+            if isinstance(wire, peer_messages._Fetch) and wire.base:
+                base = Base(wire.base.tablet, wire.base.version, wire.base.entry_epoch)
+                wire = peer_messages._Fetch(wire.tablet, wire.number, wire.offset, base, wire.key)
+            return message(wire, sender, to)
+
+        self.patch(peer_messages, "_message", without_until)
+        self.restart_sender()
+        self.assertGreater(self.finish(), 0.5)
