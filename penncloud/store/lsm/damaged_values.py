@@ -208,13 +208,13 @@ class DamagedValues:
                     with suppress(DiskError):  # The next write reports it.
                         await self._values.stop_appending_to(files)
                     for key, slot in await self._find_cells(files):
-                        if self._is_closed:
-                            return
                         await self._check(key, slot)
                 finally:
                     self._unchecked_files -= files
 
     async def _check(self, key: bytes, slot: LargeCell) -> None:
+        if self._is_closed:
+            return
         if slot.reference not in self.found:
             self._values.try_read(*unpack(key), slot)
         if slot.reference in self.found:

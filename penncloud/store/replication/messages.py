@@ -53,7 +53,7 @@ class Checkpoint:
     entry_epoch: int = 0
 
 
-class Base(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
+class Base(msgspec.Struct, frozen=True, array_like=True):
     """The old data that a replica has before it catches up: the log entries up to (version, entry_epoch).
 
     `tablet` is its own, or one from which that was split. With `until`, it is an interrupted copy, which has

@@ -103,7 +103,7 @@ class ReadSnapshot(msgspec.Struct, tag="read-snapshot", frozen=True):
     reports_damage: bool = False
 
 
-class SnapshotCell(msgspec.Struct, array_like=True, frozen=True, gc=False, omit_defaults=True):
+class SnapshotCell(msgspec.Struct, array_like=True, frozen=True, gc=False):
     """A cell of a snapshot. Its value may be truncated; `size` is the size of the complete value.
 
     If the value is damaged, `value` is empty, and `lost_crc32c` is the checksum that it had.

@@ -130,7 +130,8 @@ class ReplicaLifecycle:
 
         The coordinators give up a move when its target fails, and plan it again when that has returned.
         """
-        partial, now = self._context.transfers.partial(tablet), self._context.clock.seconds()
+        partial = self._context.transfers.partial(tablet)
+        now: float = self._context.clock.seconds()
         if partial is None:
             return False
         if self._spared.get(tablet, (None, now))[0] != partial:
