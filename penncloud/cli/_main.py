@@ -53,6 +53,7 @@ _MODULES: Final = (
     "running.upgrade",
     "diagnosis.status",
     "diagnosis.doctor",
+    "diagnosis.damage",
     "diagnosis.history",
     "people.user",
     "people.group",

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import nullcontext
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
 from typing import Final
 
 from attrs import define, field
@@ -29,6 +30,7 @@ from penncloud.imap.syntax import (
 )
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.services.base.blobs import CHUNK_BYTES, skipping_lost
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.junk.training import TrainingRequests, marked_as_junk, stated_as_junk
@@ -45,6 +47,9 @@ from penncloud.services.mail.storage.bodies import NoSuchMessage
 _CONCURRENT_RESPONSES: Final = 16
 _MAX_HELD_BYTES: Final = 64 * 1024
 _MAX_HELD_SECTIONS_BYTES: Final = 4 * _MAX_HELD_BYTES
+# Longer responses are read twice. A reader holds a chunk in any case.
+_MAX_CHECKED_BYTES: Final = CHUNK_BYTES
+_MAX_DAMAGED_UIDS: Final = 20
 
 _WITHOUT_ENTRY: Final = frozenset({"FLAGS", "UID", "MODSEQ"})
 # Items that the listing of a folder has, with their formats.
@@ -382,7 +387,9 @@ class MessageCommands:
             selected.mark_reported(changed)
 
     async def _send_responses(self, uids: Sequence[int], items: list[Item]) -> None:
-        batch: list[AsyncIterator[bytes]] = []
+        """Send the responses. Raises Refused after the last one if it has skipped damaged messages."""
+        batch: dict[int, AsyncIterator[bytes]] = {}
+        damaged: list[int] = []
         # Only decoded content is held in memory. Other content is sent while it is read.
         is_decoded = any(item.name.startswith("BINARY") for item in items)
         holding = self._context.reader.holding(self.access.user) if is_decoded else nullcontext()
@@ -400,23 +407,37 @@ class MessageCommands:
                 entry,
                 self._connection.is_rev2,
             )
-            response = message.response(number, items)
+            respond = partial(message.response, number, items)
             if entry is not None and _is_large(entry, sections):
-                await message.check_encodings(items)
-                await self._write_batch(batch)
-                batch = []
-                async with holding:
-                    await self._write_large(response)
+                with _noting_damage(damaged, flags.uid):
+                    await message.check_encodings(items)
+                    await self._write_batch(batch, damaged)
+                    async with holding:
+                        await self._write_large(respond)
                 continue
-            batch.append(response)
+            batch[flags.uid] = respond()
             if len(batch) == _CONCURRENT_RESPONSES:
-                await self._write_batch(batch)
-                batch = []
-        await self._write_batch(batch)
+                await self._write_batch(batch, damaged)
+        await self._write_batch(batch, damaged)
+        if damaged:
+            listed = ",".join(map(str, sorted(damaged)[:_MAX_DAMAGED_UIDS]))
+            # RFC 5530, 3
+            raise Refused(f"[CORRUPTION] Some messages are damaged on the server: UID {listed}")
 
-    async def _write_large(self, response: AsyncIterator[bytes]) -> None:
+    async def _write_large(self, respond: Callable[[], AsyncIterator[bytes]]) -> None:
+        """Write a response, after reading it once: it cannot be taken back if the message is damaged."""
+        pieces, size = [], 0
+        async for piece in respond():
+            size += len(piece)
+            if size <= _MAX_CHECKED_BYTES:
+                pieces.append(piece)
+        if size <= _MAX_CHECKED_BYTES:
+            for piece in pieces:
+                await self._connection.write(piece)
+            return
+        pieces.clear()
         try:
-            async for piece in response:
+            async for piece in respond():
                 await self._connection.write(piece)
         except ConnectionLost:
             raise
@@ -436,17 +457,29 @@ class MessageCommands:
         async for flags, entry in mailbox.messages(folder_id, uids):
             yield flags, entry
 
-    async def _write_batch(self, responses: list[AsyncIterator[bytes]]) -> None:
-        """Prepare several responses at the same time, and write them in their order."""
+    async def _write_batch(
+        self, responses: dict[int, AsyncIterator[bytes]], damaged: list[int]
+    ) -> None:
+        """Prepare the responses for some UIDs at the same time, write them in order, and remove them."""
 
-        async def collect(response: AsyncIterator[bytes]) -> bytes:
-            try:
-                return b"".join([piece async for piece in response])
-            except NoSuchMessage:
-                return b""  # It has just been deleted.
+        async def collect(uid: int) -> bytes:
+            # NoSuchMessage: it has just been deleted.
+            with suppress(NoSuchMessage), _noting_damage(damaged, uid):
+                return b"".join([piece async for piece in responses[uid]])
+            return b""
 
         for data in await gather(map(collect, responses)):
             await self._connection.write(data)
+        responses.clear()
+
+
+@contextmanager
+def _noting_damage(damaged: list[int], uid: int) -> Iterator[None]:
+    """Leave the block if it reads a damaged message, and add its UID to `damaged`."""
+    with skipping_lost():
+        yield
+        return
+    damaged.append(uid)
 
 
 def _is_large(entry: Entry, sections: int) -> bool:

@@ -39,6 +39,7 @@ from penncloud.imap.selected import ClientState, SelectedFolder, parse_client_st
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.blobs import is_lost
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.base.throttle import TooManyAttempts
@@ -272,6 +273,8 @@ class ImapSession(Connection):
         if code:
             return f"[{code}] {_sentence(error)}"
         self.log.warn("{client}: {error}", client=self.client, error=str(error))
+        if is_lost(error):
+            return "[CORRUPTION] A message is damaged on the server"
         if isinstance(error, KeeperUnavailable):
             return f"[UNAVAILABLE] {error.for_users}"
         if isinstance(error, Unavailable):

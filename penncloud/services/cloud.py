@@ -20,6 +20,7 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.contacts.feature import ContactsFeature
+from penncloud.services.damage.feature import DamageFeature
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.health.feature import HealthFeature
@@ -56,6 +57,7 @@ FEATURES: Final = (
     ApplicationsFeature,
     ClusterFeature,
     BackupPlanFeature,
+    DamageFeature,
     HealthFeature,
     JoiningFeature,
     LdapFeature,

@@ -28,6 +28,7 @@ from penncloud.platform.monitoring.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import LocalCertificateReader
+from penncloud.services.damage.feature import DamageFeature
 from penncloud.services.health.machines import MachinePoll
 from penncloud.services.health.watch import WATCH
 from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
@@ -185,6 +186,7 @@ class HttpNode:
         self.cloud.settings.follow()
         await self.cloud.settings.refresh()
         self.cloud.job_runner.start()
+        self.cloud.feature(DamageFeature).start_polling()
         self.cloud.mail.trace.start()
         if self._cluster.machine:
             self._machine_poll.start()

@@ -21,6 +21,8 @@ _RAW = (
     "services/base/references.py",  # finds blobs in the cells of a backup
     "services/backups/storage/",
     "services/cluster/cell_browser.py",  # the raw view
+    "services/damage/cells.py",  # rewrites cells of any type
+    "services/damage/healing.py",
     "services/migrations/mail_settings.py",  # compares the stored bytes with the new format
     "cli/diagnosis/kv.py",
     "cli/diagnosis/lsm.py",

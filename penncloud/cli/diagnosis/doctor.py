@@ -18,6 +18,7 @@ from twisted.internet.protocol import Protocol
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_cluster, http_section, smtp_section
 from penncloud.cli._command import DONE, FAILED, actor, add_command, add_json_option, print_list
+from penncloud.cli._progress import printable
 from penncloud.cli.backups._source import examine_disk
 from penncloud.cli.running._stolen import public_dns, thefts_of
 from penncloud.deploy.data_directory.layout import Layout
@@ -122,6 +123,7 @@ def _print(arguments: argparse.Namespace, status: Status, origin: str) -> None:
         rows.append(
             (finding.level, finding.subject, finding.text + " (accepted)" * finding.accepted)
         )
+        rows += [("", "", f"   {printable(each)}") for each in finding.details]
         if finding.advice and not finding.accepted:
             rows.append(("", "", f"-> {finding.advice}"))
         if finding.is_problem:

@@ -21,6 +21,7 @@ from penncloud.platform.config import Agent, cluster_section, read_file, section
 from penncloud.platform.environment import Environment
 from penncloud.platform.monitoring.service_manager import ServiceManager
 from penncloud.platform.tls import Credentials
+from penncloud.services.backups.plan.agent_calls import RunBackupPlan, RunRepair
 from penncloud.store.client.floor import require_floor
 
 
@@ -47,7 +48,8 @@ def run(arguments: argparse.Namespace) -> int:
         reactor = environment.reactor
         systemctl = real_systemctl(reactor, arguments.systemctl)
         agent = SystemdAgent(environment, document, cluster, config, systemctl)
-        BackupProcess(environment, [f"--config={arguments.config}"]).serve(agent.calls)
+        for call in (RunBackupPlan, RunRepair):
+            BackupProcess(environment, [f"--config={arguments.config}"], call).serve(agent.calls)
         protection = PlanProtection(environment, BackupHost(cluster, config=arguments.config))
         # Errors are still printed to stderr.
         log = json_log.observer(sys.stdout, os.environ)

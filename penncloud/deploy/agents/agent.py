@@ -70,6 +70,7 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import DATA_VERSION, Identity, Registration
 from penncloud.rpc.server import RpcServerFactory
+from penncloud.services.backups.plan.agent_calls import RunBackupPlan, RunRepair
 from penncloud.services.cluster.agent_calls import Leftovers, ListLeftovers
 from penncloud.store.client.directory import CoordinatorClient, NodeInfo
 from penncloud.store.client.table_directory import TableDirectory
@@ -287,7 +288,8 @@ class SupervisingAgent:
         self.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
         self.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
         self.calls.on_call(ListLeftovers, lambda *_: Leftovers(find_leftovers(layout)))
-        BackupProcess(environment, [f"--data={layout.root}"]).serve(self.calls)
+        for call in (RunBackupPlan, RunRepair):
+            BackupProcess(environment, [f"--data={layout.root}"], call).serve(self.calls)
         NetworkCalls(environment, layout, self.cloud, self.check_password).serve(self.calls)
         self._plan_protection = PlanProtection(environment, BackupHost(cluster, layout))
         self._password = MachinePassword(environment, self._change_invitations)

@@ -34,21 +34,28 @@ class _Command(Child):
 class BackupProcess:
     """The child process that makes automatic backups. It exits with the agent.
 
-    `options` are the command-line options that select the cloud.
+    `options` are the command-line options that select the cloud. With the `call` `RunRepair`, it is the
+    process that repairs damaged data from the backups.
     """
 
     _child: Child
 
-    def __init__(self, environment: Environment, options: Sequence[str]) -> None:
+    def __init__(
+        self,
+        environment: Environment,
+        options: Sequence[str],
+        call: type[RunBackupPlan] = RunBackupPlan,
+    ) -> None:
         self._reactor = environment.reactor
+        self._call = call
         self._command = [
-            *python_command("penncloud.cli", "backup-plan", "run"),
+            *python_command("penncloud.cli", *call.command),
             *(f"--parent={environment.pid}", *options),
         ]
         self._run = BackupRun(False, tr("the agent was restarted during the backup"))
 
     def serve(self, calls: Calls) -> None:
-        calls.on_call(RunBackupPlan, self._wait)
+        calls.on_call(self._call, self._wait)
 
     async def _wait(self, connection: RpcProtocol, call: RunBackupPlan) -> BackupRun:
         if call.may_start and not self._run.is_running:

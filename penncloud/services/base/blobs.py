@@ -106,7 +106,7 @@ BLOB_PREVIEWS: Final = RowKind(
 
 
 class BlobDamaged(PennCloudError):
-    """A chunk is missing or has the wrong size."""
+    """A chunk is unreadable or missing, or has the wrong size."""
 
 
 def is_lost(error: Exception) -> bool:
@@ -116,14 +116,16 @@ def is_lost(error: Exception) -> bool:
     )
 
 
-@contextlib.contextmanager
-def skipping_lost() -> Iterator[None]:
-    """Leave the block if it raises an error for which `is_lost` holds."""
-    try:
-        yield
-    except PennCloudError as error:
-        if not is_lost(error):
-            raise
+class _SkippingLost:
+    def __enter__(self) -> None: ...
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        return isinstance(error, Exception) and is_lost(error)
+
+
+def skipping_lost() -> _SkippingLost:
+    """Return a context manager that suppresses the errors for which `is_lost` holds."""
+    return _SkippingLost()
 
 
 async def is_readable(content: AsyncGenerator[bytes, None]) -> bool:
@@ -533,10 +535,15 @@ class Blobs:
         return decode_json(b"".join(pieces), list[BlobRef])
 
     async def _read_chunk(self, ref: BlobRef, number: int) -> bytes:
-        if ref.row:
-            cell = await self._view.get(ref.row.encode(), INLINE_CONTENTS[ref.id].name)
-        else:
-            cell = await self._view.get(_chunk_row(ref.id, number), BLOB_COLUMN)
+        try:
+            if ref.row:
+                cell = await self._view.get(ref.row.encode(), INLINE_CONTENTS[ref.id].name)
+            else:
+                cell = await self._view.get(_chunk_row(ref.id, number), BLOB_COLUMN)
+        except StorageFailed as error:
+            if error.code != DAMAGED:
+                raise
+            raise BlobDamaged(tr("its content is damaged on the server's disk")) from error
         expected = min(ref.chunk_bytes, ref.size - number * ref.chunk_bytes)
         if ref.is_compressed and cell is not None and len(cell.value) < expected:
             with contextlib.suppress(zstandard.ZstdError):

@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from typing import Any, Final, Protocol, TypeVar
 
-from attrs import field, frozen
+from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, account_name, tr
@@ -56,7 +56,7 @@ class DamagedItem:
     """
 
     name: str
-    cells: Sequence[CellName] = field(converter=sorted)
+    cells: Sequence[CellName]
     owner: str = ""
     url: str = ""
     sources: Sequence[CellVersion] = ()

@@ -22,6 +22,7 @@ class Finding(Stored, frozen=True):
     url: the path of the admin console page that helps, if there is one.
     wordings: the translatable form of each field that was given as a `Message`. The fields are English.
     help: the path of the finding's section in the manual. `health/help_sections.py` fills it in.
+    details: the names of users' items, which pages and commands show. Alerts neither store nor send them.
     """
 
     level: Level
@@ -32,6 +33,7 @@ class Finding(Stored, frozen=True):
     url: str = ""
     wordings: dict[str, Wording] = {}
     help: str = ""
+    details: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         for name in ("subject", "text", "advice"):

@@ -15,7 +15,7 @@ Each folder imports only those before it:
 
 The modules beside them work on the whole: `sharing` with its `notifications`,
 `administration` and `public_links`, the searches `finding` and `word_search`, `public_forms` for
-scripts, `watches` for sync clients, and the declaration in `feature`.
+scripts, `watches` for sync clients, `damage` for unreadable cells, and the declaration in `feature`.
 `waiting_edits` saves documents before they are shared, `access_requests` asks for a share,
 `audience_documents` creates the documents of channels and events, and `audience_folders` keeps them with the
 members. `given_access` pauses shares at a revocation.

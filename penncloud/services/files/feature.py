@@ -26,6 +26,7 @@ from penncloud.services.files.audience_folders import PASSING_ON, AudienceFolder
 from penncloud.services.files.consequences import file_consequences
 from penncloud.services.files.contents import photo_sizes
 from penncloud.services.files.contents.photo_sizes import PHOTO_SIZE_ROWS
+from penncloud.services.files.damage import FileFinder
 from penncloud.services.files.documents.rooms import Rooms
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, SAVING
 from penncloud.services.files.documents.service import Documents
@@ -39,7 +40,6 @@ from penncloud.services.files.home.addresses import (
 )
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance
-from penncloud.services.files.lifecycle.damage import FileFinder
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
 from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore

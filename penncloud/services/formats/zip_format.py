@@ -23,7 +23,7 @@ import re
 import struct
 import time
 import zlib
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable
 from contextlib import aclosing
 from tempfile import SpooledTemporaryFile
 from typing import Final
@@ -73,12 +73,15 @@ class Member:
     """A file in a zip file, or a folder if it has no `content`.
 
     path: with slashes between the names. modified: Unix seconds. size: in bytes; None if it is unknown.
+    is_withdrawn: is asked after the content. If it is true, the directory omits the member, so that programs
+        do not extract it.
     """
 
     path: str
     content: AsyncIterator[bytes] | None
     modified: float
     size: int | None = None
+    is_withdrawn: Callable[[], bool] = lambda: False
 
     @property
     def has_descriptor(self) -> bool:
@@ -196,9 +199,10 @@ async def _parts(members: AsyncIterable[Member]) -> AsyncGenerator[list[bytes | 
             offset += len(header) + encoder.encoded.packed_size
             ending = encoder.end()
             yield [ending]
-            directory.write(encoder.directory_entry())
             offset += len(ending)
-            count += 1
+            if not member.is_withdrawn():
+                directory.write(encoder.directory_entry())
+                count += 1
         end = end_of_directory(count, directory.tell(), offset)
         directory.seek(0)
         while piece := directory.read(_PIECE_BYTES):

@@ -89,7 +89,7 @@ def follow(
         for check, result in checkup.results.items():
             for each in result.findings:
                 if each.level == level and result.knows(each):
-                    present.setdefault(each.id, (check, each))
+                    present.setdefault(each.id, (check, replace(each, details=())))
     new = [id_ for id_ in present if id_ not in alerts][: max(0, MAX_ALERTS - len(alerts))]
     changes = Changes()
     for id_, known in {**alerts, **{id_: Alert(*present[id_]) for id_ in new}}.items():

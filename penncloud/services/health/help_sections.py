@@ -79,6 +79,7 @@ SECTIONS: Final = {
     "cluster": "running/configure#change-the-configuration",
     "cluster:DNS": "running/dns",
     "cluster:floating address": "running/machines#set-up-a-floating-ip-address",
+    "damage": "running/damaged-files",
     "health": "running/security#secrets-that-you-must-replace-yourself",
     "identity": "running/renaming#what-happens-to-the-old-name",
     "ldap": "running/ldap#troubleshoot-ldap",

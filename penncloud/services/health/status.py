@@ -45,7 +45,7 @@ class Entry(msgspec.Struct, frozen=True):
     """The result of a check. `level` is bad, warn or ok, and `advice` says what to do.
 
     `id` names the problem. `url` is the path of a page that helps, or empty. `help` is the path of its
-    section of the manual.
+    section of the manual. `details` names the affected items, such as damaged files.
     """
 
     level: Level
@@ -56,6 +56,7 @@ class Entry(msgspec.Struct, frozen=True):
     url: str
     accepted: bool
     help: str = ""
+    details: tuple[str, ...] = ()
 
     @property
     def is_problem(self) -> bool:
@@ -100,6 +101,7 @@ def _entry(finding: Finding, accepted: Collection[str] = ()) -> Entry:
         url=finding.url,
         accepted=is_accepted(finding, accepted),
         help=finding.help,
+        details=finding.details,
     )
 
 

@@ -35,6 +35,7 @@ from penncloud.platform.i18n import (
     tr,
 )
 from penncloud.platform.stored import without_unknown
+from penncloud.services.base.blobs import is_lost
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.base.virus_scanner import ScannerUnavailable, ScanRefused, VirusFound
@@ -69,6 +70,13 @@ from penncloud.web.core.time_zones import reader_zone, time_zone
 
 # Maximum body of an ordinary route for users: forms, and JSON from scripts.
 FORM_BYTES: Final = 1024 * 1024
+_CONTENT_HEADERS: Final = (
+    "content-type",
+    "content-disposition",
+    "content-range",
+    "etag",
+    "last-modified",
+)
 # Values of Retry-After.
 _STORE_RETRY_S: Final = 2
 _SCANNER_RETRY_S: Final = 60
@@ -402,7 +410,18 @@ class Application:
             # The page has the user's navigation, although no route has checked the session.
             with contextlib.suppress(PennCloudError):
                 await self._find_session(request)
+        if isinstance(failure.value, PennCloudError) and is_lost(failure.value):
+            return self._damage_response(request, failure.value)
         return self.error_response(request, self._as_web_error(failure))
+
+    def _damage_response(self, request: WebRequest, error: PennCloudError) -> bytes | None:
+        self.log.warn("responded with status 500: {error}", error=str(error))
+        # A download has set these, and browsers would take the error page for the file.
+        for name in _CONTENT_HEADERS:
+            request.responseHeaders.removeHeader(name)
+        # Sync clients skip an item after status 500. After 503, they would stop.
+        text = tr("This item is damaged on the server, and cannot be read.")
+        return self.error_response(request, WebError(500, text))
 
     def error_response(self, request: WebRequest, error: WebError) -> bytes | None:
         """Turn an error into a response: set the status and headers, and return the body.

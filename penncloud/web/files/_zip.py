@@ -6,19 +6,23 @@ A zip file is created while it is sent, so it needs neither a temporary file nor
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
+from contextlib import aclosing
 from functools import partial
+from operator import contains
 from typing import Final
 
 from penncloud.platform.i18n import Number, tr, translate
 from penncloud.platform.scheduling.long_bytes import stream_of
 from penncloud.platform.scheduling.long_work import Pace, paced
+from penncloud.services.base.blobs import CHUNK_BYTES, skipping_lost
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.home import Home, list_all
 from penncloud.services.files.home.latest import all_with_edits
 from penncloud.services.files.tree.entries import Entry, share_of
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.zip_format import MAX_PATH_BYTES, Member, safe_path, zip_pieces
+from penncloud.services.leaving.exports import MISSING
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import disposition
@@ -78,6 +82,7 @@ async def send_zip(
             kept.append(each)
 
     async def members() -> AsyncIterator[Member]:
+        damaged: set[str] = set()
         if len(kept) <= _KEPT_MEMBERS:
             found = paced(request.environment, kept)
         else:
@@ -95,12 +100,40 @@ async def send_zip(
                 if entry.blob in small:
                     content = stream_of(small[entry.blob])
                 elif not entry.is_folder:
-                    content = home.read(entry)
-                yield Member(path, content, entry.modified, entry.size)
+                    content = _padded(home.read(entry), entry.size, partial(damaged.add, path))
+                is_withdrawn = partial(contains, damaged, path)
+                yield Member(path, content, entry.modified, entry.size, is_withdrawn)
+        if damaged:
+            yield _list_of_damaged(damaged, selected, request.environment.now())
 
     request.setHeader("content-type", "application/zip")
     request.setHeader("content-disposition", disposition("attachment", f"{name}.zip"))
     await request.send_all(zip_pieces(members()))
+
+
+async def _padded(
+    content: AsyncGenerator[bytes, None], size: int, on_lost: Callable[[], None]
+) -> AsyncGenerator[bytes, None]:
+    """Yield a content. If it is damaged, fill it up with zeros, because its size has been sent."""
+    position = 0
+    with skipping_lost():
+        async with aclosing(content):
+            async for piece in content:
+                position += len(piece)
+                yield piece
+        return
+    on_lost()
+    for start in range(position, size, CHUNK_BYTES):
+        yield bytes(min(CHUNK_BYTES, size - start))
+
+
+def _list_of_damaged(paths: Iterable[str], selected: Sequence[Entry], now: float) -> Member:
+    name = MISSING
+    while any(each.name.casefold() == name.casefold() for each in selected):
+        name = f"_{name}"
+    heading = translate(tr("These files are damaged on the server, and are not in this zip file:"))
+    text = "\n".join((heading, *sorted(paths), "")).encode()
+    return Member(name, stream_of(text), now, len(text))
 
 
 async def _batches(

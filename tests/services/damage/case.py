@@ -30,7 +30,11 @@ class DamageCase(SynchronousTestCase):
     def setUp(self):
         self.world = LeavingWorld()
         self.table, self.cloud, self.do = self.world.table, self.world.cloud, self.world.run
-        self.do(self.cloud.accounts.create("admin", "correct horse", reserved_names=True))
+        self.do(
+            self.cloud.accounts.create(
+                "admin", "correct horse", reserved_names=True, administrator=True
+            )
+        )
         for name in ("alice", "bob"):
             self.do(self.cloud.accounts.create(name, "correct horse"))
         self.home = self.cloud.files.home("alice")

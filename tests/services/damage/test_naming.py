@@ -1,6 +1,7 @@
 """Damaged cells get the names of the items to which they belong."""
 
 from penncloud.services.base.blobs import chunk_cells
+from penncloud.services.collections.collections import DEFAULT
 from penncloud.services.damage.naming import find_items
 from penncloud.services.files.tree.cells import entry_column
 from penncloud.services.files.tree.entries import ROOT, Item
@@ -88,3 +89,25 @@ class FormTests(FormsCase):
         row, column, _ = next(chunk_cells(file.blob))
         [item] = self.do(find_items(self.cloud, [(row, column)]))
         self.assertEqual(item.label, "ada: the file “me.png” in a response to the form “Fair”")
+
+
+class CollectionTests(DamageCase):
+    def test_a_damaged_contact_hides_no_other_and_can_be_removed(self):
+        cells = sorted(self.add_contact(name) for name in ("Ada", "Bea", "Cy"))
+        self.table.damage(*cells[1])
+        contents = self.do(self.cloud.address_books.open("alice", DEFAULT)).stored()
+
+        async def read_all():
+            return [each.name async for each in contents.all_objects()]
+
+        names = [column.rpartition(b"/")[2].decode() for _, column in cells]
+        self.assertEqual(self.do(read_all()), [names[0], names[2]])
+        self.assertEqual(len(self.do(contents.objects(names))), 2)
+        [item] = self.items()
+        self.do(item.remove())
+        left = self.table.rows()[b"contacts/alice"].items()
+        mentions = [value for column, (_, value) in left if names[1].encode() in column + value]
+        self.assertEqual(len(mentions), 1)  # the deletion in the log
+        self.assertEqual(
+            self.do(self.cloud.address_books.open("alice", DEFAULT)).collection.count, 2
+        )

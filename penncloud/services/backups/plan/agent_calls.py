@@ -6,7 +6,7 @@ one machine. The call carries no instructions, because the agent's process reads
 
 from __future__ import annotations
 
-from typing import Final
+from typing import ClassVar, Final
 
 import msgspec
 
@@ -25,7 +25,15 @@ _CONNECT_TIMEOUT_S: Final = 5.0
 class RunBackupPlan(msgspec.Struct, tag="agent-backup", frozen=True):
     """RPC request: wait for the backup process. With `may_start`, start it if it is not running."""
 
+    command: ClassVar[tuple[str, ...]] = ("backup-plan", "run")
+
     may_start: bool
+
+
+class RunRepair(RunBackupPlan, tag="agent-repair", frozen=True):
+    """The same for the process that repairs damaged data from the backups. It can run beside a backup."""
+
+    command: ClassVar[tuple[str, ...]] = ("damage", "repair")
 
 
 class BackupRun(msgspec.Struct, tag="agent-backup-run", frozen=True):
@@ -39,16 +47,18 @@ class BackupFailed(PennCloudError):
     """A scheduled backup or check failed. The message says why."""
 
 
-async def run_at_agent(environment: Environment, agent: str) -> None:
-    """Ask the agent at HOST:PORT to run the due backup or check, and wait. Raises BackupFailed."""
+async def run_at_agent(
+    environment: Environment, agent: str, call: type[RunBackupPlan] = RunBackupPlan
+) -> None:
+    """Ask the agent at HOST:PORT to run the command of `call`, and wait. Raises BackupFailed."""
     host, port = parse_address(agent)
     client = RpcClient(environment, host, port, roles=("agent",))
     client.start()
     try:
         connection = await client.when_connected(_CONNECT_TIMEOUT_S)
-        run = await connection.call(RunBackupPlan(may_start=True), BackupRun, 2 * WAIT_S)
+        run = await connection.call(call(may_start=True), BackupRun, 2 * WAIT_S)
         while run.is_running:
-            run = await connection.call(RunBackupPlan(may_start=False), BackupRun, 2 * WAIT_S)
+            run = await connection.call(call(may_start=False), BackupRun, 2 * WAIT_S)
     except RpcError as error:
         raise BackupFailed(
             tr(

@@ -125,12 +125,12 @@ class BackupPlanFeature(Feature):
         due = None if stored is None else next_run(stored.plan, state, environment.now())
         if stored is None or due is None or due > environment.now():
             return due
-        await self._run_at_agent(environment, await self._find_agent(stored.plan))
+        await self._run_at_agent(environment, await self.find_agent(stored.plan))
         stored, state = await self.plans.read()
         due = None if stored is None else next_run(stored.plan, state, environment.now())
         return None if due is None else max(due, environment.now() + _PAUSE_S)
 
-    async def _find_agent(self, plan: Plan) -> str:
+    async def find_agent(self, plan: Plan) -> str:
         """Return the agent of the machine with the directory. Any machine can write to a bucket.
 
         Hosts that are configured by hand may lack the administrator's key. Those in `HOLDERS` have used it.

@@ -12,7 +12,12 @@ from zlib import crc32
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
-from penncloud.services.base.blobs import BLOB_PREVIEWS, BlobRef, delete_late_previews
+from penncloud.services.base.blobs import (
+    BLOB_PREVIEWS,
+    BlobRef,
+    delete_late_previews,
+    skipping_lost,
+)
 from penncloud.services.base.records import BYTES, TEXT, Column, json_of
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.files.tree.reading import Reader
@@ -82,7 +87,10 @@ class Pictures:
         if entry.size > MAX_SOURCE_BYTES:
             raise CannotRender(tr("files above 200 MB have no preview"))
         row, column = BLOB_PREVIEWS.open(self._table, entry.blob.id), _PICTURES[kind]
-        if stored := await row.get(column):
+        stored = None
+        with skipping_lost():
+            stored = await row.get(column)
+        if stored:
             return stored
         if stored is not None and (problem := await row.get(PROBLEMS[kind])) is not None:
             raise CannotRender.from_stored(problem)
@@ -126,8 +134,9 @@ class StoredPdf:
             return None
         pieces, digest = [], sha256()
         for number in range(stored.pieces):
-            pieces.append(await self._row.get(self._piece(number)) or b"")
-            digest.update(pieces[-1])
+            with skipping_lost():
+                pieces.append(await self._row.get(self._piece(number)) or b"")
+                digest.update(pieces[-1])
         return b"".join(pieces) if digest.hexdigest() == stored.sha256 else None
 
     async def store(self, result: bytes | CannotRender) -> None:

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 from penncloud.platform.scheduling.long_work import chunks
-from penncloud.services.base.blobs import BLOB_PREVIEWS, delete_late_previews
+from penncloud.services.base.blobs import BLOB_PREVIEWS, delete_late_previews, skipping_lost
 from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.records import Codec
 from penncloud.services.base.rights import Read
@@ -53,7 +53,9 @@ def has_words(entry: Entry) -> bool:
 
 async def stored_text(table: Table, file: Entry) -> str | None:
     """Return a file's extracted text as one line, or None if it has not been extracted yet."""
-    return await BLOB_PREVIEWS.open(table, file.blob.id).get(_TEXT)
+    with skipping_lost():
+        return await BLOB_PREVIEWS.open(table, file.blob.id).get(_TEXT)
+    return None
 
 
 async def read_texts(

@@ -108,7 +108,7 @@ class MessageFinder(ItemFinder):
             name=name,
             cells=cells,
             owner=owner,
-            url=f"{page}/{folder_id}/{uid}",
+            url=f"{page}/{folder_id}",
             sources=[source(mailbox.row, found)],
         )
         if folder_id == TRASH or folders[folder_id].is_in_trash:

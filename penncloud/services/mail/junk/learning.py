@@ -21,6 +21,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.scheduling.long_work import Pace
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.base.rights import Edit
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import comparable
@@ -284,7 +285,7 @@ class TrainingRun:
         return await self._learned.change_correspondents(added, removed)
 
     async def _head(self, message_id: str) -> bytes:
-        with suppress(NoSuchMessage):  # The owner has deleted it.
+        with suppress(NoSuchMessage), skipping_lost():  # The owner may have deleted it.
             return await self._mailbox.bodies.read_all(message_id, HEAD_BYTES)
         return b""
 

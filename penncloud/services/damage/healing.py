@@ -1,0 +1,54 @@
+"""Writes the values of damaged cells back from a backup."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from penncloud.services.backups.storage.lookup import find_values
+from penncloud.services.backups.storage.repository import Repository
+from penncloud.services.base.damaged_items import CellName
+from penncloud.services.common import Common
+from penncloud.services.damage.cells import list_cells, write_back
+from penncloud.services.damage.naming import find_items
+from penncloud.services.damage.notifications import tell_repaired
+from penncloud.services.damage.report import FOLLOW_DAMAGE, Cleared, record_cleared
+
+
+async def repair(
+    common: Common, repository: Repository, actor: str, advance: Callable[[], None] = lambda: None
+) -> list[Cleared]:
+    """Repair what the backups in a target have, tell the administrators, and return the repaired items.
+
+    `advance` is called after each value. Raises Unavailable and the errors of the target.
+    """
+    written: dict[CellName, str] = {}
+    cells = await list_cells(common.table)
+    found = find_values(repository, cells.values())
+    try:
+        while (each := await common.environment.run_in_thread(next, found, None)) is not None:
+            cell, manifest, value = each
+            if await write_back(common.table, cell, value):
+                written[cell.row, cell.col] = manifest.name
+            advance()
+    finally:
+        # Also if the target has gone away, because the next attempt will not see these cells.
+        repaired = await _report(common, written, set(cells), actor) if written else []
+    return repaired
+
+
+async def _report(
+    common: Common, written: dict[CellName, str], damaged: set[CellName], actor: str
+) -> list[Cleared]:
+    now = common.environment.now()
+    repaired = [
+        Cleared(item.label, "repaired", now, written[item.cells[0]])
+        for item in await find_items(common, damaged)
+        if item.is_needed and all(each in written for each in item.cells)
+    ]
+    backups = ", ".join(sorted(set(written.values())))
+    await common.audit.record(actor, "repair damaged data", backups, f"values: {len(written)}")
+    if repaired:
+        await common.jobs.schedule(FOLLOW_DAMAGE)
+        await record_cleared(common.table, now, repaired)
+        await tell_repaired(common, repaired)
+    return repaired

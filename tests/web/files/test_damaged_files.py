@@ -1,0 +1,43 @@
+"""A damaged file fails clearly, and does not affect the others."""
+
+import io
+import random
+import zipfile
+
+from penncloud.services.base.blobs import CHUNK_BYTES, chunk_cells
+from penncloud.services.files.tree.entries import ROOT
+from tests.harness.clouds import cloud_on
+from tests.web.files.case import HTML, FilesCase
+
+PHOTO = random.Random(1).randbytes(2 * CHUNK_BYTES + 5000)
+
+
+class DamagedFileTests(FilesCase):
+    async def upload_damaged(self, name, chunk):
+        await self.client.put(name, PHOTO)
+        file = await cloud_on(self.table).files.tree("ann").find(ROOT, name)
+        row, column, _ = list(chunk_cells(file.blob))[chunk]
+        self.table.damage(row, column)
+
+    async def test_a_download_gets_an_error_page_instead_of_the_file(self):
+        await self.upload_damaged("a.jpg", 0)
+        answer = await self.browser.send("GET", "/files/a.jpg", headers=HTML)
+        self.assertEqual(answer.status, 500)
+        self.assertIn("damaged on the server", answer.text)
+        self.assertIn("text/html", answer.headers.getRawHeaders("content-type")[0])
+        self.assertFalse(answer.headers.hasHeader("content-disposition"))
+
+    async def test_a_zip_file_has_the_others_and_names_the_damaged_ones(self):
+        await self.upload_damaged("a.jpg", 0)
+        await self.client.put("b.jpg", PHOTO)
+        await self.upload_damaged("c.jpg", 1)
+        await self.client.put("d.txt", b"text")
+        answer = await self.client.get("/file/zip", folder=ROOT)
+        archive = zipfile.ZipFile(io.BytesIO(answer.body))
+        self.assertEqual(
+            archive.namelist(), ["Files/", "Files/b.jpg", "Files/d.txt", "MISSING.txt"]
+        )
+        self.assertEqual(archive.read("Files/b.jpg"), PHOTO)
+        self.assertEqual(
+            archive.read("MISSING.txt").splitlines()[1:], [b"Files/a.jpg", b"Files/c.jpg"]
+        )
