@@ -10,7 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.calendars.scheduling import bindings as meeting_bindings
 from penncloud.services.identity import bindings, references
 from penncloud.services.mail.addresses.aliases import Aliases
-from penncloud.services.mail.addresses.dependents import Dependents
+from penncloud.services.mail.dependents import Dependents
 from penncloud.services.mail.lists import roster
 from tests.rights.table import ADMIN, OWNER
 from tests.services.migrations.converting import convert_again

@@ -19,4 +19,5 @@
 - `maintenance`: background jobs and expiry
 - `imports`, `export`, `backups`, `leaving`: all mail of an owner at once
 - `administration`: changes of aliases and the queue by administrators
+- `dependents`: the settings of others that end with a deleted address
 """

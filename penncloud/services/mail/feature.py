@@ -26,7 +26,6 @@ from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import ALIAS_ROW, is_guest
 from penncloud.services.mail.addresses.aliases import ENDED_ALIAS_ROW, Aliases, emptied_groups
 from penncloud.services.mail.addresses.consequences import address_consequences
-from penncloud.services.mail.addresses.dependents import Dependents
 from penncloud.services.mail.addresses.disabled_users import FORWARD_ROW
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
 from penncloud.services.mail.addresses.notice_causes import CAUSES_ROW
@@ -50,6 +49,7 @@ from penncloud.services.mail.conversations.lists import (
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery
 from penncloud.services.mail.delivery.postponed import GROUP_DELIVERY, POSTPONED_ROW
 from penncloud.services.mail.delivery.postponed_job import GroupDeliveryJob
+from penncloud.services.mail.dependents import Dependents
 from penncloud.services.mail.domain_reports.intake import ReportIntake
 from penncloud.services.mail.domain_reports.store import REPORT_EXPIRY, REPORT_ROWS, DomainReports
 from penncloud.services.mail.export import export_mailbox

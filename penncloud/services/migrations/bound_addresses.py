@@ -29,7 +29,7 @@ from penncloud.services.identity.rows import (
     next_owners,
 )
 from penncloud.services.mail.addresses.aliases import is_unowned
-from penncloud.services.mail.addresses.dependents import Dependent
+from penncloud.services.mail.dependents import Dependent
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.settings.mail_settings import MailSettings, change_settings
 from penncloud.services.migrations.failures import convert_each
