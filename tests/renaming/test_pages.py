@@ -33,6 +33,8 @@ class PageTests(FrontendCase):
         links = await admin.get("/admin/links")
         self.assertIn(">king</a>", links.text)
         self.assertIn("owned by king", links.text)
+        # A preview reads the links page by page, in the order of the keys.
+        self.assertIn("public link", (await admin.get("/admin/deletions/king")).text)
 
     async def test_a_refused_login_does_not_tell_the_old_name(self):
         await self.log_in("miller")

@@ -47,7 +47,7 @@ class LinkKind:
     `create` and `change` also raise UpgradePending.
 
     url, id, key: the formats of a link's path, of its id for administrators, and of its key in the index.
-        They can have the fields `owner`, `item` and `token`. Paths and ids have the owner's current name.
+        They can have the fields `owner`, `item` and `token`. Only the path has the owner's current name.
     index, entries: the row that lists the links of all owners, and its columns `OWNER KEY`. With `is_dated`,
         these have the time of creation instead of a mark.
     new_token: makes a token from a source of random bytes.
@@ -75,7 +75,7 @@ class LinkKind:
         return _fill(self.url, item, shown_name(item.owner))
 
     def id_of(self, item: Linked[Any]) -> str:
-        return _fill(self.id, item, shown_name(item.owner))
+        return _fill(self.id, item, item.owner)
 
     def key_of(self, item: Linked[Any]) -> str:
         return _fill(self.key, item, item.owner)
