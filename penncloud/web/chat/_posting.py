@@ -147,7 +147,7 @@ class _Posting(ChatPages):
         chat, new = self._cloud.chat, request.json(_Forward)
         source = await self._open(request, name)
         if new.to.startswith("@"):
-            target = await chat.channels.direct(source.user, [new.to[1:]])
+            target = await chat.channels.direct(source.user, [self._cloud.renamed.key(new.to[1:])])
         else:
             target = await self._open(request, new.to)
         message = await chat.forwarding.forward(source, message_id, target, new.note, new.id)

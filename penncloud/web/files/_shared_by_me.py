@@ -13,6 +13,7 @@ from penncloud.services.files.shares.shares import NoSuchShare, Share
 from penncloud.services.files.sharing import VISITORS, ManagedShare
 from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.identity.given_access import given_id
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.web.core.application import see_other
 from penncloud.web.core.endpoints import Paging
 from penncloud.web.core.request import WebRequest
@@ -49,7 +50,7 @@ class SharedByMe(FilePages):
     async def _remaining_access(self, request: WebRequest) -> str:
         """Return how the recipient of the share that was just removed can still open its entry, or ""."""
         query, sharing = request.query, self._cloud.sharing
-        if recipient := query.text("recipient", ""):
+        if recipient := self._cloud.renamed.key(query.text("recipient", "")):
             with suppress(FilesError):
                 entry = await self._home(request).lookup(names_in(query.text("path", "")))
                 listed = await sharing.access_list(request.login.name, entry)
@@ -71,7 +72,7 @@ class SharedByMe(FilePages):
                 await given.origin.shares.unshare(given.access.entry_id, recipient)
             [given] = await sharing.locate([given])
             if given.path:
-                query |= {"path": path_text(given.path), "recipient": recipient}
+                query |= {"path": path_text(given.path), "recipient": shown_name(recipient)}
         return see_other(request, f"/file/shared?{urlencode(query)}")
 
     def _row(self, given: ManagedShare[Share | Link]) -> dict[str, Any]:

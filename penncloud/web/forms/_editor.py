@@ -33,6 +33,7 @@ from penncloud.services.forms.questions import (
 from penncloud.services.forms.trash import FormTrash
 from penncloud.services.identity.links.limits import limits_of
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import ask_on_conflict, read_base
@@ -158,7 +159,7 @@ class EditorPages:
             )
         trash_key = await self._trash.add(access)
         return see_other(
-            request, with_undo(f"/forms?owner={access.form.owner}", "forms", trash_key)
+            request, with_undo(f"/forms?owner={shown_name(access.form.owner)}", "forms", trash_key)
         )
 
     async def _open(self, request: WebRequest, address: str) -> Access[Edit]:

@@ -117,7 +117,7 @@ class FormPages(MigrationPages):
         migration = await service.status(migration_id)
         old = await service.system(migration_id)
         shown = _Shown(*_fields.fields_of(migration, old, is_own=self._is_own), migration_id, old)
-        shown.user = user or request.query.text("user", "")
+        shown.user = user or self._context.cloud.renamed.key(request.query.text("user", ""))
         shown.has_list = not shown.user and request.query.text("part", "") == "people"
         shown.has_system = self._is_own or not (shown.user or shown.has_list)
         if shown.user:

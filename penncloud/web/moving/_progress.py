@@ -78,7 +78,7 @@ class ProgressPages(MigrationPages):
         return see_other(request, f"{self.root}/{migration_id}{query}")
 
     async def left_out(self, request: WebRequest, migration_id: str) -> bytes:
-        user, after = (request.query.text(each, "")[:200] for each in ("user", "after"))
+        user, after = self._queried_user(request), request.query.text("after", "")[:200]
         items = await self._service(request).left_out(migration_id, user, after, PER_PAGE + 1)
         return self._page(
             request,
@@ -91,7 +91,7 @@ class ProgressPages(MigrationPages):
         )
 
     async def result(self, request: WebRequest, migration_id: str) -> bytes:
-        user, after = (request.query.text(each, "")[:200] for each in ("user", "after"))
+        user, after = self._queried_user(request), request.query.text("after", "")[:200]
         result = await self._service(request).result(migration_id, user, after, PER_PAGE + 1)
         url = f"{self.root}/{migration_id}"
         return self._page(
@@ -106,9 +106,12 @@ class ProgressPages(MigrationPages):
         )
 
     async def download(self, request: WebRequest, migration_id: str) -> None:
-        user = request.query.text("user", "")[:200]
+        user = self._queried_user(request)
         rows = self._service(request).left_out_csv(migration_id, user)
         await send_download(request, "left-out.csv", "text/csv; charset=utf-8", rows)
+
+    def _queried_user(self, request: WebRequest) -> str:
+        return self._context.cloud.renamed.key(request.query.text("user", "")[:200])
 
 
 def _page_number(request: WebRequest) -> int:

@@ -131,8 +131,8 @@ class LoginPages:
             )
         except TooManyPasswords as error:
             return self._page(request, problem=message_of(error))
-        server = request.base_url
-        return see_other(request, f"nc://login/server:{server}&user:{name}&password:{password}")
+        server, username = request.base_url, shown_name(name)
+        return see_other(request, f"nc://login/server:{server}&user:{username}&password:{password}")
 
     async def create_password(self, request: WebRequest) -> dict[str, str]:
         """Give an app password to a client that has logged in with the password of the account."""

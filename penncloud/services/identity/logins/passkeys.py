@@ -39,6 +39,7 @@ from penncloud.services.identity.logins.ways import (
     Proof,
     Theft,
 )
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.store.table import Table
 
 MAX_PER_ACCOUNT: Final = 50
@@ -173,7 +174,7 @@ class Passkeys(Checker[PasskeyResponse], Issuer[NewPasskey, list[str]]):
             rp_name=cloud_name,
             # The browser returns it at the login, which needs no username then.
             user_id=name.encode(),
-            user_name=name,
+            user_name=shown_name(name),
             challenge=await self._new_challenge(client),
             authenticator_selection=AuthenticatorSelectionCriteria(
                 resident_key=ResidentKeyRequirement.REQUIRED,

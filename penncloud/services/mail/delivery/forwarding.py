@@ -232,7 +232,7 @@ class Forwarding:
         wanted = self._forwarders.pop(owner, None)
         if wanted is not None:
             self._owners[owner] = False
-            address = f"{owner}@{self._delivery.addresses.domain}"
+            address = self._delivery.addresses.renamed.address(owner)
             held = mailbox_reference("inbox", owner)
             can_forward = await self._delivery.addresses.can_forward(owner)
             if not can_forward:

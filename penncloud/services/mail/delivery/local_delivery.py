@@ -407,7 +407,7 @@ class LocalDelivery:
             is_open = target.is_active and not may_refuse and owner not in target.owners
             if not (is_open and await self.has_space(target, size_bytes)):
                 return ""
-        return f"{owner}@{self.domain}"
+        return self.addresses.renamed.address(owner)
 
 
 async def _add_together(
