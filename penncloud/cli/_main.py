@@ -86,6 +86,7 @@ _MODULES: Final = (
     "backups.backup",
     "backups.backup_plan",
     "backups.restore",
+    "backups.recover",
     "backups.extract",
     "running.node",
     "running.address",

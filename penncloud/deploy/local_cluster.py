@@ -88,7 +88,7 @@ from penncloud.rpc.registration import PROBE_AGENT
 from penncloud.services.common import Common
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.client.connect import check_store, connect_table, started
-from penncloud.store.table import Table, Unavailable
+from penncloud.store.table import StorageFailed, Table, Unavailable
 
 # A server that exits this often before it listens once will not start.
 MAX_FAILED_STARTS: Final = 3
@@ -156,6 +156,8 @@ class LocalCluster:
         self._failed = ""
         self._is_new = False
         self.is_serving = False
+        # Why some of the only replicas cannot be read, if that has kept the cloud from becoming ready.
+        self.damage = ""
         self._settings: Sequence[Setting] = ()
         self._previous_files: dict[Path, Document] = {}
         self._previous_urls = url_choice.Notes()
@@ -278,8 +280,8 @@ class LocalCluster:
 
         In a new cloud, also wait for the first administrator, whose password is then removed from the
         configuration. Returns "" if `stop` fires first. Raises NotReady, after discarding the settings.
-        If the cloud has other machines, the login page may depend on them: see `is_serving`. The timeout
-        begins again after a conversion of old data.
+        If the cloud has other machines, the login page may depend on them: see `is_serving`. It may also
+        depend on damaged files: see `damage`. The timeout begins again after a conversion of old data.
         """
         clock = self._environment.reactor
         deadline = clock.seconds() + timeout_s
@@ -297,6 +299,12 @@ class LocalCluster:
             if has_others and clock.seconds() >= patience:
                 await self._share_configuration()
                 return url
+            if clock.seconds() >= patience:
+                patience = clock.seconds() + OTHER_MACHINES_WAIT_S
+                self.damage = await self._find_damage()
+                if self.damage:
+                    await self._share_configuration()
+                    return url
             has_page = await self._has_login_page()
             if has_page and await self._wait_for_conversion(stop):
                 deadline = clock.seconds() + timeout_s
@@ -321,6 +329,12 @@ class LocalCluster:
             if not is_private(cluster, section(kind, keys, f"[{role}]")):
                 return False
         return True
+
+    async def _find_damage(self) -> str:
+        with suppress(Unavailable, StorageFailed):
+            async with self.open_table() as table:
+                return next((each.reason for each in (await table.list_damage()).ranges), "")
+        return ""
 
     async def _has_login_page(self) -> bool:
         topology = self.agent.topology

@@ -55,6 +55,7 @@ EXECUTED_BY = {
     r"(penncloud )?backup-plan start-over": "tests.cli.backups.test_new_key.StartOverTests",
     r"\S+ -m tests\.visibility .*": "tests.visibility.test_seeds.LongTests",
     r"penncloud damage .*": "tests.processes.test_damaged_photo.DamagedPhotoTests",
+    r"penncloud recover.*": "tests.cli.backups.test_recover.RecoverTests",
     r"penncloud purge": "tests.processes.test_purge.PurgeTests",
     r"CELLS=.*|curl .*\$CELLS.*": "tests.web.files.documents.test_cells.CellTests",
     r"penncloud note show": "tests.cli.test_control_characters.ControlCharacterTests",

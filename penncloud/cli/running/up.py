@@ -253,6 +253,11 @@ async def _run_cluster(
                 manager.ready()
                 if cluster.is_serving:
                     print_line(f"PennCloud is ready at {url}")
+                elif cluster.damage:
+                    print_line(
+                        f"Only a part of the cloud works at {url}, because a file is damaged:"
+                        f" {cluster.damage}\nStop the cloud, and run `penncloud recover`."
+                    )
                 else:
                     print_line(f"This machine serves at {url} as soon as enough of the others run")
                 if arguments.demo:

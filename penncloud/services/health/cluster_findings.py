@@ -241,10 +241,12 @@ def _check_nodes(view: ClusterView, stopped: Collection[str]) -> Iterable[Findin
 def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Finding]:
     by_state: dict[str, list[int]] = {}
     for tablet in view.tablets:
-        by_state.setdefault(tablet.state, []).append(tablet.id)
+        # Starting servers does not help a tablet whose replicas are all damaged.
+        is_lost = bool(tablet.damaged) and tablet.damaged == tablet.members
+        by_state.setdefault("damaged" if is_lost else tablet.state, []).append(tablet.id)
     advice = {
         "unavailable": tr("start the storage servers that have them (see `penncloud status`)"),
-        "damaged": tr("see the server's log; restore a backup if there is no intact replica"),
+        "damaged": tr("replicas repair each other; on a single machine, run `penncloud recover`"),
         "degraded": tr("start the missing storage servers or add one; replicas are then restored"),
     }
     for state, text in advice.items():

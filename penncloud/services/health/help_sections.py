@@ -21,6 +21,7 @@ SECTIONS: Final = {
     "servers": "running/repair#a-service-is-down",
     "servers:few": "running/machines#add-a-machine",
     "servers:copies": "running/repair#a-tablet-is-degraded-damaged-or-unavailable",
+    "servers:damaged": "running/damaged-disks",
     "servers:lag": "running/repair#a-tablet-is-degraded-damaged-or-unavailable",
     "servers:tablets": "running/repair#a-tablet-is-degraded-damaged-or-unavailable",
     "machines": "running/machines#which-failures-a-cloud-survives",

@@ -53,7 +53,7 @@ class TabletInfo(msgspec.Struct, frozen=True):
 
     `state`: `degraded` has fewer live members than configured, `damaged` has a member with an unusable copy,
     `unavailable` has no live primary. `learners` are joining members, `leaving` are members to be removed.
-    `unusable` are members whose copy cannot become primary.
+    `unusable` are members whose copy cannot become primary, and `damaged` those whose copy is damaged.
     """
 
     id: int
@@ -67,6 +67,7 @@ class TabletInfo(msgspec.Struct, frozen=True):
     learners: list[str] = []
     leaving: list[str] = []
     unusable: list[str] = []
+    damaged: list[str] = []
 
 
 class CoordinatorInfo(msgspec.Struct, frozen=True):

@@ -144,6 +144,11 @@ class ViewBuilder:
                 for one in tablet.members
                 if (replica := self._replica(tablet.id, one)) and not replica.eligible
             ],
+            damaged=[
+                one
+                for one in tablet.members
+                if (replica := self._replica(tablet.id, one)) and replica.damaged
+            ],
         )
 
     def _tablet_state(self, tablet: TabletRecord) -> TabletState:

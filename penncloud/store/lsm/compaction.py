@@ -194,8 +194,8 @@ class Compactor(BackgroundWorker[_Job]):
         """Return a merge for the tablet with the most tables. Merges that lack free space come last."""
         too_large = None
         for tablet in sorted(self._store.tablets.values(), key=lambda each: -len(each.tables)):
-            sizes = [table.size_bytes for table in tablet.tables]
-            if tablet.damage or self._settled.get(tablet.tablet) == sizes:
+            sizes = [table.size_bytes for table in tablet.mergeable_tables]
+            if self._settled.get(tablet.tablet) == sizes:
                 continue
             tables = pick_tables(sizes)
             if tables is None:

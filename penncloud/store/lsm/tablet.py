@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from itertools import chain
+from itertools import chain, takewhile
 from typing import Final, Protocol, TypeAlias
 
 import msgspec
@@ -150,6 +150,14 @@ class TabletStore:
             self.reported.add(reason)
             self.on_damage(self, reason)
         return TabletDamaged(self.tablet, reason)
+
+    @property
+    def mergeable_tables(self) -> list[Table]:
+        """The tables that are newer than all with known damage."""
+        if self.damaged or len(self.reported) >= _MAX_REPORTED:
+            return []
+        paths = {reason.partition(":")[0] for reason in self.reported}
+        return list(takewhile(lambda table: table.path not in paths, self.tables))
 
     def mark_damaged(self, reason: str) -> None:
         """Refuse all use of the tablet, because unknown data is missing."""

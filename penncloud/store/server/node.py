@@ -68,6 +68,10 @@ _STARTUP_ERRORS: Final = (
     CorruptMetadata,
     DiskError,
 )
+_HOW_TO_RECOVER: Final = (
+    ". On a single machine, run `penncloud recover`."
+    " If other servers have replicas, move this directory away"
+)
 # Roles that can use the key-value protocol, and internal calls. Each call has its own roles too.
 KEY_VALUE_ROLES: Final = frozenset(("http", "smtp", "imap", "admin"))
 RPC_ROLES: Final = frozenset(("storage", "coordinator", "admin", *LISTENER_ROLES))
@@ -208,7 +212,8 @@ class StorageNode:
             self._replicas.open(incarnation, metadata, found)
             self._assignment = AssignmentFile(self._disk)
         except _STARTUP_ERRORS as error:
-            raise ConfigurationError(f"data directory {role.data_dir}: {error}") from error
+            advice = "" if isinstance(error, NewerFormat | DiskError) else _HOW_TO_RECOVER
+            raise ConfigurationError(f"data directory {role.data_dir}: {error}{advice}") from error
         context.peers = Peers(self._environment, role.id, incarnation, self._replicas)
         context.proposals = Proposals(
             role.id, incarnation, self._replicas.proposal_applied, self._assigned

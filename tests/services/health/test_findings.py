@@ -99,6 +99,12 @@ class MachineTests(SynchronousTestCase):
             ["machine-3:down", "tablets:unavailable", "tablets:damaged"],
         )
 
+    def test_the_only_replica_is_damaged(self):
+        only = tablet(1, "unavailable", members=1)
+        view = replace(healthy(), tablets=[replace(only, damaged=only.members)])
+        [found] = [each for each in check_cluster(view, 1) if each.level == "bad"]
+        self.assertIn("`penncloud recover`", found.advice)
+
     def test_two_machines_are_told_to_add_one(self):
         view = on_machines(healthy(), 1, 2, 2)
         view = replace(view, coordinators=view.coordinators[:2], tablets=[tablet(1, members=2)])

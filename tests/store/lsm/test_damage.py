@@ -55,6 +55,17 @@ class DamageTests(SynchronousTestCase):
         self.assertIn("checksum", machine.engine.damage(2))
         self.assertEqual(machine.engine.damage(1), "")
 
+    def test_tables_that_are_newer_than_a_corrupt_block_are_merged(self) -> None:
+        machine = self.machine
+        self._flip(2)
+        machine.settle(3 * _REST_S)
+        for version in range(2, 30):
+            machine.write(2, version, put("new", str(version), "y" * 100))
+            machine.run(machine.engine.checkpoint(2))
+        machine.settle()
+        self.assertLess(len(machine.engine.checkpoint_of(2).tables), 10)
+        self.assertEqual(len(list(machine.engine.get_many(2, b"new", [b"2", b"29"]))), 2)
+
     def test_scrub_continues_after_a_restart(self) -> None:
         """Restarts that are more frequent than rounds do not hide damage, and the next round reads all."""
         machine = self.machine

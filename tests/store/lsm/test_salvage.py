@@ -5,60 +5,16 @@ from __future__ import annotations
 import random
 from contextlib import closing
 
-from attrs import evolve
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.store.lsm.keys import HASH_SPACE, pack
+from penncloud.store.lsm.keys import pack
 from penncloud.store.lsm.salvage import Salvage
 from penncloud.store.lsm.store import LOG, MANIFEST, TABLES, VALUES
 from penncloud.store.lsm.table import FOOTER_BYTES
 from tests.harness.memory_disk import Decay, MemoryDisk
-from tests.store.lsm.machine import SMALL, Machine, delete, put
-
-
-def stopped_server(seed: int, rows: int = 12) -> tuple[MemoryDisk, dict[bytes, bytes]]:
-    """Return a disk with several tables, large values and log segments, and its cells by key."""
-    machine = Machine(seed, evolve(SMALL, compression="zstd" if seed % 2 else "none"))
-    rng = random.Random(seed)
-    machine.open()
-    machine.run(machine.engine.create_tablet(1, 0, HASH_SPACE))
-    machine.engine.set_meta(1, lambda: b"meta")
-    cells = {}
-    for version in range(1, 25 * rows):
-        row, col = f"row{rng.randrange(rows)}", f"col{rng.randrange(20)}"
-        key = pack(row.encode(), col.encode())
-        if rng.random() < 0.2:
-            cells.pop(key, None)
-            machine.write(1, version, delete(row, col))
-        else:
-            cells[key] = rng.randbytes(8) * rng.choice((1, 10, 30, 200))
-            machine.write(1, version, put(row, col, cells[key]))
-    machine.run(machine.engine.close())
-    machine.settle()
-    return machine.disk, cells
-
-
-def after_start(disk: MemoryDisk) -> MemoryDisk:
-    """Return a disk on which a server has run, and written much to another tablet."""
-    machine = Machine()
-    machine.disk = disk._crash_into(MemoryDisk(machine.clock, machine.random))
-    machine.engine = machine._engine()
-    found = machine.open()[1]
-    if not found.damaged:
-        machine.engine.commit(1, found.version + len(found.tail))
-    machine.run(machine.engine.create_tablet(2, 0, 1))
-    for version in range(1, 8):
-        machine.write(2, version, *(put("other", str(n), "x" * 900) for n in range(5)))
-    machine.run(machine.engine.drop_tablet(2))
-    machine.engine.reclaim()
-    machine.settle()
-    machine.run(machine.engine.close())
-    return machine.disk
-
-
-def paths_in(disk: MemoryDisk, directory: str, suffix: str = "") -> list[str]:
-    return [f"{directory}/{name}" for name in disk.listdir(directory) if name.endswith(suffix)]
+from tests.store.lsm.machine import Machine
+from tests.store.lsm.stopped import after_start, paths_in, stopped_server
 
 
 class SalvageTests(SynchronousTestCase):

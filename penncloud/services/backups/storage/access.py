@@ -169,21 +169,19 @@ class AccessCells:
         self.found += self._rules.select(cells)
 
 
-class SavedAccess:
-    """The cells of a backup that have access rules. `cells` are all, or those from `AccessCells`."""
+class AccessState:
+    """Cells of an earlier time that have access rules. `read` returns any cell of that time."""
 
     def __init__(
         self,
-        repository: Repository,
-        manifest: Manifest,
         features: Sequence[Feature | type[Feature]],
-        cells: Iterable[SavedCell],
+        cells: _Cells,
+        read: Callable[[bytes, bytes], bytes | None],
     ) -> None:
-        self._repository = repository
-        self._manifest = manifest
         self._features = features
+        self._read = read
         self.rules = _Rules(features)
-        self.cells = {(x.row, x.col): repository.value(x) for x in self.rules.select(cells)}
+        self.cells = cells
 
     def table(self) -> AbstractContextManager[SavedTable]:
         return closing(_table_of(self.cells))
@@ -206,7 +204,7 @@ class SavedAccess:
                 present=new,
                 now=now,
                 choices=choices,
-                read_saved=_reader_of(self._repository, self._manifest),
+                read_saved=self._read,
                 namers={
                     feature.name: rule.name_item
                     for feature in self._features
@@ -226,13 +224,52 @@ class SavedAccess:
             )
         return Closure(substitutes, comparison.consequences)
 
-    async def close(self, choices: Choices, now: float) -> Closure:
-        """Like `compare`, with a cloud in which everything was revoked. See `closed_access`."""
-        closure = await self.compare(self._assumed(now), Choices(choices.reopened), now)
+    async def close(
+        self, choices: Choices, now: float, is_doubtful: Callable[[_Address], bool] = lambda _: True
+    ) -> Closure:
+        """Like `compare`, with a cloud in which all doubtful access was revoked. See `closed_access`."""
+        closure = await self.compare(
+            self._assumed(now, is_doubtful), Choices(choices.reopened), now
+        )
         kept, notes = keep_mail(closure.substitutes, self.codec, _mail_keeper(self.cells))
         return Closure(
             {**closure.substitutes, **kept}, [*map(reworded, closure.consequences), *notes]
         )
+
+    def _assumed(self, now: float, is_doubtful: Callable[[_Address], bool]) -> _Cells:
+        assumptions = {
+            rule: assumption_for(feature.name, rule)
+            for feature in self._features
+            for rule in feature.access_rules
+        }
+        assumed = {}
+        for address, value in self.cells.items():
+            found = self.rules.find(*address)
+            assume = found and assumptions[found[0]]
+            if not (found and assume and is_doubtful(address)):
+                assumed[address] = value
+                continue
+            codec = found[1].codec
+            with suppress(ValueError, msgspec.MsgspecError):  # `_compare` reports it.
+                if (closed := assume(codec.decode(value), now)) is not None:
+                    assumed[address] = codec.encode(closed)
+        return assumed
+
+
+class SavedAccess(AccessState):
+    """The cells of a backup that have access rules. `cells` are all, or those from `AccessCells`."""
+
+    def __init__(
+        self,
+        repository: Repository,
+        manifest: Manifest,
+        features: Sequence[Feature | type[Feature]],
+        cells: Iterable[SavedCell],
+    ) -> None:
+        values = {(x.row, x.col): repository.value(x) for x in _Rules(features).select(cells)}
+        super().__init__(features, values, _reader_of(repository, manifest))
+        self._repository = repository
+        self._manifest = manifest
 
     async def plan_without_cloud(self, choices: Choices, now: float) -> AccessPlan:
         """Plan a restore for which no cloud tells what was revoked. Raises as `compare`."""
@@ -246,25 +283,6 @@ class SavedAccess:
         closure = await self.close(choices, now)
         closed = ClosedAccess(manifest.name, manifest.digest, now, tuple(sorted(choices.reopened)))
         return AccessPlan(closure.substitutes, [*closure.consequences, note], {}, closed=closed)
-
-    def _assumed(self, now: float) -> _Cells:
-        assumptions = {
-            rule: assumption_for(feature.name, rule)
-            for feature in self._features
-            for rule in feature.access_rules
-        }
-        assumed = {}
-        for address, value in self.cells.items():
-            found = self.rules.find(*address)
-            assume = found and assumptions[found[0]]
-            if not (found and assume):
-                assumed[address] = value
-                continue
-            codec = found[1].codec
-            with suppress(ValueError, msgspec.MsgspecError):  # `_compare` reports it.
-                if (closed := assume(codec.decode(value), now)) is not None:
-                    assumed[address] = codec.encode(closed)
-        return assumed
 
 
 async def plan_access(

@@ -1,0 +1,116 @@
+"""`penncloud recover` on real files. `tests.harness.simulation.test_decay` compares it with a model."""
+
+import subprocess
+from contextlib import closing
+
+from attrs import evolve
+from prometheus_client import CollectorRegistry
+from twisted.internet.defer import succeed
+
+from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.real_disk import RealDisk
+from penncloud.platform.stored import decode_json
+from penncloud.services.identity.accounts import Account
+from penncloud.store.lsm.engine import Engine
+from penncloud.store.lsm.entry import Entry, PutEffect
+from penncloud.store.lsm.options import EngineOptions
+from penncloud.store.lsm.salvage import Salvage
+from tests.cli.backups.offline import DiskClock
+from tests.cli.exporting.case import ExportCase, tree_of
+from tests.processes.ports import free_base_port, port_options
+
+
+class RecoverTests(ExportCase):
+    def setUp(self):
+        super().setUp()
+        self.note = self.upload("note", 20_000)
+        self.back_up()
+        self.root, self.clock = self.directory / "data", DiskClock()
+        self.storage = self.root / "storage-1"
+        self.environment = evolve(
+            self.world.environment, reactor=self.clock, give_way=lambda: succeed(None)
+        )
+        self.connector.run = lambda command: self.clock.complete(command(self.environment))
+        self.patch(subprocess, "run", lambda words, **_: subprocess.CompletedProcess(words, 0, ""))
+
+    def create(self, layout="--single"):
+        options = [layout, "--reopen=all", "--domain=example.org", *port_options(free_base_port())]
+        self.command(0, "restore", self.backups, f"--data={self.root}", *options)
+
+    def recover(self, code, *options):
+        return self.command(code, "recover", f"--data={self.root}", *options)
+
+    def cells(self):
+        with closing(Salvage(RealDisk(str(self.storage), None))) as salvage:
+            return {(cell.row, cell.col): cell.value for cell in salvage.cells()}
+
+    def is_disabled(self, name):
+        return decode_json(self.cells()[b"user/" + name, b"account"], Account).disabled
+
+    def lose_a_write(self):
+        """Write three cells to the log, and damage the second."""
+
+        async def write():
+            disk = RealDisk(str(self.storage), self.clock)
+            options = EngineOptions(segment_bytes=65536)
+            engine = Engine(disk, self.environment, options, CollectorRegistry())
+            [found] = await engine.open()
+            for number in (1, 2, 3):
+                put = PutEffect(b"row", b"%d" % number, b"write %d" % number)
+                await engine.append([Entry(1, found.version + number, 1, b"", 0, (put,), b"")])
+            await engine.close()
+            await disk.close()
+
+        self.clock.complete(write())
+        self.damage(self.storage / "lsm/log", b"write 2")
+
+    def test_damaged_index_loses_nothing(self):
+        self.create()
+        self.assertIn("are intact", self.recover(0))
+        before = self.cells()
+        self.damage(self.storage / "lsm/tables", b"PCTABLE1")
+        self.assertIn("Nothing was lost", self.recover(0))
+        after = self.cells()
+        self.assertEqual({row for (row, _), _ in before.items() ^ after.items()}, {b"audit"})
+        self.command(0, "lsm", "verify", self.storage)
+
+    def test_loss_is_named_and_needs_a_confirmation(self):
+        self.create()
+        self.damage(self.storage / "lsm/tables", self.note[5000:5020])
+        before = tree_of(self.storage / "lsm")
+        self.assertRegex(self.recover(0, "--dry-run"), "content of leavy: .*note.* is incomplete")
+        self.assertIn("add --yes", self.recover(2))
+        self.assertEqual(tree_of(self.storage / "lsm"), before)
+        self.assertIn("with the losses above", self.recover(0, "--yes"))
+        self.assertIn("are intact", self.recover(0))
+
+    def test_lost_write_closes_access(self):
+        self.create()
+        self.lose_a_write()
+        output = self.recover(0, "--yes")
+        self.assertRegex(output, r"One write .* may be lost(.|\n)*leavy: .*files.*mail")
+        self.assertIn("[account:leavy]", output)
+        self.assertTrue(self.is_disabled(b"leavy"))
+        self.assertEqual([col for row, col in self.cells() if row == b"row"], [b"1", b"3"])
+
+    def test_access_can_be_kept(self):
+        self.create()
+        self.lose_a_write()
+        self.assertIn("matches nothing", self.recover(2, "--yes", "--reopen=account:nobody"))
+        self.recover(0, "--yes", "--reopen=all")
+        self.assertFalse(self.is_disabled(b"leavy"))
+
+    def test_backup_of_another_cloud_is_refused(self):
+        self.create()
+        self.lose_a_write()
+        self.assertIn("made from this data directory", self.recover(2, self.backups, "--yes"))
+
+    def test_running_cloud_is_refused(self):
+        self.create()
+        self.addCleanup(DirectoryLock(str(self.storage)).release)
+        self.assertIn("stop the cloud", self.recover(2))
+
+    def test_other_clouds_are_refused(self):
+        self.assertIn("no cloud in", self.recover(2))
+        self.create("--no-single")
+        self.assertIn("one storage server", self.recover(2))
