@@ -87,7 +87,7 @@ class ReferenceTests(SynchronousTestCase):
         scene = of_user()
         references = fill(scene)
 
-        async def do_nothing(*_):
+        async def do_nothing(*_, **__):
             pass
 
         self.patch(type(scene.cloud.feature(MailFeature).dependents), "end", do_nothing)
@@ -104,6 +104,14 @@ class SuccessionTests(SynchronousTestCase):
         self.assertEqual(
             reaching(scene, references, "lee"), names(references) - {"recovery address"}
         )
+
+    def test_a_recovery_address_ends_as_soon_as_its_alias_is_transferred(self):
+        scene = of_alias()
+        references = [each for each in fill(scene, is_user=False) if each.told == "reader"]
+        scene.sign_up("lee")
+        scene.wait(scene.cloud.deletions.start("kim", "lee", actor=ADMIN))
+        scene.wait(scene.cloud.deletions.complete("kim"))
+        self.assertEqual(reaching(scene, references, "lee"), set())
 
     def test_an_alias_can_be_given_to_a_successor(self):
         scene = of_alias()

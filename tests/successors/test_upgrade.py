@@ -15,7 +15,7 @@ from penncloud.services.mail.lists import roster
 from tests.rights.table import ADMIN, OWNER
 from tests.services.migrations.converting import convert_again
 from tests.successors.references import UNBOUND, fill, names, reaching
-from tests.successors.scene import of_alias, of_group, of_user
+from tests.successors.scene import Scene, of_alias, of_group, of_user
 
 
 @contextmanager
@@ -68,6 +68,17 @@ class UpgradeTests(SynchronousTestCase):
         # Nothing tells when these were stored.
         undated = {"recovery address", "author of a held post"}
         self.assertEqual(reaching(scene, made, "kim"), names(made) - UNBOUND - undated)
+
+    def test_a_canceled_deletion_ends_nothing(self):
+        scene = Scene("lab", "lab")
+        with previous_release():
+            scene.send(OWNER, 'PUT /api/v1/mail/forwarding {"addresses": ["lab"]}')
+            scene.pass_days(1)
+            scene.wait(scene.cloud.deletions.start_group("lab", actor=ADMIN))
+            scene.wait(scene.cloud.deletions.cancel("lab", actor=ADMIN))
+        self.upgrade(scene)
+        forwarding = scene.send(OWNER, "GET /api/v1/mail/forwarding").json
+        self.assertEqual(forwarding["addresses"], ["lab@penncloud"])
 
     def test_an_alias_that_was_deleted_before(self):
         scene = of_alias()

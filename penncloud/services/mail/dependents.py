@@ -77,9 +77,9 @@ class Dependents:
                 found.append(Consequence("loss", each.kind, each.address, each.text))
         return found
 
-    async def end(self, owner: str) -> None:
+    async def end(self, owner: str, *, is_transferred: bool = False) -> None:
         """End what leads to a deleted owner. Call this before the owner is removed from the aliases."""
-        is_transferred = any(each.local == owner for each in await self._aliases.all())
+        is_transferred |= any(each.local == owner for each in await self._aliases.all())
         async for each, has_successor in self._leading_to(owner, is_transferred):
             if not has_successor:
                 async with skipping(self._common.table, owner, f"{each.kind} of {each.holder}"):

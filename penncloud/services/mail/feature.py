@@ -353,6 +353,7 @@ class MailFeature(Feature):
     async def hand_over(self, owner: str, new_owner: str) -> None:
         # Once the owner is gone, an administrator may have changed the alias.
         if await self._common.accounts.exists(owner) or await find_group(self._table, owner):
+            await self.dependents.end(owner, is_transferred=True)
             emptied = await emptied_groups(self._common.groups, owner)
             await self.aliases.hand_over(owner, new_owner, emptied)
             await self.disabled_users.replace_target(owner, new_owner)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from functools import partial
-from typing import Final
 
 from attrs import define, field
 from msgspec.structs import replace
@@ -34,21 +33,19 @@ from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.settings.mail_settings import MailSettings, change_settings
 from penncloud.services.migrations.failures import convert_each
 
-_FREEING: Final = ("release name", "delete group", "delete alias")
-
 
 @define
 class _History:
     """The last times of some events, in Unix seconds. They are 0 if the audit log has none."""
 
-    freed: dict[str, float] = field(factory=lambda: defaultdict(float))  # by name
+    aliases_deleted: dict[str, float] = field(factory=lambda: defaultdict(float))
     groups_created: dict[str, float] = field(factory=lambda: defaultdict(float))
     # By user and address.
     forwarded: dict[tuple[str, str], float] = field(factory=lambda: defaultdict(float))
 
     def add(self, entry: AuditEntry) -> None:
-        if entry.action in _FREEING:
-            self.freed[name_in(entry.target)] = entry.at
+        if entry.action == "delete alias":
+            self.aliases_deleted[entry.target.partition("@")[0].lower()] = entry.at
         elif entry.action == "create group":
             self.groups_created[entry.target] = entry.at
         elif entry.action == "forward mail":
@@ -62,9 +59,10 @@ async def bind_old_addresses(common: Common) -> None:
     async for page in ACTIONS_ROW.open(common.table).pages(ENTRIES):
         for entry in page.values():
             history.add(entry)
-    if not (history.freed or await DELETION_ROW.open(common.table).has_any(TAGS)):
+    if not (history.aliases_deleted or await DELETION_ROW.open(common.table).has_any(TAGS)):
         return
-    await convert_each(sorted(history.freed), partial(_convert_name, common, history))
+    await convert_each(sorted(history.aliases_deleted), partial(_retire_alias, common))
+    await convert_each(sorted(history.groups_created), partial(_date_group, common, history))
     owners = [each async for each in all_owners(partial(next_owners, common.table))]
     await convert_each(owners, partial(_convert_user, common, history))
     for each in await common.feature(MailFeature).dependents.of_cloud():
@@ -72,13 +70,15 @@ async def bind_old_addresses(common: Common) -> None:
             await each.end()
 
 
-async def _convert_name(common: Common, history: _History, name: str) -> None:
-    """Date a group that reuses a name, or retire the name of a deleted alias."""
+async def _retire_alias(common: Common, name: str) -> None:
     if await is_unowned(common.table, name) and not await bind(common.table, [name]):
         await retire_name(common.table, name)
+
+
+async def _date_group(common: Common, history: _History, name: str) -> None:
     group = await find_group(common.table, name)
     if group and group.tag and not group.created:
-        created = max(history.freed[name], history.groups_created[name])
+        created = history.groups_created[name]
         await GROUP_ROW.open(common.table).update(
             GROUPS[name], lambda old: old and replace(old, created=created)
         )
@@ -102,7 +102,7 @@ async def _has_changed_hands(common: Common, history: _History, setting: Depende
     else:  # Nothing records when a recovery address was set, but it is no older than its account.
         account = await common.accounts.get(setting.holder)
         made_s = account.created if account else 0.0
-    if await find_owner(common.table, name) and made_s < history.freed.get(name, 0.0):
+    if await find_owner(common.table, name) and made_s < history.aliases_deleted[name]:
         return True  # After an alias, the next owner has no tag.
     return bool(await common.references.ended([setting.address], made_s=made_s))
 
