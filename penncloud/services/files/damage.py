@@ -164,7 +164,7 @@ class _OwnerSearch:
         row = self._tree.row
         sources = [source(row, await row.read(TREE))]
         names: list[str] = []
-        current = entry_id
+        current, folder_id = entry_id, ROOT
         while current != ROOT and len(names) < MAX_READ_DEPTH:
             node = await row.read(NODES[current])
             if node.value is None:
@@ -172,9 +172,13 @@ class _OwnerSearch:
             sources.append(source(row, node))
             if node.value.parent == TRASH:
                 return await self._locate_in_trash(current, names, sources)
+            if not names:
+                folder_id = node.value.parent
             names.insert(0, node.value.name)
             current = node.value.parent
-        return _Place("/".join(names), Address(self._tree.user, entry_id).url, sources)
+        # The page of its folder has the actions to replace and delete it.
+        url = "/file" if folder_id == ROOT else Address(self._tree.user, folder_id).url
+        return _Place("/".join(names), url, sources)
 
     async def _unless_deleted(
         self, entry_id: str, below: Sequence[str], sources: Sequence[CellVersion]

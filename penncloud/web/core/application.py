@@ -64,7 +64,7 @@ from penncloud.web.core.languages import locale_of, translate_message
 from penncloud.web.core.offline import is_from_outbox, respond_once
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.routing import Router
-from penncloud.web.core.security import SAFE_METHODS
+from penncloud.web.core.security import SAFE_METHODS, SECURITY_HEADERS
 from penncloud.web.core.single_use import FIELD, respond_single_use
 from penncloud.web.core.time_zones import reader_zone, time_zone
 
@@ -419,6 +419,8 @@ class Application:
         # A download has set these, and browsers would take the error page for the file.
         for name in _CONTENT_HEADERS:
             request.responseHeaders.removeHeader(name)
+        for header, value in SECURITY_HEADERS:
+            request.setHeader(header, value)
         # Sync clients skip an item after status 500. After 503, they would stop.
         text = tr("This item is damaged on the server, and cannot be read.")
         return self.error_response(request, WebError(500, text))

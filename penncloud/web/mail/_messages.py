@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import wraps
 from io import BytesIO
@@ -17,6 +18,7 @@ from markupsafe import escape
 from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.platform.i18n import tr, trc
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.base.rights import Read
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.addresses import NamedAddress
@@ -190,11 +192,10 @@ class Messages:
     ) -> bool:
         if copy.message.entry.id == original.entry.id:
             return True
-        try:
+        with suppress(MessageNotFound), skipping_lost():
             parsed = await self.open(mailbox, original.folder, original.uid)
-        except MessageNotFound:
-            return False
-        return await self._environment.run_in_thread(contains, copy.contents, parsed.contents)
+            return await self._environment.run_in_thread(contains, copy.contents, parsed.contents)
+        return False
 
     async def content(self, item: Item) -> bytes:
         """Return a part's decoded content."""

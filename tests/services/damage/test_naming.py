@@ -20,7 +20,7 @@ class FileTests(DamageCase):
         self.damage_blob(photo.blob)
         [item] = self.items()
         self.assertEqual(item.label, "alice: the file “Photos/a.jpg”")
-        self.assertIn(photo.id, item.url)
+        self.assertIn(folder.id, item.url)
 
     def test_a_part_of_a_joined_file_gets_its_path(self):
         uploads = self.cloud.files.partial_uploads("alice")

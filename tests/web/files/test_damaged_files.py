@@ -6,6 +6,7 @@ import zipfile
 
 from penncloud.services.base.blobs import CHUNK_BYTES, chunk_cells
 from penncloud.services.files.tree.entries import ROOT
+from penncloud.web.core.security import CONTENT_SECURITY_POLICY
 from tests.harness.clouds import cloud_on
 from tests.web.files.case import HTML, FilesCase
 
@@ -13,9 +14,9 @@ PHOTO = random.Random(1).randbytes(2 * CHUNK_BYTES + 5000)
 
 
 class DamagedFileTests(FilesCase):
-    async def upload_damaged(self, name, chunk):
-        await self.client.put(name, PHOTO)
-        file = await cloud_on(self.table).files.tree("ann").find(ROOT, name)
+    async def upload_damaged(self, name, chunk, folder=ROOT):
+        await self.client.put(name, PHOTO, folder)
+        file = await cloud_on(self.table).files.tree("ann").find(folder, name)
         row, column, _ = list(chunk_cells(file.blob))[chunk]
         self.table.damage(row, column)
 
@@ -26,6 +27,19 @@ class DamagedFileTests(FilesCase):
         self.assertIn("damaged on the server", answer.text)
         self.assertIn("text/html", answer.headers.getRawHeaders("content-type")[0])
         self.assertFalse(answer.headers.hasHeader("content-disposition"))
+        policy = answer.headers.getRawHeaders("content-security-policy")
+        self.assertEqual(policy, [CONTENT_SECURITY_POLICY])
+
+    async def test_the_copy_of_a_folder_has_the_others_and_names_the_damaged_one(self):
+        folder, target = await self.client.folder("Photos"), await self.client.folder("Copies")
+        await self.upload_damaged("a.jpg", 1, folder)
+        await self.client.put("b.jpg", b"intact", folder)
+        request = {"folder": ROOT, "items": [{"name": "Photos"}], "target": target}
+        answer = await self.client.post("/file/copy", request)
+        self.assertIn("a.jpg", answer.text)
+        self.assertIn("is damaged on the server", answer.text)
+        copy = (await self.client.entries(target))["Photos"]
+        self.assertEqual(list(await self.client.entries(copy["id"])), ["b.jpg"])
 
     async def test_a_zip_file_has_the_others_and_names_the_damaged_ones(self):
         await self.upload_damaged("a.jpg", 0)

@@ -8,6 +8,8 @@ from typing import NamedTuple, Unpack
 from attrs import define, field
 from msgspec.structs import replace
 
+from penncloud.platform.i18n import tr
+from penncloud.services.base.blobs import BlobDamaged
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.history.versions import add_version
@@ -26,6 +28,13 @@ from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.space import Space
 from penncloud.services.files.writing.uploads import FileOptions, Uploads
 from penncloud.services.identity.quotas import QuotaExceeded
+
+
+class DamagedFile(FilesError):
+    def __init__(self, file: Entry) -> None:
+        super().__init__(
+            tr("“{name}” is damaged on the server, and cannot be copied", name=file.name)
+        )
 
 
 class CopiedFile(NamedTuple):
@@ -57,7 +66,8 @@ class Copier:
         With `overwrite`, a file becomes the new content of a file with that name. Other entries with that
         name are moved to the trash. If an error interrupts the copy of a folder, the copied part remains.
 
-        Raises BadName, NameTaken, NoSuchEntry, Changed, IntoItself, TooDeep, QuotaExceeded.
+        Raises BadName, NameTaken, NoSuchEntry, Changed, IntoItself, TooDeep, QuotaExceeded. Raises
+        DamagedFile after it has copied all other files.
         """
         folder, entry = await self.source.find_item(item)
         name = clean_name(name)
@@ -95,8 +105,10 @@ class Copier:
                 async for piece in pieces:
                     await upload.write(piece)
             copy = await upload.finish()
-        except BaseException:
+        except BaseException as error:
             await upload.abort()
+            if isinstance(error, BlobDamaged):
+                raise DamagedFile(original) from error
             raise
         if is_markdown(original.name):
             self.markdown_files[original.id] = copy.id
@@ -107,7 +119,7 @@ class Copier:
 
         It takes those that the acting user may see, and nobody else gets to see them.
         """
-        with suppress(QuotaExceeded, FilesError):
+        with suppress(QuotaExceeded, FilesError, BlobDamaged):
             has_all = True
             for original, copy in self._with_versions:
                 versions = await visible_versions(self.source, original)
@@ -134,8 +146,14 @@ class Copier:
         copy = await Editor(self.target).create_folder(
             target_id, name, created=created, original=original
         )
+        damaged = None
         async for entry in self.source.children(original.id):
-            await self._copy_entry(entry, copy.id, entry.name)
+            try:
+                await self._copy_entry(entry, copy.id, entry.name)
+            except DamagedFile as error:
+                damaged = damaged or error
+        if damaged:
+            raise damaged
         return await Editor(self.target).change(
             Item(target_id, name), modified=original.modified, properties=original.properties
         )
