@@ -161,6 +161,7 @@ EXECUTED_BY = {
     r"penncloud backup \S+ (--key-file \S+ --final|--cancel-final)": (
         "tests.processes.test_backup.BackupTests"
     ),
+    r"penncloud backup (\S+ --key-file \S+ --purge|--remove)": "tests.cli.backups.test_removal.RemovalTests",
     r"backup-plan set --new-key": "tests.cli.backups.test_new_key.NewKeyTests",
     r"penncloud backup-plan show-key": "tests.cli.backups.test_backup_plan.LostKeyTests",
     r"penncloud (backup-plan run --now --check|restore \S+ --key-file \S+ --data \S+( --host \S+)?)": (

@@ -168,8 +168,11 @@ def _require_complete(arguments: argparse.Namespace, manifest: Manifest) -> None
 
 def _back_up(arguments: argparse.Namespace) -> int:
     cluster, credentials = get_cluster(arguments), get_credentials(arguments)
+    traffic = Traffic(arguments.upload_limit)
 
     async def run(environment: Environment) -> int:
+        if traffic.upload_limit:  # Otherwise, Ctrl-C would wait minutes for the end of an upload.
+            environment.reactor.addSystemEventTrigger("before", "shutdown", traffic.interrupt)
         async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
             source = Source(arguments, environment, table, progress)
             setup = source.read_setup() if repository.key else None
@@ -206,7 +209,7 @@ def _back_up(arguments: argparse.Namespace) -> int:
     with Progress() as progress:
         key = _find_key(arguments, progress)
         arguments.target = target_with_key(arguments.target, key)
-        files = open_target(arguments.target, traffic=Traffic(arguments.upload_limit))
+        files = open_target(arguments.target, traffic=traffic)
         with closing(Repository(files, key)) as repository:
             repository.open_to_write()
             return connector_of(arguments).run(run, credentials)
@@ -270,7 +273,7 @@ def _verify(repository: Repository, selected: str, progress: Progress) -> int:
             problems.append(f"{name} is damaged: {error}")
             continue
         if gaps:
-            problems.append(f"{name} is incomplete; {describe_gaps(gaps)}")
+            problems.append(f"{name} is incomplete; {describe_gaps(gaps, len(gaps))}")
         else:
             progress.print(f"{name}: ok ({manifest.cells:,} cells, {manifest.bytes:,} bytes)")
     if problems:

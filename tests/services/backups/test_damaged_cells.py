@@ -60,7 +60,7 @@ class DamageTests(TargetTestCase):
         self.table.damage(b"row", b"col")
         made = self.save()
         self.assertNotIn((b"row", b"col"), self.saved(made.name))
-        self.assertEqual(self.lacking(made), ["row row, column col"])
+        self.assertEqual(self.lacking(made), ["the column “col” of the row “row”"])
         self.assertEqual(last_copies(self.repository), {first.name})
 
     def test_last_backup_before_each_loss_is_kept_until_the_loss_is_gone(self):

@@ -10,7 +10,7 @@ from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.files import BackupDamaged, Directory
 from penncloud.services.backups.storage.layers import SavedCell, read_frames
 from penncloud.services.backups.storage.pruning import prune
-from penncloud.services.backups.storage.repository import Repository
+from penncloud.services.backups.storage.repository import BackupPruned, Repository
 from penncloud.services.cloud import DECLARATIONS
 from tests.cli.backups.release_backups import backup_of
 from tests.services.backups.case import KEY, Killed, MemorySnapshot, TargetTestCase
@@ -26,6 +26,7 @@ class PruningTestCase(TargetTestCase):
     def delete(self, numbers):
         for number in numbers:
             self.run_now(self.table.delete(b"row%d" % number, b"col"))
+        self.put(b"busy", b"col", b"")  # A `MemorySnapshot` has the version of its newest cell.
 
     def prune(self, **options):
         """Return the bytes that were written."""
@@ -116,6 +117,21 @@ class PruningTests(PruningTestCase):
         self.assertRaises(BackupDamaged, self.prune, is_thorough=True)
         path.write_bytes(whole)
         self.assertEqual(self.saved(second.name), self.contents(self.table))
+
+    def test_reader_tells_a_pruning_from_damage(self):
+        self.write(range(100))
+        first = self.save()
+        self.delete(range(80))
+        second = self.save()
+        self.repository.remove(first.name)
+        for error in BackupPruned, BackupDamaged:
+            reader = Repository(self.directory)
+            cells = list(reader.all_cells(second.name, reader.latest().tablets))
+            if error is BackupPruned:
+                self.prune(is_thorough=True)
+            else:
+                (self.directory / "packs" / f"{reader.latest().packs[0]}.pack").unlink()
+            self.assertRaises(error, reader.values, cells)
 
     def test_backups_of_all_earlier_releases_stay_readable(self):
         for release in "0.3", "0.5", "0.6", "0.8":

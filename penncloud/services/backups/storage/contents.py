@@ -15,6 +15,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import decode_json
 from penncloud.services.backups.storage.layers import CellName, SavedCell, size_of
@@ -30,6 +31,7 @@ from penncloud.services.base.blobs import INLINE_CONTENTS, BlobRef, chunk_cells
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.references import BackupCell, prefixes_of
 from penncloud.store.table import BLOB_ROWS
+from penncloud.store.wire.fields import quote
 
 _MAX_LISTED: Final = 20
 # With more changes in memory, all references are checked instead.
@@ -57,26 +59,28 @@ class ContentsMissing(PennCloudError):
         super().__init__(f"{describe_gaps(gaps)}\n{consequence}")
 
 
-def describe_gaps(gaps: dict[CellName, Gap]) -> str:
+def describe_gaps(gaps: dict[CellName, Gap], limit: int = _MAX_LISTED) -> str:
     """Return report lines: the number of incomplete files and messages, and the first few names."""
     names = sorted({gap.needed_by for gap in gaps.values()})
     lines = [f"files and messages with missing contents: {len(names):,}"]
-    lines += [f"  {name}" for name in names[:_MAX_LISTED]]
-    if len(names) > _MAX_LISTED:
-        lines.append(f"  and {len(names) - _MAX_LISTED:,} more")
+    lines += [f"  {name}" for name in names[:limit]]
+    if len(names) > limit:
+        lines.append(f"  and {len(names) - limit:,} more")
     return "\n".join(lines)
 
 
 def with_lacking(gaps: dict[CellName, Gap], lacking: Iterable[CellName]) -> dict[CellName, Gap]:
     """Add the cells that a backup lacks to its gaps. Chunks matter only if they are gaps already."""
-    others = {
-        (row, col): Gap(
-            f"row {row.decode(errors='replace')}, column {col.decode(errors='replace')}"
-        )
-        for row, col in lacking
-        if not row.startswith(BLOB_ROWS)
-    }
+    others = {name: Gap(_describe(*name)) for name in lacking if not name[0].startswith(BLOB_ROWS)}
     return others | gaps
+
+
+def _describe(row: bytes, col: bytes) -> str:
+    return tr(
+        "the column “{column}” of the row “{row}”",
+        column=quote(col).decode(),
+        row=quote(row).decode(),
+    )
 
 
 class GapSearch:

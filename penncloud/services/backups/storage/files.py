@@ -61,6 +61,11 @@ class Traffic:
         self._clock = clock
         self._sleep = sleep
         self._sent_until = clock()
+        self._is_interrupted = False
+
+    def interrupt(self) -> None:
+        """Make a thread that is sending raise KeyboardInterrupt, so that the process can exit."""
+        self._is_interrupted = True
 
     def receive(self, data: bytes) -> bytes:
         self.bytes += len(data)
@@ -69,6 +74,8 @@ class Traffic:
     def send(self, data: bytes) -> bytes:
         """Block until the data may be sent, and return it."""
         self.bytes += len(data)
+        if self._is_interrupted and data:
+            raise KeyboardInterrupt
         if limit := self.upload_limit:
             now = self._clock()
             self._sent_until = max(self._sent_until, now - _BURST_S) + len(data) * 8 / (limit * 1e6)

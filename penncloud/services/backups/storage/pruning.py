@@ -32,6 +32,7 @@ from penncloud.services.backups.storage.layers import (
 from penncloud.services.backups.storage.lookup import newest_first
 from penncloud.services.backups.storage.origins import find_origins, narrowed, with_layers
 from penncloud.services.backups.storage.repository import (
+    PRUNED_SUFFIX,
     BackupWriter,
     Manifest,
     Repository,
@@ -56,8 +57,6 @@ MIN_WASTE_BYTES: Final = 1024 * 1024
 ROUND_BYTES: Final = 1024**3
 _ROUND_SHARE: Final = 0.05
 _ROUND_PER_LAYER_BYTE: Final = 10
-# It keeps the names of the new files apart from those of any backup.
-_NAME_SUFFIX: Final = "p"
 _STEP: Final = "Pruning"
 
 
@@ -83,7 +82,9 @@ def prune(
         pruning = _Pruning(repository, packed, progress)
         rounds = pruning.plan_thorough() if is_thorough else pruning.plan()
         for packs in rounds:
-            pruning.run_round(repository.create(repository.unused_name(now(), _NAME_SUFFIX)), packs)
+            pruning.run_round(
+                repository.create(repository.unused_name(now(), PRUNED_SUFFIX)), packs
+            )
             if should_stop():
                 break
     if not rounds:

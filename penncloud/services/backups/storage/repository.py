@@ -92,6 +92,8 @@ MIN_PACKED_BYTES: Final = 4096
 PACK_BYTES: Final = 32 * 1024 * 1024
 _FORMAT: Final = b"penncloud backup 1\n"
 _ENCRYPTED_FORMAT: Final = b"penncloud encrypted backup 1\nkey %s\n"
+# The names of the files that a pruning writes end with it, which keeps them apart from those of any backup.
+PRUNED_SUFFIX: Final = "p"
 _LATEST: Final = "LATEST"
 _CHECKPOINT: Final = "backups/checkpoint"
 _REPLACEMENTS: Final = "backups/replacements"
@@ -123,6 +125,10 @@ class WrongKey(PennCloudError):
 
 class NoSuchBackup(PennCloudError):
     """The target does not contain this backup, or no backup at all."""
+
+
+class BackupPruned(PennCloudError):
+    """Another process has moved the data of a backup while it was read. Nothing is damaged."""
 
 
 class SavedTablet(msgspec.Struct, frozen=True):
@@ -337,6 +343,8 @@ class Repository:
         self._plain = Directory(target) if isinstance(target, Path) else target
         self._files = self._plain if key is None else EncryptedFiles(self._plain, key)
         self._decompressor = zstandard.ZstdDecompressor()
+        # The newest layer of each manifest that was read. None if nobody else can prune the target.
+        self._read_layers: dict[str, str] | None = {}
         self.key = key
         self.label = self._plain.label
 
@@ -356,6 +364,7 @@ class Repository:
                 )
             )
         self._files.lock()
+        self._read_layers = None
         try:
             if not self.exists():
                 write_file(self._plain, "FORMAT", self._format)
@@ -587,6 +596,8 @@ class Repository:
         if self.key is None:
             # Without a key, these fields are not authenticated.
             manifest = msgspec.structs.replace(manifest, configuration="", plan=None)
+        if self._read_layers is not None and manifest.pack_uses:
+            self._read_layers[name] = max(each.layer or "" for each in manifest.tablets)
         cluster = manifest.cluster.removesuffix(COMPRESSED_MARK)
         # Its directory may have been renamed.
         return msgspec.structs.replace(manifest, name=name, cluster=cluster)
@@ -636,7 +647,12 @@ class Repository:
             return cell.value
         path, offset = pack_path(cell.packed.pack), cell.packed.offset
         size = cell.packed.compressed_size or cell.size
-        stored = read_part(self._files, path, offset, _CHECKSUM_BYTES + size)
+        try:
+            stored = read_part(self._files, path, offset, _CHECKSUM_BYTES + size)
+        except BackupDamaged as error:
+            if isinstance(error.__cause__, FileNotFoundError):
+                self._check_not_pruned()
+            raise
         value = stored[_CHECKSUM_BYTES:]
         if len(value) == size and checksum(value) == stored[:_CHECKSUM_BYTES]:
             if not cell.packed.compressed_size:
@@ -647,6 +663,20 @@ class Repository:
         raise BackupDamaged.of(
             self._files, path, tr("the value at offset {offset} is damaged", offset=offset)
         )
+
+    def _check_not_pruned(self) -> None:
+        """Raise BackupPruned if a pruning, which replaces all layers, is newer than a manifest in use."""
+        if not self._read_layers:
+            return
+        writers = map(_writer_of, self._files.sizes("layers"))
+        newest = max((each for each in writers if each.endswith(PRUNED_SUFFIX)), default="")
+        if newest > min(self._read_layers.values()):
+            raise BackupPruned(
+                tr(
+                    "{path} was pruned while it was being read. Run the command again",
+                    path=self.label,
+                )
+            )
 
     def verify(
         self,
@@ -714,7 +744,7 @@ class Repository:
 
     def unused_name(self, now: float, suffix: str = "") -> str:
         """Return the time as a name that no backup, pack or layer has, or else one of the next seconds."""
-        taken = {*self.names(), *(path.split("/")[1].partition(".")[0] for path in self.sizes())}
+        taken = {*self.names(), *map(_writer_of, self.sizes())}
         times = (datetime.fromtimestamp(now + extra_s, UTC) for extra_s in range(len(taken) + 1))
         return next(
             name for at in times if (name := at.strftime(NAME_FORMAT) + suffix) not in taken
@@ -738,6 +768,11 @@ def _manifest_text(manifest: Manifest) -> bytes:
     marked = msgspec.structs.replace(manifest, cluster=manifest.cluster + COMPRESSED_MARK)
     file = _ManifestFile(marked, _totals_checksum(manifest))
     return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
+
+
+def _writer_of(path: str) -> str:
+    """Return the name of the backup or pruning that has written a pack or layer."""
+    return path.split("/")[1].partition(".")[0]
 
 
 def _manifest_path(name: str) -> str:
