@@ -154,6 +154,7 @@ EXECUTED_BY = {
     r"penncloud backup-plan (set .*|show|pause|resume|remove)|backup-plan set": (
         "tests.cli.backups.test_backup_plan.BackupPlanCommandTests"
     ),
+    r"penncloud extract( .*)?": "tests.cli.exporting.test_extract.ReleaseTests",
     r"penncloud restore --user": "tests.cli.backups.test_restore_owner.WholeOwnerTests",
     r"penncloud restore \S+ --key-file \S+ --access-only.*": (
         "tests.processes.test_backup_bucket.DisasterTests"

@@ -27,10 +27,10 @@ from penncloud.services.base.restoration import CheckProgress
 # The values of a batch are in memory together. They are read pack by pack, so larger batches download
 # fewer blocks of a bucket twice.
 _MAX_BATCH_BYTES: Final = 32 * 1024 * 1024
-_MIN_BATCH_BYTES: Final = 2 * 1024 * 1024
+_MIN_BATCH_BYTES: Final = 1024 * 1024
 _BATCH_CELLS: Final = 20_000
 # An interruption repeats a batch, so a backup has at least so many.
-_MIN_BATCHES: Final = 64
+_MIN_BATCHES: Final = 256
 _MAX_DAMAGED_PACKS: Final = 1000
 
 

@@ -12,14 +12,15 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
-from itertools import chain
+from itertools import chain, pairwise
 from operator import itemgetter, lt
-from typing import Final, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
-from attrs import define, field
+from attrs import define, evolve, field
 
 from penncloud.platform.scheduling.long_work import chunks
+from penncloud.platform.scheduling.prefetching import prefetched
 from penncloud.platform.text.sizes import size_text
 from penncloud.rpc.registration import DATA_VERSION
 from penncloud.services.backups.storage.access import (
@@ -63,11 +64,11 @@ from penncloud.store.wire.limits import MAX_COL_BYTES, MAX_ROW_BYTES, MAX_VALUE_
 # Cells that are hashed together, of up to 1 MiB each.
 _COMPARED_CELLS: Final = 32
 _THREADED_BYTES: Final = 1024 * 1024
-
-_T = TypeVar("_T")
-# Tablets are halved until there are so many, or they are smaller than this.
-_MIN_TABLETS: Final = 32
-_MIN_HALVED_BYTES: Final = 8_000_000
+# A batch, and the end of a tablet before it.
+_PREFETCHED: Final = 2
+# An interruption repeats a tablet. So there are at least so many, if each then has at least this size.
+_MIN_TABLETS: Final = 40
+_MIN_TABLET_BYTES: Final = 4_000_000
 
 
 class Ingested(msgspec.Struct, frozen=True):
@@ -77,6 +78,15 @@ class Ingested(msgspec.Struct, frozen=True):
     digest: str
     bytes: int
     lost: list[CellName]
+
+
+class _Batch(NamedTuple):
+    """The intact cells of a batch with their keys and values, and the others."""
+
+    keys: list[bytes]
+    cells: list[SavedCell]
+    values: list[bytes]
+    damaged: list[SavedCell]
 
 
 class Checkpoints(Protocol):
@@ -153,36 +163,51 @@ class Ingestion:
             cells = list(map(_as_saved, scanned))
             for observe in observers:
                 observe(cells)
-        start = done[-1].hi if done else 0
-        with closing(Scratch(SavedCell)) as scratch:
-            cursor = Cursor(_sorted_runs(self._repository, self._manifest, scratch, start))
-            for tablet in _tablets(self._manifest, initial_tablets, start):
-                done.append(await self._write_tablet(table, tablet, cursor, observers))
+        tablets = list(_tablets(self._manifest, initial_tablets, done[-1].hi if done else 0))
+        if not tablets:
+            return done
+        # Reading and decrypting take about as long as writing and comparing.
+        with closing(prefetched(self._read(tablets), _PREFETCHED)) as read:
+            for tablet in tablets:
+                of_tablet = iter(read.__next__, None)
+                done.append(await self._write_tablet(table, tablet, of_tablet, observers))
                 if tablet.hi < HASH_SPACE or len(done) > 1:
                     self._checkpoints.add_tablet(len(done), done[-1])
         return done
 
     async def _write_tablet(
-        self, table: OfflineTable, tablet: Tablet, cursor: Cursor, observers: Sequence[CellObserver]
+        self,
+        table: OfflineTable,
+        tablet: Tablet,
+        read: Iterator[_Batch],
+        observers: Sequence[CellObserver],
     ) -> Ingested:
         digest = Digest()
         lost: list[SavedCell] = []
-        runs = self._read(tablet, cursor, observers, lost)
+
+        def runs() -> Iterator[tuple[list[bytes], list[bytes]]]:
+            for batch in read:
+                lost.extend(batch.damaged)
+                for observe in observers:
+                    observe(batch.cells)
+                yield batch.keys, batch.values
+                self._written_bytes += sum(map(len, batch.values))
+                self._progress("Restoring", self._written_bytes / max(1, self._manifest.bytes))
+
         version = minimum_version(self._manifest, tablet) + 1
-        with closing(_read_ahead(runs)) as ahead:
-            written = await table.add_tablet(tablet.lo, tablet.hi, version, ahead)
-        _add_to_digest(digest, written)
+        _add_to_digest(digest, await table.add_tablet(tablet.lo, tablet.hi, version, runs()))
         add_unread(digest, lost)
         return Ingested(tablet.hi, digest.hex(), digest.bytes, [(x.row, x.col) for x in lost])
 
-    def _read(
-        self,
-        tablet: Tablet,
-        cursor: Cursor,
-        observers: Sequence[CellObserver],
-        lost: list[SavedCell],
-    ) -> Iterator[tuple[list[bytes], list[bytes]]]:
-        """Yield the keys and values of a tablet in batches. Cells with damaged values go to `lost`."""
+    def _read(self, tablets: Sequence[Tablet]) -> Generator[_Batch | None, None, None]:
+        """Yield the batches of consecutive tablets, and None after each tablet."""
+        with closing(Scratch(SavedCell)) as scratch:
+            cursor = Cursor(_sorted_runs(self._repository, self._manifest, scratch, tablets[0].lo))
+            for tablet in tablets:
+                yield from self._read_tablet(tablet, cursor)
+                yield None
+
+    def _read_tablet(self, tablet: Tablet, cursor: Cursor) -> Iterator[_Batch]:
         last_key, label = hash_key(tablet.lo), self._repository.label
         saved = map(itemgetter(1), chain.from_iterable(cursor.up_to(hash_key(tablet.hi))))
         for batch in batches(saved, self._manifest):
@@ -194,13 +219,8 @@ class Ingestion:
             cells, values, damaged = read_intact(self._repository, batch)
             if damaged:
                 self._refuse_lost_access(damaged)
-                lost += damaged
                 keys = keys_of(cells)
-            for observe in observers:
-                observe(cells)
-            yield keys, values
-            self._written_bytes += sum(each.size for each in batch)
-            self._progress("Restoring", self._written_bytes / max(1, self._manifest.bytes))
+            yield _Batch(keys, cells, values, damaged)
 
     def _refuse_lost_access(self, damaged: Sequence[SavedCell]) -> None:
         """Raise BackupDamaged for a cell with an access rule, because it may have limited some access."""
@@ -224,15 +244,6 @@ def _as_saved(cell: ScannedCell) -> SavedCell:
     return SavedCell(cell.row, cell.col, cell.version, cell.size_bytes, value)
 
 
-def _read_ahead(items: Iterator[_T]) -> Generator[_T, None, None]:
-    """Yield items, while a thread gets the next one. So the backup is read while the tables are written."""
-    with ThreadPoolExecutor(1) as thread:
-        following = thread.submit(next, items, None)
-        while (item := following.result()) is not None:
-            following = thread.submit(next, items, None)
-            yield item
-
-
 def _add_to_digest(digest: Digest, cells: Iterator[ScannedCell]) -> None:
     """Add cells to a digest. A thread hashes large ones while the next are read."""
     with ThreadPoolExecutor(1) as thread:
@@ -250,18 +261,19 @@ def _add_to_digest(digest: Digest, cells: Iterator[ScannedCell]) -> None:
 
 def _tablets(manifest: Manifest, initial_count: int, start: int) -> Iterator[Tablet]:
     """Yield the ranges of the new tablets in order, from the hash `start` on."""
+    count = min(_MIN_TABLETS, manifest.bytes // _MIN_TABLET_BYTES)
     waiting = even_ranges(initial_count)[::-1]
     while waiting:
         lo, hi = waiting.pop()
         tablet = Tablet(id=0, lo=lo, hi=hi, epoch=0, primary="", members=())
         at = split_point(manifest, tablet)
-        is_wide = (hi - lo) * _MIN_TABLETS > HASH_SPACE
-        if at is None and is_wide and manifest.bytes * (hi - lo) > _MIN_HALVED_BYTES * HASH_SPACE:
-            at = (lo + hi) // 2
         if at is not None:
             waiting += [(at, hi), (lo, at)]
-        elif hi > start:
-            yield Tablet(id=0, lo=max(lo, start), hi=hi, epoch=0, primary="", members=())
+            continue
+        parts = max(1, round(count * (hi - lo) / HASH_SPACE))
+        for low, high in pairwise(lo + (hi - lo) * each // parts for each in range(parts + 1)):
+            if high > start:
+                yield evolve(tablet, lo=max(low, start), hi=high)
 
 
 def _sorted_runs(

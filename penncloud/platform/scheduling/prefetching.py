@@ -1,0 +1,32 @@
+"""Lets a command produce the next items of a blocking generator while it works on the present one."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Generator
+from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
+from typing import TypeVar
+
+_T = TypeVar("_T")
+
+
+def prefetched(items: Generator[_T, None, None], count: int) -> Generator[_T, None, None]:
+    """Yield the items and the exception of a generator that a thread runs `count` items ahead.
+
+    Waiting for an item blocks. Close the result before anything else uses the generator's objects.
+    """
+
+    def take() -> list[_T]:
+        return list(islice(items, 1))
+
+    with ThreadPoolExecutor(1) as thread:
+        waiting = deque(thread.submit(take) for _ in range(count))
+        try:
+            while found := waiting.popleft().result():
+                waiting.append(thread.submit(take))
+                yield found[0]
+        finally:
+            for each in waiting:
+                each.cancel()
+            thread.submit(items.close).result()
