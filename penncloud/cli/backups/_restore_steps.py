@@ -7,7 +7,10 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
+from attrs import evolve
+
 from penncloud.cli._backup_target import newest_with_later_key
+from penncloud.cli._cluster import http_section
 from penncloud.cli._command import DONE, FAILED
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups._source import warn
@@ -72,6 +75,12 @@ def choices_of(arguments: argparse.Namespace) -> Choices:
     typed = ",".join(arguments.reopen or ()).replace(",", " ").split()
     reopened = {each.strip("[]") for each in typed}
     return Choices(reopened, arguments.new_passwords, arguments.is_private)
+
+
+def choices_for_running_cloud(arguments: argparse.Namespace) -> Choices:
+    http = http_section(arguments)
+    is_closed = http is not None and http.sign_up == "closed"
+    return evolve(choices_of(arguments), configures_no_sign_up=is_closed)
 
 
 def use_up_final(repository: Repository, manifest: Manifest) -> None:

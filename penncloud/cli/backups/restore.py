@@ -47,6 +47,7 @@ from penncloud.cli.backups._restore_questions import (
 )
 from penncloud.cli.backups._restore_steps import (
     adopt_plan,
+    choices_for_running_cloud,
     choices_of,
     names_of,
     naming_damage,
@@ -291,7 +292,7 @@ def _restore(
             if arguments.dry_run:
                 if not arguments.replace:
                     await check_empty(target)
-                plan = await plan_with(choices_of(arguments))
+                plan = await plan_with(choices_for_running_cloud(arguments))
                 print_preview(_preview(manifest, plan.consequences), is_dry_run=True)
                 return DONE
             writers = await running_writers(directory, control)
@@ -314,7 +315,7 @@ def _restore(
             await pause.begin(writers)
             try:
                 # Only now, because until the frontends have stopped, people can revoke more.
-                plan = await plan_with(choices_of(arguments))
+                plan = await plan_with(choices_for_running_cloud(arguments))
                 _print_plan(manifest, plan, is_new=is_new)
                 await check.save(checked.progress)
                 async with started(target.loader):

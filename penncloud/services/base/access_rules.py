@@ -34,11 +34,13 @@ class Choices:
         The name `OWNER` also selects each `OWNER/ITEM`.
     trusts_new_secrets: passwords and second factors that were set after the backup stay valid.
     is_private: the original and the restored cloud are private, so only known revocations count.
+    configures_no_sign_up: `sign_up` in the running cloud's [http] section is "closed".
     """
 
     reopened: Collection[str] = ()
     trusts_new_secrets: bool = False
     is_private: bool = False
+    configures_no_sign_up: bool = False
 
     def reopening(self, kind: str, name: str) -> set[str]:
         """Return the items of `reopened` that select a revocation."""

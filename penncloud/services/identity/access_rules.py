@@ -212,6 +212,9 @@ async def _invitation(cell: Difference[Any]) -> Any:
 async def _sign_up(cell: Difference[Settings | None]) -> Settings | None:
     saved, present = cell.saved or DEFAULT_SETTINGS, cell.present or DEFAULT_SETTINGS
     texts = {"sign_up": "Signing up stays as limited as it is now."}
+    is_closed = present.sign_up is None and cell.comparison.choices.configures_no_sign_up
+    if is_closed and saved.sign_up == "invitation":
+        present = replace(present, sign_up="closed")
     closed = cell.comparison.restrict(saved, present, "setting", "sign-up", texts)
     return cell.saved if closed == saved else closed
 

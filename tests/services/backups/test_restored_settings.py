@@ -90,6 +90,13 @@ class CloudSettingsTests(RuleCase):
                 found = self.restored_settings({name: saved}, {name: present})
                 self.assertEqual(getattr(found, name), stricter, (saved, present))
 
+    def test_invitations_do_not_return_where_the_configuration_has_closed_sign_up(self):
+        self.wait(self.cloud.settings.change("root", sign_up="invitation"))
+        self.back_up()
+        self.wait(self.cloud.settings.change("root", sign_up=None))
+        self.assertIn("[setting:sign-up]", str(self.restore(configures_no_sign_up=True)))
+        self.assertEqual(self.wait(self.cloud.settings.stored()).sign_up, "closed")
+
     def test_a_later_quota_does_not_stay_with_a_later_sign_up(self):
         self.back_up()
         self.wait(self.cloud.settings.change("root", sign_up="closed", default_quota_bytes=0))
