@@ -41,10 +41,14 @@ _INTENDED = {
 }
 # The requests whose responses may have an old name, and why.
 KEEP_OLD_NAMES = {
-    "the user can still send from the old address": r"/mail/(settings|compose|drafts/|inbox/1/(edit|forward|reply))",
+    "the user can still send from the old address": (
+        r"/mail/(settings|compose|drafts/|inbox/1/(edit|forward|reply))"
+    ),
     "stored data": r"/(account|users/\w+|groups/\w+)/export$|/admin/cells|/jobs",
     "the log is searchable by both": r"/audit",
-    "ids that apps and scripts store": r" /(ocs/|session$|offline/|notifications/state|chat/status|.*/pre_auth)",
+    "ids that apps and scripts store": (
+        r" /(ocs/|session$|offline/|notifications/state|chat/status|.*/pre_auth)"
+    ),
 }
 
 # These rows spell out an id that the cloud issues.

@@ -44,9 +44,9 @@ from penncloud.services.identity.groups import find_group, find_owner, group_mem
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
 from penncloud.services.identity.links.limits import SAME_LIMITS, Limits
 from penncloud.services.identity.links.link import Linked, LinkState
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.identity.rows import Group, is_guest
 from penncloud.store.table import SubOperation
-from penncloud.services.identity.renamed_users import shown_name
 
 ShareRight = Literal["busy", "read", "write"]
 EffectiveRight = Literal["none", "busy", "read", "write"]

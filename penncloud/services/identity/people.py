@@ -57,9 +57,9 @@ from penncloud.services.identity.profiles import (
     person_of,
     words_of,
 )
+from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.identity.rows import GUEST, USER_ROWS, is_guest, read_group
 from penncloud.store.table import SubOperation, Table, Unavailable
-from penncloud.services.identity.renamed_users import RenamedUsers
 
 FOLLOW_PROFILE: Final = JobKind(
     "directory", "Copies the profile of a user to the directory.", is_per_owner=True
@@ -315,9 +315,7 @@ class People:
         pages = [loaded.page(span) for span in spans]
         copies = {each.key[1]: each for page in pages for each in page}
         people = Persons({name: person_of(name, each.value) for name, each in copies.items()})
-        found = [
-            each for each in people.values() if is_match(typed, *self._searched(each))
-        ]
+        found = [each for each in people.values() if is_match(typed, *self._searched(each))]
         order = name_order(fold)
         found.sort(key=lambda each: (order(each.label), each.name))
         return Found(found, all(page.more for page in pages[1:] or pages))

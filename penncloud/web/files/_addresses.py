@@ -110,7 +110,8 @@ class RequestPages(FilePages):
         """Answer an access request: share with the `role` "view" or "edit", or decline with "none"."""
         form = request.form()
         address, asker = self._address(form), self._user_name(form.text("user"))
-        role, url = form.text("role"), f"/file/request?id={address.id}&user={self._cloud.renamed.username(asker)}"
+        role = form.text("role")
+        url = f"/file/request?id={address.id}&user={self._cloud.renamed.username(asker)}"
         if role not in {"view", "edit", "none"}:
             raise WebError(400, tr("Choose whether to allow viewing or editing, or to decline."))
         _, entry = await self._home(request).find_address(address)

@@ -140,8 +140,8 @@ class Lines(list):
 def _merged_schema(schema):
     """Merge the alternatives of a JSON schema, so that an additional one hides nothing of the others."""
     merged = {key: value for key, value in schema.items() if key != "anyOf"}
-    for each in schema["anyOf"]:
-        each = _merged_schema(each) if "anyOf" in each else each
+    for alternative in schema["anyOf"]:
+        each = _merged_schema(alternative) if "anyOf" in alternative else alternative
         values = sorted(merged.get("enum", []) + each.get("enum", []), key=str)
         merged |= {"nullable": True} if each == {"type": "null"} else each
         if values:

@@ -82,8 +82,8 @@ from penncloud.services.common import Common
 from penncloud.services.cooperation import NoticeSender, ReplyListener
 from penncloud.services.formats.addresses import comparable, parse_address, parse_address_list
 from penncloud.services.identity.accounts import is_valid_name
-from penncloud.store.table import Unavailable
 from penncloud.services.identity.renamed_users import shown_name
+from penncloud.store.table import Unavailable
 
 CONFIRM_WITHIN_S: Final = 3600
 MAX_NAME_CHARS: Final = 100

@@ -26,10 +26,10 @@ from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.accounts import find_account, is_valid_name
 from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.renamed_users import RenamedUsers, shown_name
 from penncloud.services.sheets.spreadsheets import kind_of
 from penncloud.services.word.word_files import is_word_file
 from penncloud.store.table import Table
-from penncloud.services.identity.renamed_users import RenamedUsers, shown_name
 
 NEW_OWNER_ROW: Final = RowKind("file-heirs", "Who has the files of deleted owners.")
 _NEW_OWNERS: Final = NEW_OWNER_ROW.columns(
@@ -66,7 +66,9 @@ def address_of(owner: str, entry_id: str) -> Address:
 def parse_address(text: str, renamed: RenamedUsers) -> Address | None:
     """Parse a file's permalink, given as its `key`, `id` or `url`. Return None if the string is neither."""
     owner, _, entry_id = text.removeprefix(PREFIX).partition("/")
-    return Address(renamed.key(owner), entry_id) if is_valid_name(owner) and is_id(entry_id) else None
+    return (
+        Address(renamed.key(owner), entry_id) if is_valid_name(owner) and is_id(entry_id) else None
+    )
 
 
 def page_query(entry: Entry) -> str:

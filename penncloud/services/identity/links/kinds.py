@@ -24,10 +24,10 @@ from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.grants import has_lost_right, link_maker, member_right
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.links.link import AnyLink, Linked, LinkState, PublicLink
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.identity.rows import Group
 from penncloud.services.identity.services import IdentityServices
 from penncloud.store.table import Table
-from penncloud.services.identity.renamed_users import shown_name
 
 KindName = Literal["file", "calendar", "form", "booking"]
 
