@@ -42,6 +42,7 @@ from penncloud.store.lsm.appending import Appender
 from penncloud.store.lsm.block import RawCell
 from penncloud.store.lsm.compaction import Compactor, Merger
 from penncloud.store.lsm.damaged_values import DamagedValues
+from penncloud.store.lsm.disk_space import ServerSpace
 from penncloud.store.lsm.entry import Entry, PutReference, Void, encode
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.flush import Flusher, IdleMemory
@@ -77,9 +78,14 @@ class Engine:
         options: EngineOptions,
         registry: CollectorRegistry,
         merger: Merger | None = None,
+        *,
+        content_disk: Disk | None = None,
     ) -> None:
-        """Set up the engine. `merger` executes large compactions; without it, they run in the reactor."""
-        self._store = Store(disk, environment, options, registry)
+        """Set up the engine. `merger` executes large compactions; without it, they run in the reactor.
+
+        With a `content_disk`, large values are stored there.
+        """
+        self._store = Store(disk, environment, options, registry, content_disk)
         self._tablets = self._store.tablets
         self.damaged_values = DamagedValues(self._store)
         self._appender = Appender(self._store)
@@ -340,6 +346,10 @@ class Engine:
         return self._scrubber.rounds
 
     # -- disk space and compaction ------------------------------------------------------------
+
+    def space(self) -> ServerSpace:
+        """Return the size, free space and reserve of each disk."""
+        return self._store.space()
 
     @property
     def full(self) -> bool:

@@ -40,6 +40,8 @@ class EngineOptions:
     scrub_rest_s: float = 600.0
     # Free disk space below which no checkpoints are received, and deleted data is removed sooner. 0: never.
     reserve_bytes: int = 0
+    # The same for the disk of the large values, if they have their own.
+    content_reserve_bytes: int = 0
 
     def cache_bytes(self, table_bytes: int) -> int:
         """Return the size of the cache for tables of this total size."""

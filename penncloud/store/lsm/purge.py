@@ -79,8 +79,9 @@ class FilePurger:
             store.purged_at = at
             if store.manifest is not self._recorded:
                 # Removed files must not return after a power failure.
-                for directory in (LOG, TABLES, VALUES):
+                for directory in (LOG, TABLES):
                     await store.disk.sync_dir(directory)
+                await store.content_disk.sync_dir(VALUES)
                 await store.edit(lambda manifest: manifest)
                 self._recorded = store.manifest
 

@@ -23,6 +23,7 @@ from penncloud.store.lsm.background import Pacer
 from penncloud.store.lsm.block import RawCell
 from penncloud.store.lsm.cache import BlockCache
 from penncloud.store.lsm.cleared import Clearing
+from penncloud.store.lsm.disk_space import ServerSpace, Space
 from penncloud.store.lsm.entry import Entry, PutReference, encode_note
 from penncloud.store.lsm.errors import NoSuchTablet, StoreDamaged, TableDamaged
 from penncloud.store.lsm.legacy import OLD_DIRECTORIES
@@ -145,7 +146,10 @@ class Counters:
 
 
 class Store:
-    """The engine's directory on `disk`, with its open tablets and tables."""
+    """The engine's directory on `disk`, with its open tablets and tables.
+
+    With a `content_disk`, the value files are there.
+    """
 
     log = Logger()
 
@@ -155,8 +159,10 @@ class Store:
         environment: Environment,
         options: EngineOptions,
         registry: CollectorRegistry,
+        content_disk: Disk | None = None,
     ) -> None:
         self.disk = disk
+        self.content_disk = content_disk or disk
         self.clock: Any = environment.reactor
         self.options = options
         self.metrics = Counters(registry)
@@ -167,7 +173,7 @@ class Store:
         # Total size of the open tables.
         self.table_bytes = 0
         self.cache = BlockCache(options.block_cache_bytes)
-        self.values = ValueFiles(disk, VALUES, self.new_file, options.value_file_bytes)
+        self.values = ValueFiles(self.content_disk, VALUES, self.new_file, options.value_file_bytes)
         # Number of open snapshots.
         self.snapshots = 0
         # Entries that are in the log but not yet durable.
@@ -199,13 +205,13 @@ class Store:
             self._next_file = self.manifest.next_file
             self.purged_at = self.manifest.purged_at or 0
             self._remove_unused_files()
-            if not disk.exists(VALUES):
+            if not self.content_disk.exists(VALUES):
                 # Written by a version without value files.
                 await self._make_value_directory()
             return
         disk.makedirs(LOG)
         disk.makedirs(TABLES)
-        disk.makedirs(VALUES)
+        self.content_disk.makedirs(VALUES)
         await disk.sync_dir("")
         # The directories must be durable before the manifest, which implies that they exist.
         await disk.sync_dir(ROOT)
@@ -213,12 +219,13 @@ class Store:
         await write_manifest(disk, self.manifest)
 
     async def _make_value_directory(self) -> None:
-        self.disk.makedirs(VALUES)
-        await self.disk.sync_dir(ROOT)
+        self.content_disk.makedirs(VALUES)
+        await self.content_disk.sync_dir(ROOT)
 
     def open_values(self, logged: Iterable[Entry]) -> None:
         """Register the existing value files. The log must be open, and has the entries `logged`."""
-        numbers = [int(name.partition(".")[0], 16) for name in self.disk.listdir(VALUES)]
+        names = self.content_disk.listdir(VALUES)
+        numbers = [int(name.partition(".")[0], 16) for name in names]
         self.values.open(numbers, self.wal.position - 1)
         # The number of a missing file must not be used again, because its values are repaired in place.
         effects = (effect for entry in logged for effect in entry.effects)
@@ -330,10 +337,16 @@ class Store:
 
     # -- files --------------------------------------------------------------------------------
 
+    def space(self) -> ServerSpace:
+        data = Space.of(self.disk, self.options.reserve_bytes)
+        if self.content_disk is self.disk:
+            return ServerSpace(data)
+        return ServerSpace(data, Space.of(self.content_disk, self.options.content_reserve_bytes))
+
     @property
     def space_is_low(self) -> bool:
-        """Whether less disk space than `reserve_bytes` is free."""
-        return self.disk.free_bytes() < self.options.reserve_bytes
+        """Whether a disk has less free space than its reserve."""
+        return self.space().is_low
 
     def discard(self, path: str) -> None:
         """Remove an unused file. If that fails, it is removed at the next start or purge."""

@@ -128,8 +128,10 @@ class Header(NamedTuple):
 
 
 def check_space(store: Store, size_bytes: int) -> None:
-    """Raise DiskFull unless so many bytes can be received."""
-    if store.disk.free_bytes() < size_bytes + store.options.reserve_bytes:
+    """Raise DiskFull unless so many bytes can be received. Most of them are large values."""
+    space = store.space()
+    contents = space.for_contents
+    if space.is_low or contents.free_bytes < size_bytes + contents.reserve_bytes:
         raise DiskFull(f"no space for a checkpoint of {size_bytes} bytes")
 
 
@@ -442,7 +444,8 @@ class CheckpointImport:
 
         Raises StoreDamaged and DiskError. The transfer then continues from an earlier offset.
         """
-        if 2 * self._store.disk.free_bytes() < self._store.options.reserve_bytes:
+        space = self._store.space()
+        if space.data.is_critical or space.for_contents.is_critical:
             raise DiskFull("not enough space left for a checkpoint")
         with self._working():
             self.received_bytes += len(data)

@@ -92,7 +92,7 @@ class ValueCollector:
             for start in range(0, len(due), _MAX_PURGED_FILES):
                 await self._collect([], due[start : start + _MAX_PURGED_FILES])
             if due:
-                await store.disk.sync_dir(VALUES)
+                await store.content_disk.sync_dir(VALUES)
         finally:
             self._ended(None)
         if free != files:
@@ -135,7 +135,7 @@ class ValueCollector:
                 continue
             values = self._store.values
             if size_bytes := values.size_bytes(number):
-                await self._store.disk.punch_holes(
+                await self._store.content_disk.punch_holes(
                     values.path(number), _between(ranges, size_bytes)
                 )
             self._kept_bytes[number] = sum(end - start for start, end in set(ranges))

@@ -36,6 +36,7 @@ class StorageCollector(Collector):
     def collect(self) -> Iterable[Metric]:
         served = self.router.served_tablets
         drivers = self.replicas.drivers.values()
+        space = self.space.of_disks()
         yield _counter("requests", "Requests by kind", "kind", self.router.counts)
         for name, description, value in (
             ("tablets", "Tablets of which this server is primary", len(served)),
@@ -49,8 +50,14 @@ class StorageCollector(Collector):
                 "Size of the tablets of which this server is primary",
                 sum(driver.size_bytes for driver in drivers if driver.tablet.is_serving),
             ),
-            ("disk_free_bytes", "Free space on the disk", self.space.disk.free_bytes()),
-            ("disk_capacity_bytes", "Size of the disk", self.space.disk.capacity_bytes),
+            ("disk_free_bytes", "Free space on the disk", space.data.free_bytes),
+            ("disk_capacity_bytes", "Size of the disk", space.data.capacity_bytes),
+            ("content_free_bytes", "Free space for contents", space.for_contents.free_bytes),
+            (
+                "content_capacity_bytes",
+                "Size of the disk with the contents",
+                space.for_contents.capacity_bytes,
+            ),
             ("connections", "Connections of clients", len(self.connections.connections)),
             ("watched_rows", "Watched rows", self.router.watched_rows),
             ("replicas", "Replicas of tablets on this server", len(drivers)),

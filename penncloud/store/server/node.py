@@ -96,10 +96,12 @@ class StorageNode:
         disk: Disk,
         *,
         merger: Merger | None = None,
+        content_disk: Disk | None = None,
     ) -> None:
         """Set up the storage server.
 
-        `merger` executes large compactions. Without it, they run in the reactor.
+        `merger` executes large compactions. Without it, they run in the reactor. Large values are stored on
+        `content_disk` if there is one, which is closed and can fail like `disk`.
 
         Raises ConfigurationError.
         """
@@ -109,9 +111,12 @@ class StorageNode:
         self._cluster = cluster
         self._role = role
         self._disk = disk
+        self._content_disk = content_disk
         clock = environment.reactor
-        options = engine_options(role, disk)
-        self._engine = Engine(disk, environment, options, registry, merger)
+        options = engine_options(role, disk, content_disk)
+        self._engine = Engine(
+            disk, environment, options, registry, merger, content_disk=content_disk
+        )
         transfers = CheckpointTransfers(
             clock, self._engine, role.transfer_bytes_per_s, role.transfers
         )
@@ -129,7 +134,7 @@ class StorageNode:
             engine=self._engine,
             transfers=transfers,
             quarantine=quarantine,
-            space=DiskSpace(role.id, disk, options.reserve_bytes),
+            space=DiskSpace(role.id, self._engine.space),
             options=_replication_options(cluster),
             stamps=RowStamps(1 + int.from_bytes(environment.entropy(7))),
             tracer=Tracer(role.id, clock, environment.now),
@@ -294,6 +299,8 @@ class StorageNode:
         await self._connections.stop(ANSWER_TIMEOUT_S)
         if self._rpc is not None:
             self._rpc.close_all()
+        if self._content_disk is not None:
+            await self._content_disk.close()
         await self._disk.close()
 
     def _disk_timed_out(self, result: object, seconds: float) -> None:
@@ -365,7 +372,9 @@ def _check_cluster(cluster: config.Cluster) -> None:
         )
 
 
-def engine_options(role: config.Storage, disk: Disk) -> EngineOptions:
+def engine_options(
+    role: config.Storage, disk: Disk, content_disk: Disk | None = None
+) -> EngineOptions:
     defaults = EngineOptions()
     # Space for the log, the memtables, and the compaction of a large tablet.
     working_bytes = 4 * role.memtable_bytes + 2 * (role.split_bytes or FIRST_SPLIT_BYTES)
@@ -387,6 +396,7 @@ def engine_options(role: config.Storage, disk: Disk) -> EngineOptions:
         scrub_bytes_per_s=role.scrub_bytes_per_s,
         scrub_rest_s=role.scrub_rest_s,
         reserve_bytes=role.reserve_bytes or default_reserve_bytes(disk, working_bytes),
+        content_reserve_bytes=role.reserve_bytes or default_reserve_bytes(content_disk or disk, 0),
     )
 
 

@@ -7,6 +7,8 @@ NORMAL     All mutations are accepted.
 LOW        Less than `reserve_bytes` is free. Values can have up to LARGE_BYTES in total.
 CRITICAL   Less than half of `reserve_bytes` is free. Values can have up to SMALL_BYTES in total.
 
+A second disk has only large values, so it causes LOW at most.
+
 Deletions have no values, so they are always accepted. Files and large mails are refused first. The
 remaining space is for logins, small changes, deletions, and the compactions that free the space of deleted
 data.
@@ -14,11 +16,12 @@ data.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from typing import Final
 
 from penncloud.platform.disks.disk import Disk
+from penncloud.store.lsm.disk_space import ServerSpace
 from penncloud.store.lsm.entry import Effect, PutEffect
 from penncloud.store.wire.messages import Error
 
@@ -45,10 +48,9 @@ _LIMITS: Final = {SpaceLevel.LOW: LARGE_BYTES, SpaceLevel.CRITICAL: SMALL_BYTES}
 class DiskSpace:
     """Tracks this server's free disk space, and the `SpaceLevel` of the other servers."""
 
-    def __init__(self, server_id: str, disk: Disk, reserve_bytes: int) -> None:
+    def __init__(self, server_id: str, of_disks: Callable[[], ServerSpace]) -> None:
         self._server_id = server_id
-        self.disk = disk
-        self._reserve_bytes = reserve_bytes
+        self.of_disks = of_disks
         self._levels = {server_id: SpaceLevel.NORMAL}
         self._is_normal_everywhere = True
 
@@ -59,17 +61,13 @@ class DiskSpace:
 
     def measure(self) -> bool:
         """Measure the free space. Return whether the level of this server has changed."""
-        before, free = self.level, self.disk.free_bytes()
-        level = self._level_of(free)
+        before, space = self.level, self.of_disks()
+        level = _level_of(space)
         if level < before:
             # Leaving a level needs an eighth more space than entering it, so that it does not oscillate.
-            level = min(before, self._level_of(free * 8 // 9))
+            level = min(before, _level_of(space, margin=9 / 8))
         self.set_level(self._server_id, level)
         return level is not before
-
-    def _level_of(self, free_bytes: int) -> SpaceLevel:
-        is_low, is_critical = free_bytes < self._reserve_bytes, 2 * free_bytes < self._reserve_bytes
-        return SpaceLevel(is_low + is_critical)
 
     def set_level(self, server: str, level: SpaceLevel) -> None:
         """Record how short of disk space a server has reported to be."""
@@ -86,6 +84,15 @@ class DiskSpace:
             return True
         size = sum(len(effect.value) for effect in effects if isinstance(effect, PutEffect))
         return size <= _LIMITS[SpaceLevel(worst)]
+
+
+def _level_of(space: ServerSpace, margin: float = 1) -> SpaceLevel:
+    """Return the level if the reserves were `margin` times as large."""
+    if 2 * space.data.free_bytes < space.data.reserve_bytes * margin:
+        return SpaceLevel.CRITICAL
+    disks = (space.data, space.for_contents)
+    is_low = any(each.free_bytes < each.reserve_bytes * margin for each in disks)
+    return SpaceLevel.LOW if is_low else SpaceLevel.NORMAL
 
 
 def default_reserve_bytes(disk: Disk, working_bytes: int) -> int:

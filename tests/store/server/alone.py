@@ -11,6 +11,7 @@ from twisted.internet.defer import Deferred, succeed
 
 from penncloud.platform.environment import Environment
 from penncloud.rpc.registration import Assign, TabletAssignment
+from penncloud.store.lsm.disk_space import ServerSpace, Space
 from penncloud.store.lsm.engine import TabletRecovery
 from penncloud.store.replication.leases import LeaseTimes
 from penncloud.store.replication.state import Options
@@ -94,7 +95,7 @@ class SingleServer:
             self.engine,
             CheckpointTransfers(clock, self.engine, 0, 4),
             Quarantine(disk, lambda: 0.0, 2**20),
-            DiskSpace("storage-1", disk, 0),
+            DiskSpace("storage-1", lambda: ServerSpace(Space.of(disk, 0))),
             options,
             tracer=Tracer("storage-1", clock, clock.seconds),
         )
