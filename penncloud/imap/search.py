@@ -15,6 +15,7 @@ import re
 from array import array
 from calendar import timegm
 from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from datetime import UTC, date, datetime
 from typing import Final
 
@@ -41,6 +42,7 @@ from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Ranges, Refused, is_in_ranges
 from penncloud.platform.environment import Environment
 from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.text_index.dates import sent_day
 from penncloud.services.formats.folding import fold
@@ -524,12 +526,14 @@ class Searcher:
             raise ConnectionLost("nobody waits for the result of the search")
 
     async def _read(self, candidate: Candidate, size: int) -> bytes:
-        """Return the beginning of a message as it is stored, without added fields."""
+        """Return the beginning of a message as it is stored, without added fields.
+
+        A message that is deleted or damaged is empty.
+        """
         start = len(added_fields(candidate.entry))
-        try:
+        with suppress(NoSuchMessage), skipping_lost():
             return await self._reader.read(candidate.entry, start, start + size)
-        except NoSuchMessage:
-            return b""
+        return b""
 
 
 def _evaluate(

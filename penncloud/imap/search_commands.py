@@ -5,7 +5,7 @@ from __future__ import annotations
 import codecs
 from array import array
 from collections.abc import Callable, Iterable
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from typing import Final, TypeVar
 
 from attrs import frozen
@@ -19,6 +19,7 @@ from penncloud.imap.syntax import Arguments, BadCommand, Ranges, Refused, format
 from penncloud.imap.threads import format_threads, thread_fields
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.long_work import CHUNK_ITEMS, chunks, paced, paced_list
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.mailbox.cells import Entry
 from penncloud.services.mail.mailbox.uid_arrays import Uids
@@ -192,10 +193,9 @@ class SearchCommands:
         return described
 
     async def _read_header(self, entry: Entry) -> bytes:
-        try:
+        with suppress(NoSuchMessage), skipping_lost():
             return await self._context.reader.header(entry, LISTED_FIELDS)
-        except NoSuchMessage:
-            return b""  # It has just been deleted.
+        return b""  # It is damaged, or has just been deleted.
 
 
 def _parse_charset(arguments: Arguments) -> None:
