@@ -31,6 +31,8 @@ import msgspec
 
 # The code of `StorageFailed`.
 DAMAGED: Final = "DAMAGED"
+# The text of such an error begins with this if no replica has the value, so that a retry does not help.
+NO_COPY: Final = "no intact copy: "
 # Cells in one `Damage`.
 MAX_LISTED_CELLS: Final = 1000
 

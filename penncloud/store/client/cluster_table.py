@@ -39,7 +39,7 @@ from penncloud.store.client.reads import ReadMethods
 from penncloud.store.client.replies import expect_page, unexpected
 from penncloud.store.client.request_ids import SessionPool
 from penncloud.store.client.watches import Watches
-from penncloud.store.damage import Damage, DamagedCell
+from penncloud.store.damage import NO_COPY, Damage, DamagedCell
 from penncloud.store.neighbour import StorageNeighbour
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.store.table import (
@@ -446,6 +446,6 @@ def _retry_reason(reply: Reply) -> str:
             return "the store is busy"
         case Unknown():
             return "the outcome is unknown"
-        case Error("DAMAGED"):
+        case Error("DAMAGED", text) if not text.startswith(NO_COPY):
             return "the tablet is damaged"
     return ""

@@ -50,6 +50,7 @@ class DamagedValue(msgspec.Struct, eq=False):
     """A cell's value that this server could not read, and the state of its repair.
 
     `is_read_error`: the disk gave an error instead of wrong data, which may pass.
+    `is_final`: the last attempt has shown that no member has a copy, so clients need not wait for a repair.
     """
 
     row: bytes
@@ -61,6 +62,7 @@ class DamagedValue(msgspec.Struct, eq=False):
     failed_attempts: int = 0
     attempted_at: float = float("-inf")
     is_file_checked: bool = False
+    is_final: bool = False
 
     @property
     def slot(self) -> LargeCell:

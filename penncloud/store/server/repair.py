@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from twisted.internet.defer import Deferred, DeferredLock
 from twisted.internet.task import deferLater
@@ -45,6 +45,14 @@ _SETTLE_S: Final = 5.0
 _POLL_S: Final = 0.01
 # Attempts after which the list is stored, if more are due.
 _ROUND: Final = 1000
+
+
+class _Fetched(NamedTuple):
+    """`has_old_member`: a member of 0.8 could not be asked. `lacking`: the servers without a copy."""
+
+    data: bytes | None
+    has_old_member: bool
+    lacking: set[str]
 
 
 def _is_lost(value: DamagedValue) -> bool:
@@ -132,6 +140,7 @@ class ValueRepair:
     def _retry_all(self) -> None:
         for value in self._damaged.found.values():
             value.attempted_at = float("-inf")
+            value.is_final = False
         if self._damaged.found:
             self._run_at(self._clock.seconds())
 
@@ -204,7 +213,7 @@ class ValueRepair:
     async def _repair(self, value: DamagedValue) -> None:
         assignment = self._assignment(value.row)
         members = () if assignment is None else assignment.members
-        data, has_old_member = await self._fetch(value.cell, members)
+        data, has_old_member, lacking = await self._fetch(value.cell, members)
         if not self._is_running:
             return
         if data is not None and await self._damaged.restore(value, data):
@@ -212,6 +221,7 @@ class ValueRepair:
             return
         was_lost = _is_lost(value)
         value.failed_attempts += 1
+        value.is_final = data is None and _is_lost(value) and lacking.issuperset(members)
         if not (self._is_running and self._damaged.is_current(value)):
             return
         if _is_lost(value) and not was_lost:
@@ -220,9 +230,10 @@ class ValueRepair:
         if is_elsewhere and value.failed_attempts >= ATTEMPTS:
             self._damaged.mark_tablets(value)
 
-    async def _fetch(self, cell: DamagedCell, members: Sequence[str]) -> tuple[bytes | None, bool]:
-        """Return the value from another server or None, and whether a member of 0.8 could not be asked."""
+    async def _fetch(self, cell: DamagedCell, members: Sequence[str]) -> _Fetched:
+        """Ask the other servers for a value."""
         has_old_member = False
+        lacking = {self._context.server_id}
         connections = self._context.peers.connections
         for server in sorted(connections, key=lambda each: each not in members):
             try:
@@ -233,5 +244,6 @@ class ValueRepair:
                 continue
             else:
                 if copy.value is not None and cell.matches(copy.value):
-                    return copy.value, has_old_member
-        return None, has_old_member
+                    return _Fetched(copy.value, has_old_member, lacking)
+                lacking.add(server)
+        return _Fetched(None, has_old_member, lacking)

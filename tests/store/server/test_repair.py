@@ -12,7 +12,7 @@ from penncloud.store.client.purge import purge_store
 from penncloud.store.client.snapshot import CellDamaged, ClusterSnapshot
 from penncloud.store.damage import Damage
 from penncloud.store.lsm.damaged_values import PATH
-from penncloud.store.server.repair import ValueRepair
+from penncloud.store.server.repair import FIRST_PAUSE_S, ValueRepair
 from penncloud.store.table import Conflict, DeleteCell, IfVersion, StorageFailed
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 from tests.harness.memory_disk import Decay, Fault
@@ -149,6 +149,15 @@ class SingleMachineTests(RepairCase):
         listing = self.wait(self.table.scan(ROW, max_value=0))
         self.assertEqual([cell.size for cell in listing.cells], [SIZE] * 6)
         self.assertEqual(self.listed(), [COLS[2]])
+
+    def test_a_read_of_a_lost_value_waits_for_no_repair(self):
+        self.begin(1)
+        self.damage(self.primary, COLS[2])
+        self.assert_unreadable(COLS[2])
+        clock = self.access.environment.reactor
+        started = clock.seconds()
+        self.assert_unreadable(COLS[2])
+        self.assertLess(clock.seconds() - started, FIRST_PAUSE_S)
 
     def test_each_way_to_delete_or_overwrite_clears_the_damage(self):
         self.begin(1)
