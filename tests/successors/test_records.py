@@ -1,7 +1,6 @@
-"""Each type of stored record says which of its fields name somebody.
+"""Each text field of a stored record says whether it names somebody.
 
-A field does that with its type, `AccountKey` or `Identity`. The file records.toml has the rest: the fields
-with local addresses, and the records that name nobody.
+A field does that with its type, `AccountKey` or `Identity`, or with an entry in records.toml.
 """
 
 from __future__ import annotations
@@ -23,6 +22,11 @@ from tests.successors.references import REFERENCES, fill
 from tests.successors.scene import of_user
 
 _FILE = Path(__file__).with_name("records.toml")
+_HOW_TO_DECLARE = f"""
+If the field can hold a username, give it the type Identity or AccountKey.
+If it can hold an address to which something is sent later, store Bindings beside it, and add it to [bound].
+Otherwise add it to [harmless] or [nobody] in {_FILE}.
+See "Stored addresses" in docs/developing/safeguards.md."""
 _SOMEBODY = re.compile(r"(?:kim|colleague|newcomer|lab|gazette)(?:@penncloud)?|\w+@penncloud")
 
 
@@ -61,16 +65,20 @@ def _records():
     ]
 
 
+def _fields_of_nobody():
+    listed = _declarations()["nobody"].items()
+    return {f"{label}.{name}" for label, names in listed for name in names.split()}
+
+
 def undeclared(records):
-    """Return the records with text that have not said whom they name."""
-    listed = {*_declarations()["nobody"], *(x.rpartition(".")[0] for x in _declared_fields())}
-    return sorted(
-        _label(each)
+    """Return the text fields that have not said whether they name somebody."""
+    untyped = {
+        f"{_label(each)}.{name}"
         for each in records
-        if any(map(_has_text, _hints(each).values()))
-        and not any(map(_is_typed, _hints(each).values()))
-        and _label(each) not in listed
-    )
+        for name, hint in _hints(each).items()
+        if _has_text(hint) and not _is_typed(hint)
+    }
+    return sorted(untyped - _declared_fields() - _fields_of_nobody())
 
 
 def _texts(place, value):
@@ -87,17 +95,16 @@ def _texts(place, value):
 
 
 class RecordTests(SynchronousTestCase):
-    def test_every_record_is_declared(self):
-        self.assertEqual(undeclared(_records()), [], f"type their names, or add them to {_FILE}")
+    def test_every_field_is_declared(self):
+        self.assertEqual(undeclared(_records()), [], _HOW_TO_DECLARE)
 
-    def test_a_new_record_is_noticed(self):
+    def test_a_new_field_is_noticed_beside_a_typed_one(self):
         class Memo(Stored):
-            reader: str
+            author: Identity
+            copy_to: tuple[str, ...]
+            size: int
 
-        class BoundMemo(Stored):
-            reader: Identity
-
-        self.assertEqual(undeclared([Memo, BoundMemo]), [f"{__name__}.Memo"])
+        self.assertEqual(undeclared([Memo]), [f"{__name__}.Memo.copy_to"])
 
     def test_the_declarations_are_true_in_a_filled_cloud(self):
         scene, found = of_user(), set()
@@ -112,16 +119,15 @@ class RecordTests(SynchronousTestCase):
                 found |= {
                     place.replace("\0", "/") for place, text in texts if _SOMEBODY.fullmatch(text)
                 }
-        self.assertEqual(sorted(found - _declared_fields()), [])
+        self.assertEqual(sorted(found - _declared_fields()), [], _HOW_TO_DECLARE)
 
     def test_no_declaration_is_outdated(self):
-        records = {_label(each): each for each in _records()}
-        fields = {f"{label}.{name}" for label, each in records.items() for name in _hints(each)}
+        fields = {f"{_label(each)}.{name}" for each in _records() for name in _hints(each)}
         of_records = {
             x for x in _declared_fields() if " " not in x and not x.startswith("penncloud.")
         }
         self.assertEqual(sorted(of_records - fields), [])
-        self.assertEqual(sorted({*_declarations()["nobody"]} - records.keys()), [])
+        self.assertEqual(sorted(_fields_of_nobody() - fields), [])
 
     def test_every_bound_field_is_tried(self):
         tried = {each.name for each in REFERENCES}
