@@ -94,6 +94,11 @@ class UserDelivery:
     _login: ConnectionLogin
     _client: str  # IP address
 
+    @property
+    def username(self) -> str:
+        """The current name of the account whose key is `user`."""
+        return self.service.local_delivery.addresses.renamed.username(self.user)
+
     async def is_logged_in(self) -> bool:
         return await self.service.authenticator.is_still_valid(self._login, self._client)
 
@@ -102,7 +107,7 @@ class UserDelivery:
         if not await self.is_logged_in():
             raise Refusal(535, "5.7.8", "The password is no longer valid")
         if sender is not None and not await self.can_send_from(sender):
-            raise Refusal(553, "5.7.1", f"{sender} is not an address of {self.user}")
+            raise Refusal(553, "5.7.1", f"{sender} is not an address of {self.username}")
 
     async def can_send_from(self, sender: Address) -> bool:
         return await self.service.local_delivery.addresses.can_send_from(
@@ -226,7 +231,8 @@ class UserMessage:
             return False
 
     def _foreign_author(self, author: NamedAddress) -> Refusal:
-        return Refusal(550, "5.7.1", f"From: {author} is not an address of {self._delivery.user}")
+        username = self._delivery.username
+        return Refusal(550, "5.7.1", f"From: {author} is not an address of {username}")
 
     async def _check_forwarded_meeting(self) -> None:
         """Raise Refusal if a message with somebody else in `From` is not a forwarded invitation."""

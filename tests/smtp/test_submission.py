@@ -129,6 +129,13 @@ class SubmissionTests(SubmissionCase):
 
         await self.run_client(use)
 
+    async def test_refusals_have_the_current_username(self) -> None:
+        await self.world.cloud.renaming.rename("admin", "alice", "alex")
+        forged, to = MESSAGE.replace("<alice@", "<bob@"), ["bob@penncloud"]
+        for error, sender in ((smtplib.SMTPSenderRefused, "bob"), (smtplib.SMTPDataError, "alex")):
+            text = await self.refused(error, f"{sender}@penncloud", to, forged)
+            self.assertIn("is not an address of alex", text)
+
     async def test_sender(self) -> None:
         """Users send only from their own addresses and aliases, in the envelope and in the field From."""
         to = ["bob@penncloud"]

@@ -11,11 +11,11 @@ from twisted.trial.unittest import SynchronousTestCase
 
 _ROOT = Path(__file__).resolve().parents[2] / "penncloud"
 _KEY_WORDS = (
-    "actor answered_by assignee creator deleted_by grantee invited_by inviter leaver maker managers members"
-    " mentions new_owner owner pinned_by readers sent_by transfer_to user users"
+    r"\w+_by actor assignee author creator grantee inviter leaver maker managers members mentions new_owner"
+    " organizer owner readers transfer_to uploader user users"
 ).replace(" ", "|")
-# A variable or attribute that holds a key.
-_KEY = re.compile(rf"(?:\w+\.)*(?:{_KEY_WORDS}|(?:account|login)\.name)")
+# A variable, attribute or call that gives a key.
+_KEY = re.compile(rf"(?:\w+\.)*(?:{_KEY_WORDS}|(?:account|login)\.name)|name_of\(.*\)")
 _RESPONSE_FILES = (
     "web/**/*api*.py",
     "web/api/*.py",
@@ -25,23 +25,52 @@ _RESPONSE_FILES = (
 
 # Values with such a name that are no keys, or never those of a user.
 NO_KEYS = {
+    "imap/acl.py {access.owner}",
+    "services/backups/storage/one_owner.py {owner}",
+    "services/chat/search.py name=author",
+    "services/mail/lists/rewriting.py author=name",
+    "web/calendars/_api.py CalendarEvent.organizer",
     "services/files/sharing.py user=author",
     "services/leaving/deletions.py new_owner=new_owner",
     "web/core/people_field.py users=users",
 }
 
 
+_HOW_TO_TYPE = """
+Pass account_name(key) to a message, and give a field the type AccountKey: see "Usernames" in
+docs/developing/feature-tools.md. If it is no key, add it to NO_KEYS."""
+
+
+def _is_key(value, placeholder=""):
+    match value:
+        case ast.BoolOp(values=choices):
+            return any(_is_key(each, placeholder) for each in choices)
+        case ast.IfExp(body=first, orelse=second):
+            return _is_key(first, placeholder) or _is_key(second, placeholder)
+        case ast.Name() | ast.Attribute() if _KEY.fullmatch(placeholder):
+            return not ast.unparse(value).endswith(("label", "username"))
+    return bool(_KEY.fullmatch(ast.unparse(value)))
+
+
+def _values_in_messages(node):
+    """Yield the placeholders and values of a call of `tr`, or of an error that is raised with an f-string."""
+    match node:
+        case ast.Call(func=ast.Name(id="tr" | "trc" | "trn"), keywords=keywords):
+            yield from ((each.arg or "", each.value) for each in keywords)
+        case ast.Raise(exc=ast.Call(args=arguments)):
+            pieces = (
+                x for each in arguments if isinstance(each, ast.JoinedStr) for x in each.values
+            )
+            yield from (("", each.value) for each in pieces if isinstance(each, ast.FormattedValue))
+
+
 def untyped_values(source):
     """Return the values in messages that look like keys, and lack `account_name`."""
-    calls = (each for each in ast.walk(ast.parse(source)) if isinstance(each, ast.Call))
-    messages = (each for each in calls if ast.unparse(each.func) in ("tr", "trc", "trn"))
-    values = ((x.arg or "", x.value) for each in messages for x in each.keywords)
     return [
-        f"{name}={ast.unparse(value)}"
-        for name, value in values
-        if name != "group"
-        and isinstance(value, ast.Name | ast.Attribute)
-        and (_KEY.fullmatch(name) or _KEY.fullmatch(ast.unparse(value)))
+        f"{name}={ast.unparse(value)}" if name else f"{{{ast.unparse(value)}}}"
+        for node in ast.walk(ast.parse(source))
+        for name, value in _values_in_messages(node)
+        if name != "group" and _is_key(value, name)
     ]
 
 
@@ -66,13 +95,23 @@ def _found(check, *patterns):
 
 class AccountKeyTests(SynchronousTestCase):
     def test_keys_have_their_type(self):
-        found = _found(untyped_values, "services/**/*.py", "web/**/*.py", "cli/**/*.py")
+        packages = "services", "web", "cli", "imap", "smtp"
+        found = _found(untyped_values, *(f"{each}/**/*.py" for each in packages))
         found |= _found(untyped_fields, *_RESPONSE_FILES)
-        self.assertEqual(sorted(found), sorted(NO_KEYS))
+        self.assertEqual(sorted(found - NO_KEYS), [], _HOW_TO_TYPE)
+        self.assertEqual(sorted(NO_KEYS - found), [], "remove them from NO_KEYS")
 
     def test_the_rule_for_messages(self):
         source = 'tr("", name=view.owner, user=name, owner=account_name(owner), folder=folder.name)'
         self.assertEqual(untyped_values(source), ["name=view.owner", "user=name"])
+
+    def test_a_key_is_found_within_an_expression(self):
+        source = 'tr("", a=page.owner or "", b=name_of(page.host), c=x if y else page.created_by)'
+        self.assertEqual([each[0] for each in untyped_values(source)], ["a", "b", "c"])
+
+    def test_the_rule_for_untranslated_errors(self):
+        source = 'raise Refused(f"{form.owner} and {account_name(user)} have {count}")'
+        self.assertEqual(untyped_values(source), ["{form.owner}"])
 
     def test_the_rule_for_fields(self):
         source = "class Memo(Struct):\n owner: str | None\n user: AccountKey\n title: str"

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 
 from attrs import frozen
 
+from penncloud.platform.i18n import account_name
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.importing import (
@@ -60,7 +61,7 @@ class CalendarAdministration:
         if (group := await find_group(self._common.table, owner)) is None:
             await get_account(self._common.table, owner)
         elif not group.has_calendar:
-            raise BadImport(f"the group “{owner}” has no calendar")
+            raise BadImport(f"the group “{group.name}” has no calendar")
         target = await calendar_titled(self._calendars, owner, title) if title else None
         return await import_file(self._calendars, owner, data, ledger, target, codec=codec)
 
@@ -129,5 +130,7 @@ class CalendarAdministration:
         found = found or [each for each in views if each.title.casefold() == calendar.casefold()]
         if len(found) != 1:
             keys = ", ".join(f"{each.shown_key} ({each.title})" for each in views)
-            raise NoSuchCollection(f"name one of the calendars of {owner} by its key: {keys}")
+            raise NoSuchCollection(
+                f"name one of the calendars of {account_name(owner)} by its key: {keys}"
+            )
         return found[0]

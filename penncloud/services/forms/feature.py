@@ -9,7 +9,7 @@ from typing import Self
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr, translate, trc
+from penncloud.platform.i18n import account_name, tr, translate, trc
 from penncloud.services.base.blobs import BlobDamaged
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
@@ -267,7 +267,7 @@ class FormsFeature(Feature):
         form = access.form
         trashed = await self.forms.row(form.id).get(TRASHED)
         if trashed and trashed.form.owner != form.owner:
-            raise CannotRestore(f"it is in the trash of {trashed.form.owner}")
+            raise CannotRestore(f"it is in the trash of {account_name(trashed.form.owner)}")
         try:
             # The form in the trash also has the answers that came after the backup.
             await self._trash.restore(form.owner, form.id, closes=True)

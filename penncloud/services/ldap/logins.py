@@ -8,7 +8,7 @@ import unicodedata
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import Account, AccountChanged
@@ -83,7 +83,9 @@ class DirectoryPasswords(PasswordKeeper):
             await self._links.follow_password(account, person)
         current = await self._common.accounts.get(account.name)
         if current is None or (current.ldap_id, current.ldap_stamp) != (person.id, person.stamp):
-            raise LdapUnavailable(f"the account {account.name} has changed during the login")
+            raise LdapUnavailable(
+                f"the account {account_name(account.name)} has changed during the login"
+            )
         return current
 
     async def _follow_unrecorded_change(
@@ -100,7 +102,7 @@ class DirectoryPasswords(PasswordKeeper):
             return await self._links.follow_mark(account, person, mark)
         except AccountChanged as error:
             raise LdapUnavailable(
-                f"the account {account.name} has changed during the login"
+                f"the account {account_name(account.name)} has changed during the login"
             ) from error
 
     async def _bind(self, setup: Setup, account: Account, password: str) -> LdapPerson | None:
@@ -131,7 +133,7 @@ class DirectoryPasswords(PasswordKeeper):
             raise
         if answer is None:
             # The person may have left, or the directory may be returning no entries. The next run decides.
-            raise LdapUnavailable(f"the directory has no entry for {account.name}")
+            raise LdapUnavailable(f"the directory has no entry for {account_name(account.name)}")
         person, result = answer
         if result is Bind.EXPIRED:
             raise LoginRefused(_EXPIRED)
