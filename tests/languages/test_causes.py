@@ -2,11 +2,11 @@
 
 import msgspec
 from twisted.internet.defer import Deferred
-from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.dns.addresses import Rotation, Standing
 from penncloud.deploy.dns.state import DnsState
 from penncloud.deploy.floating.orders import Status
+from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import (
     Locale,
     prefixed,
@@ -26,6 +26,7 @@ from penncloud.services.cluster.certificates import CERTIFICATE_ROW, RENEWAL, Re
 from penncloud.services.cluster.configuration import ConfigurationReport, decode_report
 from penncloud.services.cluster.dns_report import DnsReport, Entry, decode_dns_report
 from tests.harness.memory_table import MemoryTable
+from tests.services.base.jobs_case import KIND, JobsCase
 
 CAUSE = tr("{path}: not writable: {reason}", path="/mnt/my {disk}", reason="Permission denied")
 GERMAN = "/mnt/my {disk}: nicht beschreibbar: Permission denied"
@@ -43,7 +44,7 @@ def stored(kind, column, value):
     return Deferred.fromCoroutine(row.get(column)).result
 
 
-class CauseTests(SynchronousTestCase):
+class CauseTests(JobsCase):
     def test_stored_causes_are_translated(self):
         backups = stored(BACKUPS_ROW, STATE, State(check=Check("b", 0, CAUSE), advice=(CAUSE,)))
         dns = DnsReport("p", 60, entries=[Entry("A:a", "a", "failed", reason=CAUSE)], notes=[CAUSE])
@@ -59,6 +60,13 @@ class CauseTests(SynchronousTestCase):
             decode_report(encode_worded(ConfigurationReport(errors={"m": CAUSE}))).errors["m"],
         ):
             self.assertEqual((cause, german(cause)), (CAUSE, GERMAN))
+
+    def test_the_failure_of_a_job_is_translated(self):
+        self.outcomes["ann"] = [PennCloudError(CAUSE)]
+        self.serve()
+        self.do(self.jobs.schedule(KIND, "ann"))
+        self.advance(1)
+        self.assertEqual(german(self.job("ann").error), GERMAN)
 
     def test_english_that_looks_like_a_message_is_not_translated(self):
         job = decode_worded(encode_worded(Job(error=str(CAUSE))), Job)

@@ -134,9 +134,8 @@ class RollbackTests(RollbackCase):
 
     def test_it_lists_the_protections_that_end(self):
         self.roll_back()
-        self.assertRegex(
-            "\n".join(self.lines), "(?s)These protections end.*Paused shares and links"
-        )
+        for each in ("Paused shares and links", "oidc_allow"):
+            self.assertRegex("\n".join(self.lines), f"(?s)These protections end.*{each}")
 
     def test_it_postpones_the_finalization(self):
         self.roll_back()

@@ -40,9 +40,8 @@ class WorkerTests(TestCase):
         """Return the results of those requests that were not rejected."""
         running = [Deferred.fromCoroutine(each) for each in requests]
         self.clock.pump([0.01] * 300)
-        return [
-            result for is_ok, result in await DeferredList(running, consumeErrors=True) if is_ok
-        ]
+        results = self.successResultOf(DeferredList(running, consumeErrors=True))
+        return [result for is_ok, result in results if is_ok]
 
     async def test_parallel_guesses(self):
         guesses = (
@@ -86,7 +85,7 @@ class WorkerTests(TestCase):
             for each in self.workers[1:] * 10
         ]
         self.clock.pump([0.01] * 600)
-        await DeferredList(guesses, consumeErrors=True)
+        self.successResultOf(DeferredList(guesses, consumeErrors=True))
         self.assertIn(self.hashes, range(10, 13))
 
     async def test_workers_take_turns_again_after_a_hang(self):
