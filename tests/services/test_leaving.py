@@ -143,7 +143,7 @@ class ExportTests(LeavingCase):
         self.do(self.world.table.delete(last_chunk, b"data"))
         found = self.exported("leavy")
         self.assertEqual(found["files/home/video"], b"v" * CHUNK_BYTES + bytes(10))
-        self.assertIn(b"video: only the first 1,048,576 bytes", found["MISSING.txt"])
+        self.assertIn(b"video: 10 bytes from offset 1,048,576 are", found["MISSING.txt"])
 
     def test_content_that_the_store_has_lost(self):
         async def damaged():

@@ -29,8 +29,10 @@ from typing import ClassVar, Final, Self, final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.platform.stored import without_unknown
 from penncloud.services.base.access_rules import AccessRule
+from penncloud.services.base.blobs import CHUNK_BYTES, is_lost
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.findings import Finding
@@ -84,16 +86,45 @@ class ExportedFile:
 def large_file(
     path: str, read: Callable[[int], AsyncGenerator[bytes, None]], modified: float | None, size: int
 ) -> ExportedFile:
-    """Return a file whose content `read` yields from an offset."""
+    """Return a file whose content `read` yields from an offset. Zeros replace its lost parts.
 
-    async def read_from(offset: int) -> AsyncIterator[bytes | Bookmark]:
-        async with aclosing(read(offset)) as pieces:
-            async for piece in pieces:
+    If nothing is left of it, its content raises the error of `read`.
+    """
+
+    async def read_from(written: int) -> AsyncIterator[bytes | LostContent | Bookmark]:
+        async with aclosing(_readable_pieces(read, written, size)) as pieces:
+            async for offset, piece in pieces:
+                if offset > written:
+                    lost = f"{offset - written:,} bytes from offset {written:,}"
+                    yield LostContent(f"{lost} are replaced with zeros")
+                for start in range(written, offset, CHUNK_BYTES):
+                    yield bytes(min(CHUNK_BYTES, offset - start))
                 yield piece
-                offset += len(piece)
-                yield Bookmark(offset)
+                written = offset + len(piece)
+                yield Bookmark(written)
 
-    return ExportedFile(path, read(0), modified, size, read_from)
+    content = (each async for each in read_from(0) if not isinstance(each, Bookmark))
+    return ExportedFile(path, content, modified, size, read_from)
+
+
+async def _readable_pieces(
+    read: Callable[[int], AsyncGenerator[bytes, None]], offset: int, size: int
+) -> AsyncGenerator[tuple[int, bytes], None]:
+    """Yield the pieces that are not lost, with their offsets. An empty one follows a lost end."""
+    has_content = offset > 0
+    while offset < size:
+        try:
+            async with aclosing(read(offset)) as pieces:
+                async for piece in pieces:
+                    yield offset, piece
+                    offset += len(piece)
+                    has_content = True
+            return
+        except PennCloudError as error:
+            offset += CHUNK_BYTES
+            if not is_lost(error) or (offset >= size and not has_content):
+                raise
+    yield size, b""
 
 
 def json_file(path: str, value: object) -> ExportedFile:

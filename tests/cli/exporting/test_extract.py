@@ -90,7 +90,9 @@ class BackupTests(ExportCase):
         intact = tree_of(self.backups)
         self.damage(self.backups, contents["b"][-100:])
         for _ in range(2):
-            self.assertIn("leavy/files/home/b: only the first 1,048,576 bytes", self.extract(1))
+            self.assertIn(
+                "leavy/files/home/b: 9,000 bytes from offset 1,048,576 are", self.extract(1)
+            )
         home = tree_of(self.output / "leavy/files/home")
         self.assertEqual(
             (home["a"], home["c"], home.get("b")), (contents["a"], contents["c"], None)
@@ -102,6 +104,23 @@ class BackupTests(ExportCase):
         self.extract()
         self.assertEqual((self.output / "leavy/files/home/b").read_bytes(), contents["b"])
         self.assertFalse((self.output / "MISSING.txt").exists())
+
+    def test_the_intact_parts_after_the_damage_are_kept(self):
+        video = self.upload("video", 5 * MB + 9000)
+        self.back_up()
+        expected = bytearray(video)
+        for start in (0, 2 * MB, 3 * MB):
+            self.damage(self.backups, video[start : start + 100])
+            expected[start : start + MB] = bytes(MB)
+        self.extract(1)
+        self.assertTrue((self.output / "leavy/files/home/video.damaged").read_bytes() == expected)
+        self.assertEqual(
+            (self.output / "MISSING.txt").read_text().splitlines(),
+            [
+                "leavy/files/home/video: 1,048,576 bytes from offset 0 are replaced with zeros",
+                "leavy/files/home/video: 2,097,152 bytes from offset 2,097,152 are replaced with zeros",
+            ],
+        )
 
     def damage_block(self, manifest, row, col):
         """Damage the block of the newest layer that has a cell."""
