@@ -177,7 +177,7 @@ class _OwnerSearch:
             names.insert(0, node.value.name)
             current = node.value.parent
         # The page of its folder has the actions to replace and delete it.
-        url = "/file" if folder_id == ROOT else Address(self._tree.user, folder_id).url
+        url = "/files/" if folder_id == ROOT else Address(self._tree.user, folder_id).url
         return _Place("/".join(names), url, sources)
 
     async def _unless_deleted(
@@ -186,7 +186,7 @@ class _OwnerSearch:
         """Return the known part of a path that lacks a folder, unless that folder was deleted."""
         if await Trash(self._tree).is_detached(entry_id):
             return None
-        return _Place("/".join(("…", *below)), "/file", sources)
+        return _Place("/".join(("…", *below)), "/files/", sources)
 
     async def _locate_in_trash(
         self, entry_id: str, below: Sequence[str], sources: Sequence[CellVersion]

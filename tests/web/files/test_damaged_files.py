@@ -5,6 +5,8 @@ import random
 import zipfile
 
 from penncloud.services.base.blobs import CHUNK_BYTES, chunk_cells
+from penncloud.services.damage.cells import list_cells
+from penncloud.services.damage.naming import find_items
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.web.core.security import CONTENT_SECURITY_POLICY
 from tests.harness.clouds import cloud_on
@@ -29,6 +31,20 @@ class DamagedFileTests(FilesCase):
         self.assertFalse(answer.headers.hasHeader("content-disposition"))
         policy = answer.headers.getRawHeaders("content-security-policy")
         self.assertEqual(policy, [CONTENT_SECURITY_POLICY])
+
+    async def test_the_notifications_link_to_the_folders(self):
+        await self.upload_damaged("a.jpg", 0)
+        await self.upload_damaged("b.jpg", 0, await self.client.folder("Photos"))
+        items = await find_items(cloud_on(self.table), await list_cells(self.table))
+        for item, name in zip(
+            sorted(items, key=lambda x: x.label), ("b.jpg", "a.jpg"), strict=True
+        ):
+            answer = await self.browser.send("GET", item.url, headers=HTML)
+            if answer.status == 303:
+                [location] = answer.headers.getRawHeaders("location")
+                answer = await self.browser.send("GET", location, headers=HTML)
+            self.assertEqual(answer.status, 200, item.url)
+            self.assertIn(name, answer.text)
 
     async def test_the_copy_of_a_folder_has_the_others_and_names_the_damaged_one(self):
         folder, target = await self.client.folder("Photos"), await self.client.folder("Copies")
