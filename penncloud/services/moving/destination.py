@@ -12,7 +12,7 @@ from penncloud.services.formats.sources import Skipped
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.imports.source import MissingMail, Source
-from penncloud.services.moving.moved_files import MovedFiles, Reader
+from penncloud.services.moving.moved_files import USUAL_CONVENTIONS, Conventions, MovedFiles, Reader
 from penncloud.services.moving.moved_objects import MovedObjects
 
 
@@ -50,9 +50,9 @@ class Destination:
         """Return the importer of calendars and contacts for one old system."""
         return MovedObjects(self.common, self.owner, self.ledger, source)
 
-    def files_from(self, source: str) -> MovedFiles:
+    def files_from(self, source: str, conventions: Conventions = USUAL_CONVENTIONS) -> MovedFiles:
         """Return the importer of files and folders for one old system. Others can have the same paths."""
-        return MovedFiles(self.common, self.owner, self.ledger, source)
+        return MovedFiles(self.common, self.owner, self.ledger, source, conventions)
 
     async def add_mail(self, source: Source) -> None:
         mail = self.common.feature(MailFeature)

@@ -17,7 +17,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import aclosing
 from typing import Final
 
-from attrs import define
+from attrs import define, frozen
 from msgspec.structs import replace
 from twisted.internet.defer import DeferredLock
 
@@ -65,7 +65,36 @@ from penncloud.services.moving.marks import (
 Reader = Callable[[], AsyncIterator[bytes]]
 
 _KEPT_STATES: Final = 8
+_YEAR_1601_S: Final = -11_644_473_600
 _YEAR_9999_S: Final = 253_370_764_800
+
+
+@frozen
+class Conventions:
+    """How an old system writes names and times.
+
+    `codec` decodes the names that are not UTF-8, which have their bytes as surrogate escapes. Marks are made
+    from those bytes, so another codec in a later import adds nothing twice.
+
+    Without `has_early_times`, a time up to the start of 1970 means that the time is unknown.
+    """
+
+    codec: str = ""
+    has_early_times: bool = False
+
+    def decoded(self, name: str) -> str:
+        if not self.codec or is_utf8(name):
+            return name
+        return name.encode(errors="surrogateescape").decode(self.codec, "replace")
+
+    def valid_time(self, modified: float | None) -> float | None:
+        earliest = _YEAR_1601_S if self.has_early_times else 0
+        if modified is None or not earliest < modified < _YEAR_9999_S:
+            return None
+        return float(modified)
+
+
+USUAL_CONVENTIONS: Final = Conventions()
 
 
 @define
@@ -102,7 +131,15 @@ class MovedFiles:
     Unreadable.
     """
 
-    def __init__(self, common: Common, owner: str, ledger: Ledger, source: str = "") -> None:
+    def __init__(
+        self,
+        common: Common,
+        owner: str,
+        ledger: Ledger,
+        source: str = "",
+        conventions: Conventions = USUAL_CONVENTIONS,
+    ) -> None:
+        self._conventions = conventions
         self._common = common
         self._ledger = ledger
         self._source = source
@@ -118,7 +155,7 @@ class MovedFiles:
     async def add_folder(self, path: Sequence[str], modified: float | None) -> None:
         try:
             if await self._begin() and not await self._marks.get(CONTAINERS[self._key(path)]):
-                await self._folder(path, _valid_time(modified))
+                await self._folder(path, self._conventions.valid_time(modified))
         except FilesError as error:
             self._ledger.leave_out("files", Skipped(shown_path(path), message_of(error)))
 
@@ -138,7 +175,7 @@ class MovedFiles:
         `namesakes` is the number of other files before it that have the same path in the old system.
         `is_current`: it comes from a server instead of an export, which can be older than the last one.
         """
-        modified = _valid_time(modified)
+        modified = self._conventions.valid_time(modified)
         state = digest_of(str(size), f"{modified or 0:.3f}", version)[:16]
         old = OldFile(
             path=path,
@@ -307,7 +344,7 @@ class MovedFiles:
             existing = earlier
         else:
             folder_id = await self._folder(old.path[:-1])
-            name = storable_name(old.path[-1])
+            name = self._name_here(old.path[-1])
             existing = await self._claim_name(folder_id, name)
             if old.namesakes:  # The file with this name is the copy of the first of them.
                 existing = None
@@ -390,7 +427,7 @@ class MovedFiles:
             return folder_id
 
     async def _subfolder(self, parent_id: str, path: Sequence[str], modified: float | None) -> str:
-        name = storable_name(path[-1])
+        name = self._name_here(path[-1])
         entry = await self._claim_name(parent_id, name)
         if entry and await self._can_merge(entry):
             is_merged = bool((await self._tree.list(entry.id, limit=1)).entries)
@@ -403,7 +440,7 @@ class MovedFiles:
             is_merged = False
         operations = put_container(self._key(path), MovedContainer(entry.id, is_merged))
         operations.append(TAKEN[key_of(self._source, entry.id)].mark())
-        if modified and not is_merged:
+        if modified is not None and not is_merged:
             operations.append(self._folder_times[entry.id].put(modified))
         await self._marks.mutate(operations)
         self._report_name(path, entry.name)
@@ -442,6 +479,9 @@ class MovedFiles:
         found = await if_exists(self._tree.find_id(entry_id))
         return found[1] if found and not found[1].owner else None
 
+    def _name_here(self, old_name: str) -> str:
+        return storable_name(self._conventions.decoded(old_name))
+
     def _key(self, path: Sequence[str]) -> str:
         return key_of("files", self._source, *path)
 
@@ -449,7 +489,7 @@ class MovedFiles:
         return self._key((*old.path, "", str(old.namesakes)) if old.namesakes else old.path)
 
     def _report_name(self, path: Sequence[str], name: str) -> None:
-        if name != unicodedata.normalize("NFC", path[-1]):
+        if name != unicodedata.normalize("NFC", self._conventions.decoded(path[-1])):
             self._warn(
                 path, tr("its name is taken or not allowed here, so it is “{name}”", name=name)
             )
@@ -516,11 +556,12 @@ class Content:
 
 
 def _is_older(old: OldFile, mark: MovedFile) -> bool:
-    return old.modified is not None and old.modified < (mark.modified or 0)
+    return old.modified is not None and mark.modified is not None and old.modified < mark.modified
 
 
-def _valid_time(modified: float | None) -> float | None:
-    return float(modified) if modified and 0 < modified < _YEAR_9999_S else None
+def is_utf8(name: str) -> bool:
+    """Return whether a name has no surrogate escapes."""
+    return name.encode(errors="replace").decode() == name
 
 
 def shown_path(path: Sequence[str]) -> str:
