@@ -42,7 +42,7 @@ class StorageNeighbour(ABC):
     def read(self, request: Read) -> Reply | Deferred[Reply]: ...
 
     @abstractmethod
-    def read_copy(self, request: Get) -> Value | None:
+    async def read_copy(self, request: Get) -> Value | None:
         """Return a committed cell of a healthy secondary, or None. It may be outdated."""
 
     @abstractmethod

@@ -213,6 +213,14 @@ class _MemoryReadFile:
             return bytes(self._inode.data[offset : offset + size])
         return self._inode.content()[offset : offset + size]
 
+    def pread_cached(self, offset: int, size: int) -> bytes | None:
+        if not self._disk.is_cached():
+            return None
+        with suppress(DiskError):
+            if len(data := self.pread(offset, size)) == size:
+                return data
+        return None
+
     def evict(self, offset: int, size: int) -> None:
         self._disk.evicted_bytes += size
 
@@ -432,6 +440,19 @@ class MemoryDisk:
     def read(self, path: str) -> bytes:
         with closing(self.open_read(path)) as file:
             return file.pread(0, file.size_bytes)
+
+    def is_cached(self) -> bool:
+        """Return whether the next read finds its data in the page cache."""
+        return True
+
+    def read_in_thread(self, path: str, offset: int, size: int) -> Deferred[bytes]:
+        def read(_: None) -> bytes:
+            with closing(self.open_read(path)) as file:
+                return file.pread(offset, size)
+
+        due: Deferred[None] = Deferred()
+        self.later(None, lambda: due.callback(None))
+        return due.addCallback(read)
 
     def replace(self, path: str, data: bytes) -> Deferred[None]:
         if self.failure is not None:

@@ -189,6 +189,17 @@ class DiskContract(TestCase):
         self.assertEqual(content, b"x" * 8192 + bytes(8192) + b"x" * 16384 + bytes(32768))
         self.assertEqual(full - self.disk.allocated_bytes("values"), 40960)
 
+    async def test_reads_that_do_not_block(self) -> None:
+        await self.settle(self.disk.replace("values", b"content"))
+        self.assertEqual(await self.settle(self.disk.read_in_thread("values", 3, 100)), b"tent")
+        with self.assertRaises(FileNotFoundError):
+            await self.settle(self.disk.read_in_thread("other", 0, 1))
+        file = self.disk.open_read("values")
+        self.addCleanup(file.close)
+        # Some file systems cannot tell what is cached.
+        self.assertIn(file.pread_cached(3, 4), (b"tent", None))
+        self.assertIsNone(file.pread_cached(3, 5))
+
     async def test_free_bytes(self) -> None:
         self.assertEqual(self.disk.free_bytes() > 0, True)
         self.assertGreaterEqual(self.disk.capacity_bytes, self.disk.free_bytes())

@@ -8,8 +8,8 @@ When the disk is full, a file loses all data since its last successful sync. The
 fail with DiskFull, and the file can be appended to again. After any other error (DiskFailed) the
 whole disk must not be used any more.
 
-Operations on directories and reads are short and run in the caller's thread. Writes and syncs do
-not.
+Operations on directories and reads are short and run in the caller's thread. Writes, syncs and
+`read_in_thread` do not.
 """
 
 from __future__ import annotations
@@ -52,6 +52,10 @@ class ReadFile(Protocol):
 
     def pread(self, offset: int, size: int) -> bytes:
         """Read `size` bytes, or fewer at the end of the file. Raises DiskError."""
+        ...
+
+    def pread_cached(self, offset: int, size: int) -> bytes | None:
+        """Read `size` bytes without waiting for the disk. Return None if that is not possible."""
         ...
 
     def evict(self, offset: int, size: int) -> None:
@@ -108,6 +112,13 @@ class Disk(Protocol):
 
     def read(self, path: str) -> bytes:
         """Read a whole file."""
+        ...
+
+    def read_in_thread(self, path: str, offset: int, size: int) -> Deferred[bytes]:
+        """Read like `ReadFile.pread`, without delaying the caller or any write.
+
+        Fails with FileNotFoundError or DiskError. The rest of the disk can then still be used.
+        """
         ...
 
     def replace(self, path: str, data: bytes) -> Deferred[None]:

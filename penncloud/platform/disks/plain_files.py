@@ -38,6 +38,14 @@ class PlainReadFile:
         except OSError as error:
             raise DiskError(f"{self._path}: cannot read: {error.strerror}") from error
 
+    def pread_cached(self, offset: int, size: int) -> bytes | None:
+        buffer = bytearray(size)
+        try:
+            found = os.preadv(self._fd, [buffer], offset, os.RWF_NOWAIT)
+        except OSError:  # Also on file systems that cannot tell what is cached.
+            return None
+        return bytes(buffer) if found == size else None
+
     def evict(self, offset: int, size: int) -> None:
         with suppress(OSError):  # It is only advice.
             os.posix_fadvise(self._fd, offset, size, os.POSIX_FADV_DONTNEED)

@@ -7,6 +7,8 @@ buffered, so group commit needs no timer.
 The thread has two queues. Logs, small files and directories have priority over `background` files
 and over preallocation, which is done in small pieces, so a log waits for at most one of them.
 
+`read_in_thread` has a few threads of its own.
+
 Preallocated space is filled with zeros, because an fdatasync of blocks that were written before
 does not need the journal of the file system, which halves its cost. fallocate(2) alone has no such
 effect.
@@ -20,7 +22,9 @@ import os
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from functools import partial
 from queue import SimpleQueue
 from typing import Any, Final
 
@@ -28,7 +32,7 @@ from twisted.internet.defer import Deferred, fail
 from twisted.logger import Logger
 
 from penncloud.platform.disks.file_owners import give_to_owner
-from penncloud.platform.disks.plain_files import NO_SPACE, PlainReadFile
+from penncloud.platform.disks.plain_files import NO_SPACE, PlainFiles, PlainReadFile
 from penncloud.platform.errors import DiskError, DiskFailed, DiskFull
 
 # Work of the thread. Its result, if any, is called in the reactor thread.
@@ -40,6 +44,8 @@ _WRITE_BYTES: Final = 1024 * 1024
 _PREALLOCATE_BYTES: Final = 1024 * 1024
 # Linux honours a request to read ahead up to at least this size.
 _ZEROS: Final = bytes(128 * 1024)
+# Reads that the system gets at the same time, so that it can sort them or use several drives.
+_READING_THREADS: Final = 4
 # IOV_MAX on Linux
 _MAX_BUFFERS: Final = 1024
 # Python has no function for holes in files. Flags of fallocate(2):
@@ -289,6 +295,7 @@ class RealDisk:
         self._background: deque[_Work] = deque()
         self._reactor = reactor
         self._thread: threading.Thread | None = None
+        self._readers = ThreadPoolExecutor(_READING_THREADS, "disk-read")
         self._stopping = False
         self._callbacks: list[Callable[[BaseException], None]] = []
 
@@ -399,12 +406,20 @@ class RealDisk:
 
     @property
     def capacity_bytes(self) -> int:
-        found = os.statvfs(self.directory)
-        return found.f_blocks * found.f_frsize
+        found = self._measure()
+        return found.f_blocks * found.f_frsize if found else 0
 
     def free_bytes(self) -> int:
-        found = os.statvfs(self.directory)
-        return found.f_bavail * found.f_frsize
+        found = self._measure()
+        return found.f_bavail * found.f_frsize if found else 0
+
+    def _measure(self) -> os.statvfs_result | None:
+        """Return the numbers of the file system. Without its directory, the disk has failed."""
+        try:
+            return os.statvfs(self.directory)
+        except OSError as error:
+            self.fail(self.directory, error)
+            return None
 
     def create(
         self, path: str, preallocate_bytes: int = 0, background: bool = False
@@ -437,6 +452,26 @@ class RealDisk:
             return file.pread(0, file.size_bytes)
         finally:
             file.close()
+
+    def read_in_thread(self, path: str, offset: int, size: int) -> Deferred[bytes]:
+        if self._stopping:
+            return fail(DiskError(f"{path}: the disk is closed"))
+        done: Deferred[bytes] = Deferred()
+
+        def read() -> bytes:
+            # With a descriptor of its own, because the caller may close others meanwhile.
+            with closing(PlainFiles(self.directory).open_read(path)) as file:
+                return file.pread(offset, size)
+
+        def deliver(future: Future[bytes]) -> None:
+            if error := future.exception():
+                done.errback(error)
+            else:
+                done.callback(future.result())
+
+        future = self._readers.submit(read)
+        future.add_done_callback(partial(self._reactor.callFromThread, deliver))
+        return done
 
     def replace(self, path: str, data: bytes) -> Deferred[None]:
         real = os.path.join(self.directory, path)
@@ -545,6 +580,7 @@ class RealDisk:
 
         # In the background queue, so that both queues are empty when it runs.
         self.enqueue(last, True)
+        self._readers.shutdown(wait=False)
         self._stopping = True
         self._available.put(None)
         return done

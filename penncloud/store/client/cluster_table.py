@@ -165,22 +165,24 @@ class ClusterTable(ReadMethods, MutationMethods):
 
         Otherwise return the primary's reply.
         """
-        copy = self._local_copy(request)
-        if copy is None:
-            return await self._request(row, request, deadline_s)
         deadline = self._reactor.seconds() + _timeout_s(deadline_s)
-        latest = await self._request(row, GetMany(row, (request.col,), max_value=0), deadline_s)
-        expected = CellLine(row, request.col, copy.version, len(copy.value), b"")
-        if isinstance(latest, Cells) and expected in latest.cells:
-            return copy
-        return await self._request(row, request, max(deadline - self._reactor.seconds(), 0))
 
-    def _local_copy(self, request: Get) -> Value | None:
+        async def ask_primary(read: Get | GetMany) -> Reply:
+            return await self._request(row, read, max(deadline - self._reactor.seconds(), 0))
+
+        if (copy := await self._local_copy(request)) is not None:
+            latest = await ask_primary(GetMany(row, (request.col,), max_value=0))
+            expected = CellLine(row, request.col, copy.version, len(copy.value), b"")
+            if isinstance(latest, Cells) and expected in latest.cells:
+                return copy
+        return await ask_primary(request)
+
+    async def _local_copy(self, request: Get) -> Value | None:
         neighbours = self._environment.local_servers
         if neighbours is None:
             return None
         for server in neighbours.all(StorageNeighbour):  # type: ignore[type-abstract]
-            if (copy := server.read_copy(request)) is not None:
+            if (copy := await server.read_copy(request)) is not None:
                 return copy
         return None
 

@@ -157,10 +157,10 @@ class DamagedValues:
         tables = [store.tables[ref.file] for ref in refs if ref.file in store.tables]
         return self._values.is_pinned(number) or any(number in t.properties.values for t in tables)
 
-    def is_readable(self, value: DamagedValue) -> bool:
+    async def is_readable(self, value: DamagedValue) -> bool:
         """Read a value again, from the disk itself."""
         self._values.reopen(value.reference)
-        return self._values.try_read(value.row, value.col, value.slot) is not None
+        return await self._values.try_load(value.row, value.col, value.slot) is not None
 
     def find_copy(self, cell: DamagedCell) -> bytes | None:
         """Return the value that `cell` has lost at another server, if it is intact here."""
@@ -175,7 +175,7 @@ class DamagedValues:
         except DiskError as error:
             self._log.warn("cannot repair a value: {error}", error=error)
             return False
-        if self._is_closed or not self.is_readable(value):
+        if self._is_closed or not await self.is_readable(value):
             return False
         self._store.metrics.repaired_values.inc()
         return True
@@ -216,7 +216,7 @@ class DamagedValues:
         if self._is_closed:
             return
         if slot.reference not in self.found:
-            self._values.try_read(*unpack(key), slot)
+            await self._values.try_load(*unpack(key), slot)
         if slot.reference in self.found:
             self.found[slot.reference].is_file_checked = True
         await deferLater(self._store.clock, size_of(slot.reference) / _CHECK_BYTES_PER_S)

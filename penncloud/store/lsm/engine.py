@@ -8,7 +8,8 @@ The engine is an LSM tree. Its owner (the replicas of the server) uses it like t
 3. `commit(tablet, version)` applies the entries up to `version`. Reads return committed data only.
 
 Reads are synchronous: the data is in memory, or in a file that the operating system usually has in its cache.
-Iterators of scans must be consumed before the next call of `commit`.
+Large values often are not, see `cached_reads`. Iterators of scans must be consumed before the next
+call of `commit`.
 
 The versions of a tablet's entries are contiguous. They continue from the version in its `TabletRecovery`, or
 from 0. If an append fails with DiskFull, all entries that are not yet durable are discarded, in all tablets.
@@ -40,6 +41,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.store.damage import DamagedRange
 from penncloud.store.lsm.appending import Appender
 from penncloud.store.lsm.block import RawCell
+from penncloud.store.lsm.cached_reads import CachedReads
 from penncloud.store.lsm.compaction import Compactor, Merger
 from penncloud.store.lsm.damaged_values import DamagedValues
 from penncloud.store.lsm.disk_space import ServerSpace
@@ -88,6 +90,7 @@ class Engine:
         self._store = Store(disk, environment, options, registry, content_disk)
         self._tablets = self._store.tablets
         self.damaged_values = DamagedValues(self._store)
+        self.cached_reads = CachedReads(self._store.values)
         self._appender = Appender(self._store)
         self._compactor = Compactor(self._store, merger, self._compacted)
         self._flusher = Flusher(self._store, self._appender, self._compactor)

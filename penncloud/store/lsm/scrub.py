@@ -16,6 +16,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from operator import itemgetter
 from typing import Any, Final
 
 import msgspec
@@ -69,7 +70,7 @@ class Scrubber:
         self._closed = False
         self._bytes_per_s = 0
         self._saved_at = 0.0
-        self._saving = DeferredLock()
+        self._using_disk = DeferredLock()
         # Completed rounds since the start.
         self.rounds = 0
 
@@ -85,7 +86,7 @@ class Scrubber:
             self._next_round.cancel()
             self._next_round = None
         self._end_pause()
-        async with self._saving:
+        async with self._using_disk:
             pass
 
     def _schedule(self) -> None:
@@ -128,7 +129,7 @@ class Scrubber:
     async def _save(self, position: tuple[int, int] | msgspec.UnsetType) -> None:
         self._saved_at = self._store.clock.seconds()
         with suppress(DiskError):  # It only saves work after a restart.
-            async with self._saving:
+            async with self._using_disk:
                 await self._store.edit(lambda old: msgspec.structs.replace(old, scrubbed=position))
 
     def _must_stop(self, tables: Sequence[Table]) -> bool:
@@ -153,7 +154,8 @@ class Scrubber:
         first, last = max(first, hash_key(tablet.state.lo)), hash_key(tablet.state.hi)
         tables = [table.retain() for table in tablet.tables]
         try:
-            for key, size in heapq.merge(*(self._steps(table, first, last) for table in tables)):
+            steps = [self._steps(table, first, last) for table in tables]
+            for key, size, slot in heapq.merge(*steps, key=itemgetter(0)):
                 if read_bytes >= min(_STEP_BYTES, self._bytes_per_s):
                     if store.clock.seconds() - self._saved_at >= SAVE_S:
                         # Not the key, which would stay in the manifest after its deletion.
@@ -163,21 +165,30 @@ class Scrubber:
                     if self._must_stop(tables):
                         return key
                 read_bytes += size
+                if slot is not None:
+                    await self._check_value(key, slot)
+                    if self._closed:
+                        return key
         finally:
             for table in tables:
                 store.release_table(table)
         await self._limit_rate(read_bytes)
         return None
 
-    def _steps(self, table: Table, first: bytes, last: bytes) -> Iterator[tuple[bytes, int]]:
-        """Yield the key and size of each block and large value, and then check it."""
+    def _steps(
+        self, table: Table, first: bytes, last: bytes
+    ) -> Iterator[tuple[bytes, int, LargeCell | None]]:
+        """Yield the key and size of each block, and then check it. The caller checks large values."""
         with self._reporting(table):
             for start, place in table.blocks(first, last):
-                yield max(start, first), place[1]
+                yield max(start, first), place[1], None
                 for key, slot in self._check_block(table, place):
                     if first <= key < last:
-                        yield key, size_of(slot.reference)
-                        self._store.values.try_read(*unpack(key), slot)
+                        yield key, size_of(slot.reference), slot
+
+    async def _check_value(self, key: bytes, slot: LargeCell) -> None:
+        async with self._using_disk:
+            await self._store.values.try_load(*unpack(key), slot)
 
     def _check_block(self, table: Table, place: Place) -> list[tuple[bytes, LargeCell]]:
         """Verify a block, and return its cells with large values."""
@@ -198,7 +209,7 @@ class Scrubber:
                     or memtable.get(key) is not cell
                 ):
                     continue
-                self._store.values.try_read(*unpack(key), cell)
+                await self._check_value(key, cell)
                 await self._limit_rate(size_of(cell.reference))
 
     @contextmanager

@@ -62,7 +62,7 @@ from penncloud.store.lsm.changes import (
 )
 from penncloud.store.lsm.cleared import Cleared
 from penncloud.store.lsm.entry import size_of
-from penncloud.store.lsm.errors import Overloaded, StoreDamaged
+from penncloud.store.lsm.errors import Overloaded, StoreDamaged, TableDamaged
 from penncloud.store.lsm.history import History
 from penncloud.store.lsm.keys import hash_key, unpack
 from penncloud.store.lsm.manifest import IncomingTablet, Manifest, TableRef, TabletState
@@ -221,7 +221,7 @@ class CheckpointExport:
         first = await self._find(offset)
         cells, size, following = await self._cells_from(first.key)
         has_references = bool(references_in(b"".join(cells), cells))
-        data = list(map(self._with_value, cells) if has_references else cells)
+        data = [await self._with_value(cell) for cell in cells] if has_references else cells
         count = first.cells_before + len(cells)
         if following is None:
             data.append(_END_MARK + count.to_bytes(8, "little"))
@@ -310,7 +310,7 @@ class CheckpointExport:
                     return changes
                 version = version_of(cell)
                 if version > base:
-                    complete = self._with_value(cell)
+                    complete = await self._with_value(cell)
                     changes.cells.append((key, complete))
                     size += len(key) + len(complete)
                 elif version > changes.floor and not is_tombstone(cell):
@@ -339,14 +339,18 @@ class CheckpointExport:
             # Without tables, the next piece would seem to be the last one.
             raise ValueError("the transfer was closed")
 
-    def _with_value(self, cell: bytes) -> bytes:
+    async def _with_value(self, cell: bytes) -> bytes:
         reference = reference_of(cell)
         if reference is None:
             return cell
         slot = LargeCell(version_of(cell), reference)
-        value = self._store.values.try_read(*unpack(key_of(cell)), slot)
-        if value is None:
+        try:
+            value = await self._store.values.load(reference)
+        except TableDamaged as error:
+            self._check_open()  # Otherwise the value may have been collected.
+            self._store.values.report(*unpack(key_of(cell)), slot, error)
             return with_lost_value(cell, *REFERENCE.unpack(reference)[2:])
+        self._check_open()
         return with_value(cell, value)
 
     def _remember(self, start: _PieceStart) -> None:

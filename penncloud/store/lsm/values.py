@@ -12,8 +12,8 @@ references. `damaged_values` deals with those that cannot be read.
 from __future__ import annotations
 
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from struct import Struct
 from typing import Final
 
@@ -83,6 +83,14 @@ class ValueDamaged(TabletDamaged):
         self.value = value
 
 
+class NotCached(Exception):
+    """A read needs the first `size_bytes` of a value from the disk, see `cached_reads`."""
+
+    def __init__(self, reference: bytes, size_bytes: int) -> None:
+        self.reference = reference
+        self.size_bytes = size_bytes
+
+
 class ValueReader:
     """Reads values by their references.
 
@@ -95,6 +103,10 @@ class ValueReader:
         self._directory = directory
         self._open: OrderedDict[int, ReadFile] = OrderedDict()
         self._start_checksums: dict[tuple[bytes, int], int] = {}
+        # Set by `cached_reads`: whether `read` may wait for the disk, and the results of reads in threads,
+        # by reference and size.
+        self.may_block = True
+        self.loaded: dict[tuple[bytes, int], bytes | TableDamaged] = {}
         self.damaged: dict[bytes, DamagedValue] = {}
         self.on_damage: Callable[[DamagedValue, bool], None] = lambda _value, _is_wanted: None
 
@@ -102,14 +114,42 @@ class ValueReader:
         return path_of(self._directory, number)
 
     def read(self, reference: bytes) -> bytes:
-        """Return a value. Raises TableDamaged if it cannot be read or has changed."""
-        number, offset, size, crc = REFERENCE.unpack(reference)
+        """Return a value. Raises TableDamaged if it cannot be read or has changed, NotCached."""
+        return self._read(reference, self.may_block)
+
+    async def load(self, reference: bytes) -> bytes:
+        """Return a value from the page cache, or else read it in a thread. Raises TableDamaged."""
+        with suppress(NotCached):
+            return self._read(reference, may_block=False)
+        return await self.read_in_thread(reference)
+
+    async def read_in_thread(self, reference: bytes) -> bytes:
+        """Return a value. Raises TableDamaged."""
+        number, offset, size, _ = REFERENCE.unpack(reference)
+        with self._reading(number, offset):
+            data = await self._disk.read_in_thread(self.path(number), offset, size)
+        return self._verified(reference, data)
+
+    def _read(self, reference: bytes, may_block: bool) -> bytes:
+        number, offset, size, _ = REFERENCE.unpack(reference)
+        with self._reading(number, offset):
+            file = self._file(number)
+            data = file.pread(offset, size) if may_block else file.pread_cached(offset, size)
+        if data is None:
+            raise NotCached(reference, size)
+        return self._verified(reference, data)
+
+    @contextmanager
+    def _reading(self, number: int, offset: int) -> Iterator[None]:
         try:
-            data = self._file(number).pread(offset, size)
+            yield
         except FileNotFoundError:
             raise TableDamaged(self.path(number), offset, "missing") from None
         except DiskError as error:
             raise TableDamaged(self.path(number), offset, str(error)) from error
+
+    def _verified(self, reference: bytes, data: bytes) -> bytes:
+        number, offset, size, crc = REFERENCE.unpack(reference)
         if len(data) != size:
             raise TableDamaged(self.path(number), offset, "the file is too short")
         if google_crc32c.value(data) != crc:
@@ -119,10 +159,20 @@ class ValueReader:
         return data
 
     def read_start(self, reference: bytes, size_bytes: int) -> bytes:
-        """Return the first bytes of a value. Raises TableDamaged.
+        """Return the first bytes of a value. Raises TableDamaged, NotCached."""
+        size_bytes = min(size_bytes, size_of(reference))
+        loaded = self.loaded.get((reference, size_bytes))
+        if isinstance(loaded, TableDamaged):
+            raise loaded
+        if loaded is not None:
+            return loaded
+        try:
+            return self._read_start(reference, size_bytes)
+        except NotCached:
+            raise NotCached(reference, size_bytes) from None
 
-        The checksum covers the whole value, so the first call reads all of it.
-        """
+    def _read_start(self, reference: bytes, size_bytes: int) -> bytes:
+        """Read the first bytes of a value. The checksum covers all of it, so the first call reads all."""
         if size_bytes >= size_of(reference):
             return self.read(reference)
         if not size_bytes:
@@ -142,6 +192,14 @@ class ValueReader:
         """Return the value of a cell, or report it as damaged and return None."""
         try:
             return self.read(slot.reference)
+        except TableDamaged as error:
+            self.report(row, col, slot, error)
+            return None
+
+    async def try_load(self, row: bytes, col: bytes, slot: LargeCell) -> bytes | None:
+        """Like `try_read`, but the reactor does not wait for the disk."""
+        try:
+            return await self.load(slot.reference)
         except TableDamaged as error:
             self.report(row, col, slot, error)
             return None

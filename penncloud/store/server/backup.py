@@ -19,7 +19,7 @@ from penncloud.store.lsm.engine import Engine
 from penncloud.store.lsm.errors import NoSuchTablet
 from penncloud.store.lsm.memtable import StoredCell
 from penncloud.store.lsm.snapshot import Snapshot
-from penncloud.store.lsm.values import DamagedValue, ValueDamaged
+from penncloud.store.lsm.values import DamagedValue, NotCached, ValueDamaged
 from penncloud.store.server.backup_messages import (
     HELD,
     HOLD_ENDED,
@@ -195,7 +195,7 @@ class BackupServer:
         await self._give_way()
         for _ in range(ATTEMPTS):
             try:
-                return execute(call)
+                return await self._execute(execute, call)
             except ValueDamaged as error:
                 value = error.value
             if not await self._settle(value):
@@ -205,6 +205,20 @@ class BackupServer:
         lost = value.cell
         cell = SnapshotCell(lost.row, lost.col, lost.version, lost.size, b"", lost.crc32c)
         return SnapshotPage([cell], isinstance(call, ReadSnapshot))
+
+    async def _execute(self, execute: Callable[[_Read], SnapshotPage], call: _Read) -> SnapshotPage:
+        """Execute a read without making the reactor wait for large values."""
+        cached_reads = self._engine.cached_reads
+
+        def attempt() -> SnapshotPage:
+            with cached_reads:
+                return execute(call)
+
+        try:
+            return attempt()
+        except NotCached as missing:
+            # A backup has few reads at a time, and must not fail because of many downloads.
+            return await cached_reads.repeat(attempt, missing, may_refuse=False)
 
     def _page(self, call: ReadSnapshot) -> SnapshotPage:
         cells: list[SnapshotCell] = []

@@ -1,8 +1,8 @@
 """In-process access to a storage server: the key-value requests, without a connection.
 
-A read is answered at once. The replies to mutations and the notifications come in the reactor's next turn,
-so that no client runs in the middle of a commit. So do the replies to reads when a turn has become long:
-loops that read rely on other requests running meanwhile.
+A read of cached data is answered at once. The replies to mutations and the notifications come in the
+reactor's next turn, so that no client runs in the middle of a commit. So do the replies to reads when a turn
+has become long: loops that read rely on other requests running meanwhile.
 
 Compared with a connection, this saves a fifth of the CPU time in `bench.everyday` with changing data.
 """
@@ -46,6 +46,8 @@ from penncloud.store.wire.requests import encode_request
 TURN_S: Final = 0.002
 TURN_READS: Final = 100
 MAX_UNANSWERED: Final = 4096
+# A client waits so long for the disk of a secondary, and then asks the primary.
+COPY_TIMEOUT_S: Final = 1.0
 _WIRE_TYPES: Final = frozenset((bytes, int, type(None)))
 
 
@@ -88,9 +90,12 @@ class LocalStorage(StorageNeighbour):
         respond(result)
         return reply
 
-    def read_copy(self, request: Get) -> Value | None:
+    async def read_copy(self, request: Get) -> Value | None:
         try:
-            return self.router.get_copy(request)
+            copy = self.router.get_copy(request)
+            if isinstance(copy, Deferred):
+                return await copy.addTimeout(COPY_TIMEOUT_S, self._clock, lambda *_: None)
+            return copy
         except PennCloudError:
             return None  # The engine has reported the damage, and the client asks the primary.
 

@@ -203,7 +203,9 @@ class ValueRepair:
             return
         self._attempts.add(value.reference)
         try:
-            if not (damaged.forget_if_unused(value) or damaged.is_readable(value)):
+            if damaged.forget_if_unused(value) or await damaged.is_readable(value):
+                return
+            if self._is_running:
                 damaged.check_file_of(value)
                 await self._repair(value)
         finally:

@@ -5,15 +5,17 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, TypeVar, cast
 
-from twisted.internet.defer import Deferred, gatherResults
+from twisted.internet.defer import Deferred, fail, gatherResults
+from twisted.python.failure import Failure
 
-from penncloud.store.lsm.errors import TabletDamaged
+from penncloud.store.lsm.errors import Overloaded, TabletDamaged
+from penncloud.store.lsm.values import NotCached
 from penncloud.store.placement.tablets import row_hash
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.errors import error_reply
-from penncloud.store.server.reads import NOT_SERVING_RETRY_MS, ReadResult
+from penncloud.store.server.reads import NOT_SERVING_RETRY_MS, RETRY_MS, ReadResult
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.replicas import Replicas
 from penncloud.store.server.tablet import Tablet
@@ -41,6 +43,8 @@ from penncloud.store.wire.messages import (
 STOPPING_RETRY_MS: Final = 100
 # The same when the disk has failed, and the server is about to stop.
 FAILED_RETRY_MS: Final = 1000
+
+_R = TypeVar("_R", Get, GetMany, Scan, ScanTablet)
 
 
 class RequestRouter:
@@ -122,12 +126,17 @@ class RequestRouter:
 
     def get(self, request: Get) -> ReadResult:
         self.counts["get"] += 1
-        driver = self._find(request.row)
-        if driver is not None and driver.tablet.is_serving and not self.is_stopping:
-            return driver.tablet.get(request)
-        return self._refuse(driver)
+        return self._read_cells(Tablet.get, request)
 
-    def get_copy(self, request: Get) -> Value | None:
+    def get_copy(self, request: Get) -> Value | Deferred[Value | None] | None:
+        """Return a cell of a secondary, see `Tablet.get_copy`. The Deferred can fail with Overloaded."""
+        try:
+            return self._get_copy(request)
+        except NotCached as missing:
+            repeat = self._context.engine.cached_reads.repeat
+            return Deferred.fromCoroutine(repeat(lambda: self._get_copy(request), missing))
+
+    def _get_copy(self, request: Get) -> Value | None:
         driver = self._find(request.row)
         if driver is None or self.is_stopping:
             return None
@@ -135,10 +144,34 @@ class RequestRouter:
 
     def get_many(self, request: GetMany) -> ReadResult:
         self.counts["get"] += 1
-        driver = self._find(request.row)
+        return self._read_cells(Tablet.get_many, request)
+
+    def _read_cells(self, read: Callable[[Tablet, _R], ReadResult], request: _R) -> ReadResult:
+        """Execute a read. If it needs large values from the disk, repeat it when they are loaded."""
+        try:
+            result = self._read_at_primary(read, request)
+        except NotCached:
+            result = fail()
+        if type(result) is Deferred:
+            result.addErrback(self._repeat, lambda: self._read_at_primary(read, request))
+        return result
+
+    def _read_at_primary(self, read: Callable[[Tablet, _R], ReadResult], request: _R) -> ReadResult:
+        if isinstance(request, ScanTablet):
+            driver = self._replicas.drivers.get(request.tablet)
+        else:
+            driver = self._find(request.row)
         if driver is not None and driver.tablet.is_serving and not self.is_stopping:
-            return driver.tablet.get_many(request)
+            return read(driver.tablet, request)
         return self._refuse(driver)
+
+    def _repeat(self, failure: Failure, execute: Callable[[], ReadResult]) -> Deferred[Reply]:
+        failure.trap(NotCached)
+        missing = cast(NotCached, failure.value)
+        repeated = Deferred.fromCoroutine(
+            self._context.engine.cached_reads.repeat(execute, missing)
+        )
+        return repeated.addErrback(_busy_if_overloaded)
 
     def mutate(self, mutation: Mutation, request_id: RequestId | None, respond: Respond) -> None:
         """Execute a mutation. `respond` is called once, with the reply."""
@@ -160,17 +193,11 @@ class RequestRouter:
 
     def scan(self, request: Scan) -> ReadResult:
         self.counts["scan"] += 1
-        driver = self._find(request.row)
-        if driver is not None and driver.tablet.is_serving and not self.is_stopping:
-            return driver.tablet.scan(request)
-        return self._refuse(driver)
+        return self._read_cells(Tablet.scan, request)
 
     def scan_tablet(self, request: ScanTablet) -> ReadResult:
         self.counts["scan"] += 1
-        driver = self._replicas.drivers.get(request.tablet)
-        if driver is not None and driver.tablet.is_serving and not self.is_stopping:
-            return driver.tablet.scan_all(request)
-        return self._refuse(driver)
+        return self._read_cells(Tablet.scan_all, request)
 
     def watch(self, request: Watch, watcher: Watcher) -> Reply:
         driver = self._find(request.row)
@@ -244,3 +271,8 @@ class RequestRouter:
                 self._mutate(mutation, request_id, respond)
             except Exception as error:  # noqa: BLE001 - one request must not affect others
                 respond(error_reply(error, type(mutation).__name__))
+
+
+def _busy_if_overloaded(failure: Failure) -> Reply:
+    failure.trap(Overloaded)
+    return Busy(RETRY_MS)

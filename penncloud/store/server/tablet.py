@@ -18,7 +18,7 @@ When a replica stops being primary, the outcome of its uncommitted mutations is 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 from typing import Final, TypeVar
 
@@ -32,6 +32,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.store.lsm.entry import Effect, Entry
 from penncloud.store.lsm.errors import TabletDamaged
 from penncloud.store.lsm.memtable import StoredCell
+from penncloud.store.lsm.tablet import ScannedCell
 from penncloud.store.placement.tablets import row_hash
 from penncloud.store.replication.messages import Ready
 from penncloud.store.replication.primary import NotAccepted, Primary
@@ -127,7 +128,7 @@ class TabletRange:
 class Tablet:
     """Executes the reads and writes of one tablet replica, and applies its committed log entries.
 
-    All requests can raise TabletDamaged and DiskError.
+    All requests can raise TabletDamaged and DiskError, and reads of cells NotCached.
     """
 
     def __init__(
@@ -538,7 +539,8 @@ class Tablet:
         return self._read(self._get, request)
 
     def _get(self, request: Get) -> Reply:
-        stored = self._engine.get(self.id, request.row, request.col)
+        with self._engine.cached_reads:
+            stored = self._engine.get(self.id, request.row, request.col)
         return Missing() if stored is None else Value(stored.version, stored.value)
 
     def get_copy(self, request: Get) -> Value | None:
@@ -558,7 +560,7 @@ class Tablet:
         for each in request.ranges:
             scanned = engine.scan(self.id, row, each.start, each.stop, max_value=max_value)
             cells = chain(cells, islice(scanned, each.limit))
-        return page(cells, MAX_GET_CELLS + MAX_SCAN_CELLS, max_value)
+        return self._page(cells, MAX_GET_CELLS + MAX_SCAN_CELLS, max_value)
 
     def scan(self, request: Scan) -> ReadResult:
         return self._read(self._scan, request)
@@ -572,7 +574,11 @@ class Tablet:
             request.reverse,
             max_value=request.max_value,
         )
-        return page(cells, request.limit, request.max_value)
+        return self._page(cells, request.limit, request.max_value)
+
+    def _page(self, cells: Iterator[ScannedCell], limit: int, max_value: int | None) -> Reply:
+        with self._engine.cached_reads:
+            return page(cells, limit, max_value)
 
     def stamps(self, rows: list[bytes]) -> ReadResult:
         return self._reads.read(self._stamps, rows)
@@ -591,7 +597,7 @@ class Tablet:
 
     def _scan_all(self, request: ScanTablet) -> Reply:
         cells = self._engine.scan_tablet(self.id, request.row, request.col, request.max_value)
-        return page(cells, request.limit, request.max_value)
+        return self._page(cells, request.limit, request.max_value)
 
     def when_answered_writes_end(self) -> Deferred[Reply] | None:
         """Return a Deferred that fires when the writes that were answered early are applied or abandoned.

@@ -35,6 +35,7 @@ class SimulatedDisk(MemoryDisk):
     ) -> None:
         super().__init__(clock, rng, quality.sync_s, capacity_bytes)
         self.slowdown = 1.0
+        self.cached_share = 0.5
         self.fail_next_sync = False
         # Operations until the power fails. Only operations whose name contains `power_cut_path`
         # count.
@@ -73,6 +74,9 @@ class SimulatedDisk(MemoryDisk):
                 return path
             place -= len(data)
         return ""
+
+    def is_cached(self) -> bool:
+        return self._rng.random() < self.cached_share
 
     def begin(self, what: str) -> Fault | None:
         if self.dead:

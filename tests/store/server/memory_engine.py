@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import nullcontext
+from typing import Any
 
 from attrs import define, field
 from sortedcontainers import SortedDict
@@ -45,6 +47,7 @@ class MemoryEngine:
     # Answers appends instead of the engine.
     on_append: Callable[[Sequence[Entry]], Deferred[Sequence[Entry]]] | None = None
     closed: bool = False
+    cached_reads: Any = field(factory=nullcontext)
     purged_at: float = 0.0
     tablets: dict[int, _Store] = field(factory=dict)
 

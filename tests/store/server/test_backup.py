@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import Any, cast
 
 import msgspec
@@ -65,6 +66,7 @@ class _Snapshot:
 class _Engine:
     def __init__(self) -> None:
         self.held: list[_Snapshot] = []
+        self.cached_reads = nullcontext()
 
     def snapshot(self, tablet: int) -> Any:
         if tablet != 1:
