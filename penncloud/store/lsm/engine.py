@@ -22,8 +22,8 @@ fail with Overloaded, and on a full disk with DiskFull.
 
 Modules: `appending` and `wal` write the log, `memtable` and `table` contain the cells, `tablet` reads them,
 `values` stores large values, `manifest` lists all files, `lifecycle` adds and removes tablets, `flush`,
-`compaction`, `value_collector`, `purge`, `scrub` and `damaged_values` work in the background, and `recovery`
-reads the log at startup.
+`compaction`, `reclaim`, `value_collector`, `purge`, `scrub` and `damaged_values` work in the background, and
+`recovery` reads the log at startup.
 """
 
 from __future__ import annotations
@@ -53,6 +53,7 @@ from penncloud.store.lsm.manifest import Manifest, TabletState
 from penncloud.store.lsm.memtable import LargeCell, StoredCell
 from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.lsm.purge import FilePurger
+from penncloud.store.lsm.reclaim import Reclaimer
 from penncloud.store.lsm.recovery import Replay
 from penncloud.store.lsm.resumed_import import ResumedImport
 from penncloud.store.lsm.scrub import Scrubber
@@ -94,7 +95,8 @@ class Engine:
         self._appender = Appender(self._store)
         self._compactor = Compactor(self._store, merger, self._compacted)
         self._flusher = Flusher(self._store, self._appender, self._compactor)
-        self._collector = ValueCollector(self._store, self._flusher.request)
+        self._collector = ValueCollector(self._store)
+        self._reclaimer = Reclaimer(self._store, self._flusher, self._compactor, self._collector)
         self._purger = FilePurger(self._store, self._flusher, self._compactor, self._collector)
         self._remover = TombstoneRemover(self._store, self._flusher.request, self.compact)
         self._scrubber = Scrubber(self._store, self._flusher)
@@ -140,6 +142,7 @@ class Engine:
         await self.damaged_values.close()
         await self._flusher.close()
         await self._compactor.close()
+        await self._reclaimer.when_ended()
         await self._collector.close()
         await self._purger.when_ended()
         try:
@@ -361,14 +364,7 @@ class Engine:
 
     def reclaim(self) -> None:
         """Free the space of deleted data. Call this periodically."""
-        self._collector.check()
-        if not self._store.space_is_low:
-            return
-        for tablet in self._tablets.values():
-            if tablet.active.deleted and not tablet.damaged:
-                flushed = self._flusher.request(tablet.tablet)
-                flushed.addErrback(lambda failure: failure.trap(PennCloudError))
-        self._compactor.check()
+        self._reclaimer.check()
 
     def free_idle_memory(self) -> None:
         """Flush memtables and empty the cache if they are not in use. Call this periodically."""

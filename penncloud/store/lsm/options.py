@@ -58,6 +58,11 @@ class EngineOptions:
         return max(2 * self.memtable_bytes, 4 * self.segment_bytes)
 
     @property
+    def reclaimed_bytes(self) -> int:
+        """Size of deleted large values from which their space is freed without waiting for a purge."""
+        return self.value_file_bytes // 64
+
+    @property
     def stall_bytes(self) -> int:
         """Total size of the memtables at which appends wait for a flush."""
         return 2 * self.memtable_bytes

@@ -5,33 +5,37 @@ and a file without used values is removed. This changes no references, and a cra
 because only values without references are affected.
 
 A value is in use if a table refers to it. Files to which entries that are not yet in tables can refer are
-left alone.
+left alone, until a flush ends that (see `reclaim`).
+
+A round counts only the tables that are new or gone, and measures only the files whose use has changed.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Mapping
 from typing import Any, Final
 
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-from penncloud.platform.errors import DiskError, PennCloudError
+from penncloud.platform.errors import DiskError
 from penncloud.store.lsm.background import Pacer
 from penncloud.store.lsm.errors import Overloaded, TableDamaged
 from penncloud.store.lsm.store import VALUES, Store
 from penncloud.store.lsm.values import REFERENCE
 
-# Files are searched for unused values if at least this share of them is unused (a divisor). The blocks at
-# both ends of a value are only freed with its neighbour, so a few percent can remain.
+# A file is searched for unused values if this share of it is unused (a divisor), or `reclaimed_bytes`. The
+# blocks at both ends of a value are only freed with its neighbour, so a few percent can remain.
 _UNUSED_SHARE: Final = 4
 # Files that are searched for at the same time. Limits the memory for references.
-_MAX_FILES: Final = 16
+_MAX_FILES: Final = 64
 # The same for a purge, which can concern all files, and reads the tables once for each group.
 _MAX_PURGED_FILES: Final = 128
+# Backoff after a failed search. It doubles, because some file systems never make holes.
 _RETRY_S: Final = 60.0
+_MAX_RETRY_S: Final = 24 * 3600.0
 
 
 class ValueCollector:
@@ -39,39 +43,84 @@ class ValueCollector:
 
     _log = Logger()
 
-    def __init__(self, store: Store, flush: Callable[[int], Deferred[None]]) -> None:
+    def __init__(self, store: Store) -> None:
         self._store = store
-        self._flush = flush
         self._running = False
         self._closed = False
+        # Another round follows the current one.
+        self._is_due = False
         self._retry_at = 0.0
+        self._retry_s = _RETRY_S
         self._idle: list[Deferred[None]] = []
         # Bytes that are not in holes, for the files that got holes since the start.
         self._kept_bytes: dict[int, int] = {}
+        # For each file, the bytes to which the counted tables refer. `_counted` has the share of each table.
+        self._used: Counter[int] = Counter()
+        self._counted: dict[int, Mapping[int, int]] = {}
+        # The used bytes of each file when it last had nothing to free.
+        self._settled: dict[int, int] = {}
 
     def check(self) -> None:
-        """Start a round if there is enough unused space."""
-        store = self._store
-        if self._running or self._closed or store.clock.seconds() < self._retry_at:
-            return
+        """Start a round, now or after the current one."""
+        self._is_due = self._running
+        if not self._running and not self._closed:
+            self._running = True
+            Deferred.fromCoroutine(self._round()).addBoth(self._ended)
+
+    def free_files(self) -> list[int]:
+        """Return the value files that the log does not need."""
+        return self._store.values.unused_by_log(self._store.needed_from())
+
+    async def _round(self) -> None:
+        pacer = Pacer(self._store.clock)
+        await self._count(pacer)
         if not self._may_collect():
             return
+        # The count and the files must be from the same moment. Afterwards, the use of a file only shrinks.
         used = self._used_bytes()
-        files = store.values.unused_by_log(store.needed_from())
-        unused = {number: store.values.allocated_bytes(number) - used[number] for number in files}
-        removable = [number for number in files if not used[number]]
-        sparse = [
-            number
-            for number in files
-            if used[number] and unused[number] * _UNUSED_SHARE >= used[number] + unused[number]
-        ]
-        if store.space_is_low:
-            self._release_log(files)
-        if removable or sparse:
-            sparse.sort(key=lambda number: -unused[number])
-            self._running = True
-            round_ = self._collect(removable, sparse[:_MAX_FILES])
-            Deferred.fromCoroutine(round_).addBoth(self._ended)
+        changed = {x: used[x] for x in self.free_files() if self._settled.get(x) != used[x]}
+        sparse: Counter[int] = Counter()
+        for number, used_bytes in changed.items():
+            if not used_bytes:
+                self._remove(number)
+            elif unused_bytes := self._bytes_to_free(number, used_bytes):
+                sparse[number] = unused_bytes
+            else:
+                self._settled[number] = used_bytes
+            await self._step(pacer)
+        if sparse and self._store.clock.seconds() >= self._retry_at:
+            chosen = [number for number, _ in sparse.most_common(_MAX_FILES)]
+            await self._collect(chosen)
+            self._settled |= {
+                x: changed[x] for x in self._store.values.numbers.intersection(chosen)
+            }
+            self._retry_s = _RETRY_S
+            self._is_due |= len(sparse) > len(chosen)
+
+    async def _count(self, pacer: Pacer) -> None:
+        """Make `_used` agree with the open tables."""
+        tables = self._store.tables
+        while differences := self._counted.keys() ^ tables.keys():
+            for number in differences:
+                if number in self._counted:
+                    self._used.subtract(self._counted.pop(number))
+                elif number in tables:
+                    self._counted[number] = tables[number].properties.values
+                    self._used.update(self._counted[number])
+                await self._step(pacer)
+
+    async def _step(self, pacer: Pacer) -> None:
+        if pacer.due():
+            await pacer.rest()
+            if self._closed:
+                raise Overloaded("the engine is closing")
+
+    def _bytes_to_free(self, number: int, used_bytes: int) -> int:
+        """Return the unused space of a file, or 0 if it is not worth a search."""
+        stored_bytes = self._store.values.allocated_bytes(number)
+        unused_bytes = stored_bytes - used_bytes
+        least_bytes = min(stored_bytes // _UNUSED_SHARE, self._store.options.reclaimed_bytes)
+        return unused_bytes if unused_bytes >= least_bytes else 0
 
     async def purge(self, files: set[int]) -> None:
         """Collect all unused values in `files`, however few. Raises Overloaded, DiskError, TableDamaged."""
@@ -81,7 +130,7 @@ class ValueCollector:
         if self._closed or not self._may_collect():
             raise Overloaded("a backup is running" if store.snapshots else "tables are not open")
         files = files & store.values.numbers
-        free = files.intersection(store.values.unused_by_log(store.needed_from()))
+        free = files.intersection(self.free_files())
         # Not of all open tables: the inputs and the output of a compaction would count a value twice.
         used: Counter[int] = Counter()
         for number in store.manifest.tables():
@@ -90,7 +139,7 @@ class ValueCollector:
         self._running = True
         try:
             for start in range(0, len(due), _MAX_PURGED_FILES):
-                await self._collect([], due[start : start + _MAX_PURGED_FILES])
+                await self._collect(due[start : start + _MAX_PURGED_FILES])
             if due:
                 await store.content_disk.sync_dir(VALUES)
         finally:
@@ -107,27 +156,9 @@ class ValueCollector:
         return not store.snapshots and store.manifest.tables() <= store.tables.keys()
 
     def _used_bytes(self) -> Counter[int]:
-        used: Counter[int] = Counter()
-        for table in self._store.tables.values():
-            used.update(table.properties.values)
-        return used
+        return self._used
 
-    def _release_log(self, files: Collection[int]) -> None:
-        """Flush tablets and close the current value file, so that all value files can be cleaned up."""
-        store = self._store
-        if len(files) == store.values.count:
-            return
-        closed = Deferred.fromCoroutine(store.values.close_active())
-        closed.addErrback(lambda failure: failure.trap(DiskError))
-        for tablet in store.tablets.values():
-            if tablet.needed_from() is not None and not tablet.damaged:
-                self._flush(tablet.tablet).addErrback(lambda failure: failure.trap(PennCloudError))
-
-    async def _collect(self, removable: list[int], sparse: list[int]) -> None:
-        for number in removable:
-            self._remove(number)
-        if not sparse:
-            return
+    async def _collect(self, sparse: list[int]) -> None:
         used = await self._find_used(sparse)
         for number, ranges in used.items():
             if not ranges:
@@ -142,7 +173,8 @@ class ValueCollector:
 
     def _remove(self, number: int) -> None:
         self._store.values.remove(number)
-        self._kept_bytes.pop(number, None)
+        for known in (self._kept_bytes, self._settled, self._used):
+            known.pop(number, None)
 
     async def _find_used(self, files: list[int]) -> dict[int, list[tuple[int, int]]]:
         """Return the ranges of the values in `files` to which tables refer.
@@ -166,10 +198,7 @@ class ValueCollector:
                         number, offset, size, _ = REFERENCE.unpack(reference)
                         if number in used:
                             used[number].append((offset, offset + size))
-                    if pacer.due():
-                        await pacer.rest()
-                        if self._closed:
-                            raise Overloaded("the engine is closing")
+                    await self._step(pacer)
         finally:
             for table in tables:
                 store.release_table(table)
@@ -178,7 +207,8 @@ class ValueCollector:
     def _ended(self, result: Any) -> None:
         self._running = False
         if isinstance(result, Failure) and not result.check(Overloaded):
-            self._retry_at = self._store.clock.seconds() + _RETRY_S
+            self._retry_at = self._store.clock.seconds() + self._retry_s
+            self._retry_s = min(2 * self._retry_s, _MAX_RETRY_S)
             if result.check(DiskError, TableDamaged):
                 self._log.warn(
                     "cannot free space of deleted values: {error}", error=result.getErrorMessage()
@@ -188,6 +218,8 @@ class ValueCollector:
         idle, self._idle = self._idle, []
         for waiter in idle:
             waiter.callback(None)
+        if self._is_due:
+            self.check()
 
     def close(self) -> Deferred[None]:
         """Start no more rounds. Fires when the current one has ended."""

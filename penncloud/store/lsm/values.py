@@ -380,6 +380,10 @@ class ValueFiles(ValueReader):
             if position < needed_from and not self._pins[number] and number != self._active_number
         ]
 
+    def used_until(self, numbers: Collection[int]) -> int:
+        """Return the last log position of an entry that refers to one of these files."""
+        return max(self._used_until[number] for number in numbers)
+
     def allocated_bytes(self, number: int) -> int:
         """Return the space that a file takes, or 0 if it is missing."""
         try:
@@ -402,7 +406,7 @@ class ValueFiles(ValueReader):
         self._pins.pop(number, None)
 
     async def stop_appending_to(self, numbers: Collection[int]) -> None:
-        """Write no more values to these damaged files. Raises DiskError."""
+        """Write no more values to these files. Raises DiskError."""
         if self._active_number in numbers:
             await self.close_active()
 

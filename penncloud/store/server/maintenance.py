@@ -22,8 +22,9 @@ from penncloud.store.server.space import SpaceLevel
 CHECK_INTERVAL_S: Final = 1.0
 # Free space that is needed before replicas that had a full disk try again.
 MIN_FREE_BYTES: Final = 8 * 1024 * 1024
-# Interval at which the space of deleted data is freed while there is little space.
-RECLAIM_INTERVAL_S: Final = 10.0
+# Interval at which the space of deleted data is freed, normally and while there is little space.
+RECLAIM_INTERVAL_S: Final = 30.0
+RECLAIM_INTERVAL_IF_LOW_S: Final = 10.0
 # A tablet frees its memory after so long without a change. That can take milliseconds, so few do it at once.
 REST_AFTER_S: Final = 60.0
 _RESTS_AT_ONCE: Final = 2
@@ -80,8 +81,9 @@ class Maintenance:
                 space=space.level.name.lower(),
                 before=before.name.lower(),
             )
-        is_due = now - self._reclaimed_at >= RECLAIM_INTERVAL_S
-        if space.level is not SpaceLevel.NORMAL and is_due:
+        is_normal = space.level is SpaceLevel.NORMAL
+        interval_s = RECLAIM_INTERVAL_S if is_normal else RECLAIM_INTERVAL_IF_LOW_S
+        if now - self._reclaimed_at >= interval_s:
             self._reclaimed_at = now
             self._engine.reclaim()
 

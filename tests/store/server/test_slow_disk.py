@@ -190,3 +190,11 @@ class SlowDiskTests(RepairCase):
         self.assertTrue(self.wait(local.read_copy(Get(ROW, COLS[0]))).value == VALUES[COLS[0]])
         self.is_stuck = True
         self.assertIsNone(self.wait(local.read_copy(Get(ROW, COLS[0]))))
+
+    def test_idle_servers_free_the_space_within_a_minute(self):
+        self.begin(3)
+        for col in COLS:
+            self.wait(self.table.delete(ROW, col))
+        self.world.run(62)
+        for host in self.cluster.storages:
+            self.assertEqual(host.disk.listdir("lsm/values"), [])
