@@ -69,7 +69,7 @@ class BackupCheck:
         return checked
 
     async def save(self, reached: CheckProgress | None) -> None:
-        """Let the next attempt skip the values that are checked, or with None check all."""
+        """Store the progress for the next attempt. None deletes it, so that all values are checked again."""
         if self._table is None:
             return
         row = BACKUPS_ROW.open(self._table).with_deadline(DEADLINE_S)

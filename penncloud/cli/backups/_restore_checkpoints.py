@@ -1,4 +1,4 @@
-"""What an interrupted restore into a new data directory has written, in `Layout.unfinished_tables`.
+"""Records the progress of a restore into a new data directory, in `Layout.unfinished_tables`.
 
 checkpoints/backup   the backup from which the tablets come; without it, they cannot be used
 checkpoints/NUMBER   an `Ingested` for each complete tablet

@@ -17,7 +17,7 @@ from itertools import count, islice
 from pathlib import Path
 from typing import BinaryIO, Final
 
-from penncloud.cli.exporting.journal import Journal, Record
+from penncloud.cli.exporting.journal import Journal, Record, make_private_directory
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.declarations import ExportedFile
 from penncloud.services.files.tree.entries import numbered_name
@@ -26,7 +26,7 @@ from penncloud.services.leaving.exports import MISSING, loss_line
 
 STATE: Final = ".penncloud-extract"
 RENAMED: Final = "RENAMED.txt"
-# Follows the name of a file whose end is lost, so that nobody takes it for the original.
+# The suffix of a file that lacks a part of its content, so that nobody takes it for the original.
 _DAMAGED: Final = ".damaged"
 # Has the files and folders whose paths would be too long. No owner has a name with a space.
 _TOO_DEEP: Final = "too deep"
@@ -43,9 +43,7 @@ def open_journal(root: Path) -> Journal:
         raise ConfigurationError(f"{root} is not empty; choose a new directory")
     with suppress(PermissionError):  # Some file systems have no permissions.
         root.chmod(0o700)
-    state.mkdir(0o700, exist_ok=True)
-    if state.is_symlink() or state.stat().st_uid not in (os.geteuid(), root.stat().st_uid):
-        raise ConfigurationError(f"{state} belongs to another user; choose a new directory")
+    make_private_directory(state)
     return Journal(state / "journal")
 
 

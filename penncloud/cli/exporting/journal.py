@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sqlite3
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,7 +25,7 @@ _SCHEMA: Final = """
 
 
 class Record(msgspec.Struct, array_like=True):
-    """How far a file or folder has been written. `size` and `modified` are those of the `ExportedFile`."""
+    """The progress of one file or folder. `size` and `modified` are those of the `ExportedFile`."""
 
     size: int | None
     modified: float | None
@@ -35,6 +36,15 @@ class Record(msgspec.Struct, array_like=True):
 
 
 _DECODER: Final = msgspec.msgpack.Decoder(Record)
+
+
+def make_private_directory(path: Path) -> None:
+    """Create the directory for a journal, or use that of an earlier run. Raises OSError."""
+    path.mkdir(0o700, exist_ok=True)
+    # Its name is predictable, so another user may have made it. Some file systems have no owners.
+    owners = os.geteuid(), path.parent.stat().st_uid
+    if path.is_symlink() or path.stat().st_uid not in owners:
+        raise OSError(f"{path} belongs to another user")
 
 
 class Journal:
@@ -86,7 +96,7 @@ class Journal:
             yield key, _DECODER.decode(record)
 
     def add_loss(self, key: str, line: str) -> None:
-        """Record a loss in a file, or with the key "" one that every run finds again."""
+        """Record a loss in the file `key`. Other losses have the key "", and each run finds them anew."""
         self._database.execute("INSERT OR IGNORE INTO losses VALUES (?, ?)", (key, line))
 
     def has_losses(self, key: str) -> bool:

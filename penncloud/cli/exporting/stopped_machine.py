@@ -21,6 +21,7 @@ from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.errors import ConfigurationError, DiskError
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.saved_table import CellSource
+from penncloud.store.damage import DAMAGED
 from penncloud.store.lsm import keys
 from penncloud.store.lsm.entry import size_of
 from penncloud.store.lsm.memtable import LargeCell, StoredCell
@@ -136,7 +137,7 @@ class StoppedMachine(CellSource):
         key, gaps = keys.pack(row, col), list[str]()
         found = list(self.between(key, key + b"\0", gaps.append))
         if gaps:
-            raise StorageFailed("DAMAGED", gaps[0])
+            raise StorageFailed(DAMAGED, gaps[0])
         return found[0] if found else None
 
     def between(
@@ -161,7 +162,7 @@ class StoppedMachine(CellSource):
                 damage = found.damage
         if not all(os.path.isdir(each / ROOT) for each in self._directories):
             raise Unavailable(f"{self._directories[0]} can no longer be read")
-        raise StorageFailed("DAMAGED", damage)
+        raise StorageFailed(DAMAGED, damage)
 
 
 def _rank(tablet: SalvagedTablet) -> tuple[tuple[int, int], bool]:

@@ -22,7 +22,7 @@ _SAVE_EVERY_S: Final = 10.0
 
 
 class Output(Protocol):
-    """Where the files go, one after the other. The methods raise OSError."""
+    """A zip file or directory, which receives one file after the other. The methods raise OSError."""
 
     def has(self, key: str, record: Record) -> bool:
         """Return whether what an earlier run has written of a file can be used."""

@@ -17,7 +17,7 @@ import msgspec
 
 from penncloud.cli._command import actor, format_time
 from penncloud.cli._progress import Progress
-from penncloud.cli.exporting.journal import Journal, Record
+from penncloud.cli.exporting.journal import Journal, Record, make_private_directory
 from penncloud.cli.exporting.writer import Writer
 from penncloud.platform.disks.plain_files import sync_directory
 from penncloud.services.base.declarations import ExportedFile, small_file
@@ -43,7 +43,7 @@ async def export_zip(cloud: Cloud, owner: str, path: Path, progress: Progress) -
     losses = 0
     try:
         async with cloud.exports.audited(owner, actor(), lambda: losses > 0):
-            _make_private_directory(unfinished)
+            make_private_directory(unfinished)
             with closing(Journal(unfinished / "journal")) as journal:
                 losses = await _write(cloud, owner, unfinished / "part", journal, progress)
                 if losses and path.exists():
@@ -56,14 +56,6 @@ async def export_zip(cloud: Cloud, owner: str, path: Path, progress: Progress) -
     shutil.rmtree(unfinished)
     sync_directory(path.parent)
     return path, losses
-
-
-def _make_private_directory(path: Path) -> None:
-    path.mkdir(0o700, exist_ok=True)
-    # Its name is predictable, so another user may have made it. Some file systems have no owners.
-    owners = os.geteuid(), path.parent.stat().st_uid
-    if path.is_symlink() or path.stat().st_uid not in owners:
-        raise OSError(f"{path} belongs to another user")
 
 
 async def _write(cloud: Cloud, owner: str, part: Path, journal: Journal, progress: Progress) -> int:

@@ -22,7 +22,7 @@ MOVED: Final = BACKUPS_ROW.column("moved", MARK, "the latest restore was that of
 
 
 class CheckProgress(Stored, frozen=True):
-    """How far a restore into a running cloud has checked its backup, at the Unix time `at`.
+    """The progress of the check of a backup before a restore into a running cloud, at the Unix time `at`.
 
     The values of the first `checked` cells are intact, unless they are in the `damaged_packs`.
     """

@@ -60,3 +60,10 @@ class ZipTests(ExportCase):
         self.world.clock_error_s = 25 * 3600
         self.assertNotIn("Continuing", self.export())
         self.check()
+
+    def test_a_link_in_place_of_the_hidden_directory_is_refused(self):
+        elsewhere = self.directory / "elsewhere"
+        elsewhere.mkdir()
+        (self.directory / ".penncloud-export-leavy.zip").symlink_to(elsewhere)
+        self.export(code=1)
+        self.assertEqual((self.path.exists(), list(elsewhere.iterdir())), (False, []))
