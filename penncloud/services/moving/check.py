@@ -8,6 +8,7 @@ from penncloud.services.mail.imports.source import Source
 from penncloud.services.moving.checked_files import CheckedFiles
 from penncloud.services.moving.checked_objects import CheckedObjects
 from penncloud.services.moving.destination import Destination
+from penncloud.services.moving.moved_files import USUAL_CONVENTIONS, Conventions
 
 
 class Check(Destination):
@@ -26,5 +27,5 @@ class Check(Destination):
     def objects_from(self, source: str) -> CheckedObjects:
         return CheckedObjects(self.common, self.owner, self.ledger, source)
 
-    def files_from(self, source: str) -> CheckedFiles:
-        return CheckedFiles(self.common, self.owner, self.ledger, source)
+    def files_from(self, source: str, conventions: Conventions = USUAL_CONVENTIONS) -> CheckedFiles:
+        return CheckedFiles(self.common, self.owner, self.ledger, source, conventions)

@@ -15,14 +15,19 @@ from penncloud.services.files.tree.entries import (
     ROOT,
     Entry,
     NameTaken,
-    storable_name,
     team_folder_id,
 )
 from penncloud.services.files.writing.uploads import find_uploaded
 from penncloud.services.formats.ledger import Ledger, Tally
 from penncloud.services.formats.sources import Skipped, Verdict
 from penncloud.services.moving.marks import CONTAINERS, FILES, MovedFile, digest_of
-from penncloud.services.moving.moved_files import Content, MovedFiles, OldFile, shown_path
+from penncloud.services.moving.moved_files import (
+    Content,
+    Conventions,
+    MovedFiles,
+    OldFile,
+    shown_path,
+)
 
 # Only reading a file tells whether another attempt can bring it. Once so many absent files have been
 # readable, that attempt is needed anyway, and the others are not read.
@@ -40,8 +45,10 @@ class CheckedFiles(MovedFiles):
     the empty ones are named, because the others have their files named.
     """
 
-    def __init__(self, common: Common, owner: str, ledger: Ledger, source: str = "") -> None:
-        super().__init__(common, owner, ledger, source)
+    def __init__(
+        self, common: Common, owner: str, ledger: Ledger, source: str, conventions: Conventions
+    ) -> None:
+        super().__init__(common, owner, ledger, source, conventions)
         self._folder_ids: dict[_Path, str] = {}
         self._filled: set[_Path] = set()
         self._absent_folders: list[_Path] = []
@@ -165,7 +172,7 @@ class CheckedFiles(MovedFiles):
         folder_id = await self._folder_at(tuple(old.path[:-1]))
         if not folder_id or old.namesakes:
             return None
-        entry = await self._tree.find(folder_id, storable_name(old.path[-1]), "file")
+        entry = await self._tree.find(folder_id, self._name_here(old.path[-1]), "file")
         return entry if entry and entry.is_own_file else None
 
     async def _folder_at(self, path: _Path) -> str:
@@ -175,7 +182,7 @@ class CheckedFiles(MovedFiles):
         if path not in self._folder_ids:
             entry = None
             if parent_id := await self._folder_at(path[:-1]):
-                entry = await self._tree.find(parent_id, storable_name(path[-1]), "folder")
+                entry = await self._tree.find(parent_id, self._name_here(path[-1]), "folder")
             self._folder_ids[path] = entry.id if entry and not entry.owner else ""
         return self._folder_ids[path]
 
@@ -214,7 +221,7 @@ class CheckedFiles(MovedFiles):
         """Return why an import could not create a new file at a path."""
         if folder_id := await self._folder_at(tuple(path[:-1])):
             try:
-                await self._tree.free_name(folder_id, storable_name(path[-1]))
+                await self._tree.free_name(folder_id, self._name_here(path[-1]))
             except NameTaken as error:
                 return "refused", message_of(error)
         return self._why_too_deep(path[:-1])
