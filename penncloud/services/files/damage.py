@@ -40,6 +40,7 @@ from penncloud.services.files.tree.cells import (
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.files.tree.rows import FILE_ROWS, NAME_ROWS
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import Table
 
@@ -194,8 +195,12 @@ class _OwnerSearch:
         async for each in scan_readable(self._tree.row, TRASHED):
             if each.value.entry.id == entry_id:
                 path = "/".join((*each.value.path, each.value.entry.name, *below))
-                return _Place(path, "/file/trash", sources, each.value, below)
+                return _Place(path, await self._trash_url(), sources, each.value, below)
         return await self._unless_deleted(entry_id, below, sources)
+
+    async def _trash_url(self) -> str:
+        group = await find_group(self._tree.table, self._tree.user)
+        return f"/file/trash?team={group.name}" if group else "/file/trash"
 
     async def _remove_from_trash(self, trash_id: str, below: Sequence[str]) -> None:
         """Delete the content of a file in the trash. Its latest earlier version takes its place."""
