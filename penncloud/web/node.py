@@ -26,6 +26,7 @@ from penncloud.platform.http.outside_http import Outside
 from penncloud.platform.i18n import tr
 from penncloud.platform.monitoring.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import LocalCertificateReader
 from penncloud.services.damage.feature import DamageFeature
@@ -178,8 +179,11 @@ class HttpNode:
         with contextlib.suppress(StorageFailed):
             await _when_available(self._environment, self.cloud.migrations.check)
             await _when_available(self._environment, self.cloud.finalization.notice_rollback)
-        await _when_available(self._environment, self.cloud.set_up_if_new)
-        await ensure_admin(self.cloud, self._cluster, self._role)
+        # A cloud with unreadable accounts is not new, and has to serve the other users.
+        with skipping_lost():
+            await _when_available(self._environment, self.cloud.set_up_if_new)
+        with skipping_lost():
+            await ensure_admin(self.cloud, self._cluster, self._role)
         if not (self.cloud.is_private and self._may_be_private):
             await _when_available(self._environment, lambda: mark_demo_users(self.cloud.accounts))
         # Jobs have to know which features are off.

@@ -28,6 +28,8 @@ from penncloud.services.cluster.certificates import (
     PublicCertificate,
 )
 from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.logins.published_passwords import DEMO_USERS
+from penncloud.services.identity.rows import USER_INDEX_ROW, USER_ROWS
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.web.job_metrics import JobMetrics
 from penncloud.web.node import HttpNode, ensure_admin
@@ -196,6 +198,24 @@ class HttpNodeTests(TestCase):
             ada = await node.cloud.accounts.get("ada")
             assert ada is not None
             self.assertEqual(ada.default_password, not may_be_private)
+
+    async def test_starts_although_some_accounts_and_their_list_are_damaged(self) -> None:
+        table = MemoryTable()
+        node = self.node(table, may_be_private=False)
+        damaged, intact = DEMO_USERS[0], DEMO_USERS[-1]
+        await ensure_admin(node.cloud, LOCAL, Http(id="http-1", port=0))
+        for name in (damaged, intact):
+            await node.cloud.accounts.create(name, "sample-cloud")
+        for row in (USER_INDEX_ROW.row(), USER_ROWS.row("admin"), USER_ROWS.row(damaged)):
+            for column in table.rows()[row]:
+                table.damage(row, column)
+        admin = dict(table.rows()[USER_ROWS.row("admin")])
+        self.addCleanup(lambda: Deferred.fromCoroutine(node.stop()))
+        await node.start()
+        self.assertEqual(table.rows()[USER_ROWS.row("admin")], admin)
+        account = await node.cloud.accounts.get(intact)
+        assert account is not None
+        self.assertTrue(account.default_password)
 
     async def test_starts_serves_and_stops(self) -> None:
         table = MemoryTable()

@@ -12,6 +12,7 @@ from typing import Final
 from twisted.logger import Logger
 
 from penncloud.platform.i18n import tr
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.logins.ways import LoginRefused
 from penncloud.services.identity.passwords import is_common
@@ -55,7 +56,9 @@ async def mark_demo_users(accounts: Accounts) -> None:
     A frontend calls this when it starts in a cloud that is not private.
     """
     for name in DEMO_USERS:
-        account = await accounts.get(name)
+        account = None
+        with skipping_lost():  # Nobody can log in to an unreadable account.
+            account = await accounts.get(name)
         if account is None or account.default_password or not account.has_local_password:
             continue
         if await accounts.passwords.verify(account.password_hash, DEMO_PASSWORD, account=name):
