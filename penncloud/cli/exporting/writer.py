@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from typing import Final, Protocol
 
@@ -109,9 +109,9 @@ class Writer:
         if has_begun:
             output.begin(key, file, record)
         if content is not None:
-            async with aclosing(
-                remains(content, file.size, on_loss, record.written_bytes)
-            ) as pieces:
+            pieces: AsyncGenerator[bytes | Bookmark, None]
+            pieces = remains(content, file.size, on_loss, record.written_bytes)
+            async with aclosing(pieces):
                 async for piece in pieces:
                     if not has_begun:
                         output.begin(key, file, record)

@@ -105,7 +105,7 @@ class ItemSearch:
         if self.has_chunks:
             async for owner in self._owners():
                 yield owner
-                if not self.has_chunks:
+                if not self._chunks:
                     return
 
     def rows_of(self, kind: RowKind) -> Iterator[tuple[str, list[CellName]]]:

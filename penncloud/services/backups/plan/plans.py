@@ -138,7 +138,7 @@ class BackupPlans(BackupSetup):
         problem = job.error if job.failures and is_due else ""
         regular = last_regular(stored.plan if stored else None, state)
         about_disk = [SHARES_DISK] if regular and regular.shares_disk else []
-        progress = stored and await self._row.get(PROGRESS)
+        progress = await self._row.get(PROGRESS) if stored else None
         # A run that is killed leaves its progress behind.
         if progress and abs(self._now() - progress.at) > _PROGRESS_S:
             progress = None
