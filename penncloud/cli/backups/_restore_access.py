@@ -27,7 +27,7 @@ def restore_access(arguments: argparse.Namespace, repository: Repository) -> int
         manifest = repository.manifest(closed.backup)
         if manifest.digest != closed.digest:
             raise ConfigurationError(f"{repository.label} is not the target that was restored")
-        with naming_damage(manifest):
+        with naming_damage(repository, manifest):
             cells = repository.all_cells(manifest.name, manifest.tablets)
             saved = SavedAccess(repository, manifest, cloud.features, cells)
         reopening = Reopening(cloud.table, saved, closed)

@@ -46,7 +46,7 @@ class BackupCheck:
             await self.save(reached)
             await pace.step()
 
-        with naming_damage(self._manifest):
+        with naming_damage(self._repository, self._manifest):
             checked = await check_backup(
                 self._repository,
                 self._manifest,

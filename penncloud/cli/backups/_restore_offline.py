@@ -94,8 +94,9 @@ def restore_offline(
                     report=progress.print,
                     progress=progress.show,
                     checkpoints=checkpoints,
+                    run_in_thread=environment.run_in_thread,
                 )
-                with naming_damage(manifest):
+                with naming_damage(repository, manifest):
                     plan = await ingestion.run(
                         table, initial_tablets, environment.now(), choices_of(arguments)
                     )

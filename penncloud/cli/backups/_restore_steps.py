@@ -17,6 +17,7 @@ from penncloud.cli.backups._source import warn
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.backups.plan.state import Made, StoredPlan, is_in_future
+from penncloud.services.backups.storage.backup_cells import check_reachable
 from penncloud.services.backups.storage.contents import Gap
 from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.layers import CellName
@@ -60,11 +61,12 @@ def _check_no_later_key(target: str, key_id: str, manifest: Manifest) -> None:
 
 
 @contextmanager
-def naming_damage(manifest: Manifest) -> Iterator[None]:
-    """Add the backup's name and advice to BackupDamaged."""
+def naming_damage(repository: Repository, manifest: Manifest) -> Iterator[None]:
+    """Add the backup's name and advice to BackupDamaged. Raise Unavailable if the target has disappeared."""
     try:
         yield
     except BackupDamaged as error:
+        check_reachable(repository)
         raise BackupDamaged(
             f"{manifest.name} is damaged: {error}\nNothing was changed. --name selects another backup,"
             " and `penncloud extract` saves what is readable in this one."

@@ -234,7 +234,7 @@ def _setup_of_new_cloud(
         progress.print("The backup has no configuration, so the cloud gets the default settings.")
     if not (manifest.configuration or arguments.domain):
         ask = optional_input if sys.stdin.isatty() and sys.stdout.isatty() else None
-        with naming_damage(manifest):
+        with naming_damage(repository, manifest):
             arguments.domain, *others = _restore_new.choose_domains(
                 repository, manifest, progress.print, ask
             )

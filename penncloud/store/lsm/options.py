@@ -23,6 +23,8 @@ class EngineOptions:
     block_cache_bytes: int = 32 * MIB
     # The most by which that cache grows with the tables.
     cache_growth_bytes: int = 0
+    # Whether large values stay in the page cache after a read.
+    keeps_values_cached: bool = True
     # Size at which a log segment is closed.
     segment_bytes: int = 16 * MIB
     # Approximate size of a table's blocks. Each read verifies a whole block.

@@ -174,6 +174,7 @@ class Store:
         self.table_bytes = 0
         self.cache = BlockCache(options.block_cache_bytes)
         self.values = ValueFiles(self.content_disk, VALUES, self.new_file, options.value_file_bytes)
+        self.values.keeps_cached = options.keeps_values_cached
         # Number of open snapshots.
         self.snapshots = 0
         # Entries that are in the log but not yet durable.

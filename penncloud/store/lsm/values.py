@@ -95,7 +95,8 @@ class ValueReader:
     """Reads values by their references.
 
     `damaged` has the values that were reported and not read since, by reference. `on_damage` is called with
-    each report, and with whether a client wants the value.
+    each report, and with whether a client wants the value. Unless `keeps_cached`, a value leaves the page
+    cache when it has been read.
     """
 
     def __init__(self, disk: Disk, directory: str) -> None:
@@ -107,6 +108,7 @@ class ValueReader:
         # by reference and size.
         self.may_block = True
         self.loaded: dict[tuple[bytes, int], bytes | TableDamaged] = {}
+        self.keeps_cached = True
         self.damaged: dict[bytes, DamagedValue] = {}
         self.on_damage: Callable[[DamagedValue, bool], None] = lambda _value, _is_wanted: None
 
@@ -156,6 +158,9 @@ class ValueReader:
             raise TableDamaged(self.path(number), offset, "the checksum of a value does not match")
         if self.damaged:
             self.damaged.pop(reference, None)
+        if not self.keeps_cached:
+            # Only whole blocks of the cache go, and these can be larger than a value.
+            self._file(number).evict(0, offset + size)
         return data
 
     def read_start(self, reference: bytes, size_bytes: int) -> bytes:

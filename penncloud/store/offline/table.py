@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from itertools import chain, islice
 from typing import Final
 
+from attrs import evolve
 from prometheus_client import CollectorRegistry
 from twisted.internet.defer import DeferredLock
 
@@ -153,7 +154,9 @@ async def new_table(
     environment: Environment, disk: Disk, role: config.Storage
 ) -> AsyncIterator[OfflineTable]:
     """Yield a table without tablets. Afterwards, the engine's tables have all its cells."""
-    engine = Engine(disk, environment, engine_options(role, disk), CollectorRegistry())
+    # Each value is read once. Writing to the memory that this frees is faster than to unused memory.
+    options = evolve(engine_options(role, disk), keeps_values_cached=False)
+    engine = Engine(disk, environment, options, CollectorRegistry())
     await engine.open()
     try:
         table = OfflineTable(engine)

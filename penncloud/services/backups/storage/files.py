@@ -25,6 +25,8 @@ from penncloud.services.backups.plan.state import ENDS_WITH_CONTAINER
 FOLDERS: Final = ("backups", "layers", "packs")
 LOCK: Final = "LOCK"
 _MAX_SMALL_FILE_BYTES: Final = 64 * 1024 * 1024
+# The size of the largest blocks in the page cache.
+_EVICTED_BYTES: Final = 2 * 1024 * 1024
 # After a pause, uploads may catch up on so much time.
 _BURST_S: Final = 0.1
 _CONTROL_GROUPS: Final = Path("/proc/self/cgroup")
@@ -208,7 +210,13 @@ class Directory:
         # This runs for each value, and a `Path` would take most of the time.
         with open(f"{self._root}/{name}", "rb") as file:
             file.seek(offset)
-            return self._traffic.receive(file.read(size))
+            data = file.read(size)
+            # Packs are mostly read once and in order. Reusing their memory makes a restore faster.
+            passed = (offset + size) // _EVICTED_BYTES * _EVICTED_BYTES
+            if passed > offset:
+                start = passed - _EVICTED_BYTES
+                os.posix_fadvise(file.fileno(), start, _EVICTED_BYTES, os.POSIX_FADV_DONTNEED)
+        return self._traffic.receive(data)
 
     def create(self, name: str) -> NewFile:
         path = self._root / name

@@ -10,7 +10,6 @@ continues after the last complete tablet, so a small backup is divided further.
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from itertools import chain, pairwise
 from operator import itemgetter, lt
@@ -19,6 +18,7 @@ from typing import Final, NamedTuple, Protocol
 import msgspec
 from attrs import define, evolve, field
 
+from penncloud.platform.environment import RunInThread
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.scheduling.prefetching import prefetched
 from penncloud.platform.text.sizes import size_text
@@ -51,6 +51,7 @@ from penncloud.services.backups.storage.restore import (
 )
 from penncloud.services.backups.storage.scratch import Scratch
 from penncloud.services.base.access_rules import Choices
+from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.declarations import Feature, convert_old_data
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
@@ -112,6 +113,7 @@ class Ingestion:
     _report: Callable[[str], None]
     _progress: ShowProgress
     _checkpoints: Checkpoints
+    _run_in_thread: RunInThread
     gaps: dict[CellName, Gap] = field(init=False, factory=dict)
     _written_bytes: int = field(init=False, default=0)
 
@@ -166,13 +168,16 @@ class Ingestion:
         tablets = list(_tablets(self._manifest, initial_tablets, done[-1].hi if done else 0))
         if not tablets:
             return done
-        # Reading and decrypting take about as long as writing and comparing.
-        with closing(prefetched(self._read(tablets), _PREFETCHED)) as read:
-            for tablet in tablets:
-                of_tablet = iter(read.__next__, None)
-                done.append(await self._write_tablet(table, tablet, of_tablet, observers))
-                if tablet.hi < HASH_SPACE or len(done) > 1:
-                    self._checkpoints.add_tablet(len(done), done[-1])
+        # A thread reads and decrypts the next cells, and the previous tablet is hashed at the same time.
+        hashing = TaskPool(1)
+        try:
+            with closing(prefetched(self._read(tablets), _PREFETCHED)) as read:
+                for tablet in tablets:
+                    of_tablet = iter(read.__next__, None)
+                    written, lost = await self._write_tablet(table, tablet, of_tablet, observers)
+                    await hashing.start(self._complete, tablet, written, lost, done)
+        finally:
+            await hashing.finish()
         return done
 
     async def _write_tablet(
@@ -181,8 +186,8 @@ class Ingestion:
         tablet: Tablet,
         read: Iterator[_Batch],
         observers: Sequence[CellObserver],
-    ) -> Ingested:
-        digest = Digest()
+    ) -> tuple[Iterator[ScannedCell], list[SavedCell]]:
+        """Return the cells as they are read back from the disk, and those with damaged values."""
         lost: list[SavedCell] = []
 
         def runs() -> Iterator[tuple[list[bytes], list[bytes]]]:
@@ -195,9 +200,26 @@ class Ingestion:
                 self._progress("Restoring", self._written_bytes / max(1, self._manifest.bytes))
 
         version = minimum_version(self._manifest, tablet) + 1
-        _add_to_digest(digest, await table.add_tablet(tablet.lo, tablet.hi, version, runs()))
+        return await table.add_tablet(tablet.lo, tablet.hi, version, runs()), lost
+
+    async def _complete(
+        self,
+        tablet: Tablet,
+        written: Iterator[ScannedCell],
+        lost: list[SavedCell],
+        done: list[Ingested],
+    ) -> None:
+        """Hash a written tablet, and add it to `done` and to the checkpoints."""
+        digest = Digest()
+        for part in chunks(written, _COMPARED_CELLS):
+            if sum(cell.size_bytes for cell in part) >= _THREADED_BYTES:
+                await self._run_in_thread(digest.add_scanned, part)
+            else:
+                digest.add_scanned(part)
         add_unread(digest, lost)
-        return Ingested(tablet.hi, digest.hex(), digest.bytes, [(x.row, x.col) for x in lost])
+        done.append(Ingested(tablet.hi, digest.hex(), digest.bytes, [(x.row, x.col) for x in lost]))
+        if tablet.hi < HASH_SPACE or len(done) > 1:
+            self._checkpoints.add_tablet(len(done), done[-1])
 
     def _read(self, tablets: Sequence[Tablet]) -> Generator[_Batch | None, None, None]:
         """Yield the batches of consecutive tablets, and None after each tablet."""
@@ -242,21 +264,6 @@ class Ingestion:
 def _as_saved(cell: ScannedCell) -> SavedCell:
     value = cell.value if len(cell.value) == cell.size_bytes else b""
     return SavedCell(cell.row, cell.col, cell.version, cell.size_bytes, value)
-
-
-def _add_to_digest(digest: Digest, cells: Iterator[ScannedCell]) -> None:
-    """Add cells to a digest. A thread hashes large ones while the next are read."""
-    with ThreadPoolExecutor(1) as thread:
-        hashing: Future[None] | None = None
-        for part in chunks(cells, _COMPARED_CELLS):
-            if hashing is not None:
-                hashing.result()
-            if sum(cell.size_bytes for cell in part) >= _THREADED_BYTES:
-                hashing = thread.submit(digest.add_scanned, part)
-            else:
-                digest.add_scanned(part)
-        if hashing is not None:
-            hashing.result()
 
 
 def _tablets(manifest: Manifest, initial_count: int, start: int) -> Iterator[Tablet]:
