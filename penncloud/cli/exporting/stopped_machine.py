@@ -184,7 +184,7 @@ def _cells(
             on_gap(found[0].reason)
         return bool(found)
 
-    for key, slot, is_certain in tablet.slots(low, high, reverse=False):
+    for key, slot, is_certain in tablet.slots(low, high):
         report_losses(low, key)
         low = key + b"\0"
         if not is_certain and report_losses(key, low):

@@ -83,7 +83,7 @@ class SalvagedSlot(NamedTuple):
 
 @frozen
 class SalvagedCell:
-    """A cell. `value` is None if it is unreadable, and `damage` then says why."""
+    """A cell with its value. If the value is unreadable, it is None, and `damage` has the reason."""
 
     row: bytes
     col: bytes
@@ -144,21 +144,19 @@ class _SalvagedTable:
             except TableDamaged as error:
                 self._find_blocks(error)
 
-    def slots(self, first: bytes, last: bytes, reverse: bool) -> Iterator[tuple[bytes, Slot]]:
+    def slots(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, Slot]]:
         if self.table is not None and not self.damage:
             try:
-                for run in self.table.runs(first, last, reverse):
+                for run in self.table.runs(first, last):
                     yield from run
-                    first, last = (first, run[-1][0]) if reverse else (run[-1][0] + b"\0", last)
+                    first = run[-1][0] + b"\0"
                 return
             except TableDamaged as error:
                 if not self.damage:
                     self._find_blocks(error)
         start = bisect_left(self._blocks, first, key=attrgetter("last_key"))
-        numbers = range(start, bisect_left(self._blocks, last, key=attrgetter("first_key")))
-        for number in reversed(numbers) if reverse else numbers:
-            cells = self._read(self._blocks[number], first, last)
-            yield from reversed(cells) if reverse else cells
+        for number in range(start, bisect_left(self._blocks, last, key=attrgetter("first_key"))):
+            yield from self._read(self._blocks[number], first, last)
 
     def _read(self, found: FoundBlock, first: bytes, last: bytes) -> list[tuple[bytes, Slot]]:
         assert self._file is not None
@@ -224,15 +222,15 @@ class SalvagedTablet:
             return after, refs[index - 1].after
         # A table with rescued entries is ahead of the checkpoint.
         is_ahead = index == 0 and self.state.rescued is not msgspec.UNSET
-        return after, None if is_ahead and refs[
-            0
-        ].after == self.state.version else self.state.version
+        if is_ahead and refs[0].after == self.state.version:
+            return after, None
+        return after, self.state.version
 
-    def slots(self, first: bytes, last: bytes, reverse: bool) -> Iterator[SalvagedSlot]:
-        logged = (cell for run in self.memtable.runs(first, last, reverse) for cell in run)
-        sources = [logged, *(table.slots(first, last, reverse) for table in self.tables)]
+    def slots(self, first: bytes, last: bytes) -> Iterator[SalvagedSlot]:
+        logged = (cell for run in self.memtable.runs(first, last) for cell in run)
+        sources = [logged, *(table.slots(first, last) for table in self.tables)]
         ranked = [_with_rank(source, rank) for rank, source in enumerate(sources)]
-        merged = heapq.merge(*ranked, key=itemgetter(0), reverse=reverse)
+        merged = heapq.merge(*ranked, key=itemgetter(0))
         for key, found in groupby(merged, itemgetter(0)):
             if self.number == UNKNOWN_TABLET:
                 _, rank, slot = max(found, key=lambda each: (each[2].version, -each[1]))
@@ -363,47 +361,29 @@ class Salvage:
         found = (loss for tablet in self.tablets for loss in tablet.losses())
         return [loss for loss in found if loss.overlaps(first, last)]
 
-    def slots(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[SalvagedSlot]:
+    def slots(self, first: bytes, last: bytes) -> Iterator[SalvagedSlot]:
         """Yield the cells and tombstones with first <= key < last, without reading large values."""
-        for tablet in reversed(self.tablets) if reverse else self.tablets:
+        for tablet in self.tablets:
             low, high = tablet.bounds
             if first < high and low < last:
-                yield from tablet.slots(max(first, low), min(last, high), reverse)
+                yield from tablet.slots(max(first, low), min(last, high))
 
-    def cells(
-        self,
-        first: bytes = b"",
-        last: bytes = ABOVE_ALL,
-        reverse: bool = False,
-        max_value: int | None = None,
-    ) -> Iterator[SalvagedCell]:
-        """Yield the cells with first <= key < last. Large values above `max_value` bytes are left empty."""
-        for key, slot, is_certain in self.slots(first, last, reverse):
+    def cells(self, first: bytes = b"", last: bytes = ABOVE_ALL) -> Iterator[SalvagedCell]:
+        """Yield the cells with first <= key < last, with their values."""
+        for key, slot, is_certain in self.slots(first, last):
             if isinstance(slot, StoredCell):
                 size = len(slot.value)
                 yield SalvagedCell(*unpack(key), slot.version, slot.value, size, is_certain)
             elif isinstance(slot, LargeCell):
                 size, value, damage = size_of(slot.reference), None, ""
                 try:
-                    is_wanted = max_value is None or size <= max_value
-                    value = self.values.read(slot.reference) if is_wanted else b""
+                    value = self.values.read(slot.reference)
                 except TableDamaged as error:
                     damage = str(error)
                 yield SalvagedCell(*unpack(key), slot.version, value, size, is_certain, damage)
 
-    def scan(
-        self,
-        row: bytes,
-        start: bytes = b"",
-        stop: bytes = b"",
-        reverse: bool = False,
-        max_value: int | None = None,
-    ) -> Iterator[SalvagedCell]:
-        """Yield the cells of a row with start <= column < stop (empty: to the end), like `cells`."""
-        return self.cells(*row_interval(row, start, stop), reverse, max_value)
-
     def get(self, row: bytes, col: bytes) -> SalvagedCell | None:
-        return next(self.scan(row, col, col + b"\0"), None)
+        return next(self.cells(*row_interval(row, col, col + b"\0")), None)
 
     def close(self) -> None:
         self.values.close()

@@ -8,7 +8,7 @@ from contextlib import closing
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.store.lsm.keys import pack
+from penncloud.store.lsm.keys import pack, row_interval
 from penncloud.store.lsm.salvage import Salvage
 from penncloud.store.lsm.store import LOG, MANIFEST, TABLES, VALUES
 from penncloud.store.lsm.table import FOOTER_BYTES
@@ -22,7 +22,6 @@ class SalvageTests(SynchronousTestCase):
         """Check that each cell is right or reported. Return the keys of those that are not right."""
         with closing(Salvage(disk)) as salvage:
             cells = list(salvage.cells())
-            self.assertEqual(list(salvage.cells(reverse=True)), cells[::-1], what)
             found = {pack(cell.row, cell.col): cell for cell in cells}
             wrong = set()
             for key in {*found, *written}:
@@ -42,7 +41,7 @@ class SalvageTests(SynchronousTestCase):
         with closing(Salvage(disk)) as salvage:
             salvage.check()
             self.assertEqual(salvage.losses(), [])
-            cells = list(salvage.scan(b"row3"))
+            cells = list(salvage.cells(*row_interval(b"row3", b"", b"")))
             self.assertEqual(cells, [x for x in salvage.cells() if x.row == b"row3"])
             self.assertEqual(salvage.get(b"row3", cells[1].col), cells[1])
             self.assertIsNone(salvage.get(b"row3", b"col"))
