@@ -6,14 +6,15 @@ Each round writes cells, perhaps makes a backup, and damages one file of one ser
 - with three replicas, everything is repaired, and nothing is lost
 - with one replica, damaged values are listed, other damage is reported, and `Recovery` names the owner of
   every cell that differs afterwards. Nothing differs if the backup has the lost changes
-- scrubs, compactions, a purge and a backup finish, and the backup has the model's cells.
+- scrubs, compactions, a purge and a backup finish, and the backup has the model's cells. That is also so
+  while values are damaged: a backup then names what it lacks, and keeps the copies of earlier backups.
 """
 
 from __future__ import annotations
 
 import random
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import closing
 from pathlib import Path
 from typing import Any, Final
@@ -282,7 +283,16 @@ class DecayRun:
         self._check(not damage.ranges, f"still damaged: {damage.ranges}")
         unlisted = failed - {(cell.row, cell.col) for cell in damage.cells}
         self._check(not unlisted, f"nothing reports {sorted(unlisted)}")
+        if failed:
+            self._maintain_with_damage(failed, is_backup_complete)
         self._replace_values(damage, is_backup_complete)
+
+    def _maintain_with_damage(self, damaged: set[_Name], is_backup_complete: bool) -> None:
+        self._wait(self._purge)
+        self._back_up(self._repositories[1], damaged)
+        if self._has_backup:
+            self._back_up(self._repositories[0], () if is_backup_complete else damaged)
+        self._check(self._read() == damaged, "the maintenance has changed the damage")
 
     def _recover(self, host: Host, is_backup_complete: bool) -> None:
         """Do what `penncloud recover` does, and check its report."""
@@ -364,7 +374,7 @@ class DecayRun:
         problems = await purge_store(self._access.environment, self._cluster.configuration)
         self._check(not problems, f"the purge has failed: {problems}")
 
-    def _back_up(self, repository: Repository) -> None:
+    def _back_up(self, repository: Repository, may_lack: Collection[_Name] = ()) -> None:
         environment = self._access.environment
 
         async def back_up() -> None:
@@ -388,4 +398,7 @@ class DecayRun:
         backup = next(newest_first(repository))
         cells = [x for x in backup.between(b"", keys.ABOVE_ALL) if x.row.startswith(_row_of(""))]
         saved = {(cell.row, cell.col): backup.value(cell) for cell in cells}
-        self._check(saved == self._model, "the backup differs from the model")
+        lacking = set(backup.manifest.lacking)
+        self._check(lacking.issubset(may_lack), f"the backup lacks {sorted(lacking)}")
+        expected = {name: value for name, value in self._model.items() if name not in lacking}
+        self._check(saved == expected, "the backup differs from the model")
