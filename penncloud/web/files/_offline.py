@@ -65,8 +65,7 @@ class FileCopies(Pages):
 
         async def find(typed: str) -> _Chosen | None:
             address = parse_address(typed, self._cloud.renamed)
-            found = address and await if_exists(home.find_address(address))
-            if address is None or not found:
+            if address is None or not (found := await if_exists(home.find_address(address))):
                 return None
             folder, entry = found
             return _Chosen(typed, address, entry, url_of((*folder.names, entry.name)))

@@ -63,7 +63,7 @@ class MailRestore:
         folders = [each.folder for each in await saved.folders() if each.folder.is_selectable]
         targets = {each.id: _counterpart(each, present) for each in folders}
         missing = await _missing(saved, mailbox, targets, present)
-        included = (each for each in folders if wanted.includes(each.name.split(SEPARATOR)))
+        included = [each for each in folders if wanted.includes(each.name.split(SEPARATOR))]
         wanted.total = sum(len(missing[each.id]) for each in included)
         for folder in sorted(folders, key=lambda each: each.name):
             if wanted.includes(folder.name.split(SEPARATOR)):
@@ -76,7 +76,6 @@ class MailRestore:
                     await self._restore_folder(folder, missing[folder.id], target)
                     targets[folder.id] = target
         if wanted.checks_contents:
-            included = [each for each in folders if wanted.includes(each.name.split(SEPARATOR))]
             await self._replace_damaged(included, present)
         if wanted.is_new_owner and not wanted.folder:
             await self._restore_signatures(saved, mailbox)
