@@ -128,9 +128,13 @@ def printable(text: str) -> str:
 
 
 class ImportProgress(Progress, Ledger):
-    """Collects the results of an import, showing progress and printing one line per problem."""
+    """Collects the results of an import, showing progress and printing one line per problem.
 
-    def __init__(self) -> None:
+    Without `lists_all`, it prints a limited number of notes on what is left out on purpose.
+    """
+
+    def __init__(self, *, lists_all: bool = False) -> None:
+        self._max_notes = sys.maxsize if lists_all else _MAX_NOTES
         Progress.__init__(self)
         Ledger.__init__(self)
         self._notes = 0
@@ -141,14 +145,14 @@ class ImportProgress(Progress, Ledger):
             self.print(f"{skipped.position}: {skipped.problem}")
             return
         self._notes += 1
-        if self._notes <= _MAX_NOTES:
+        if self._notes <= self._max_notes:
             self.print(f"{skipped.position}: left out: {skipped.problem}")
-        elif self._notes == _MAX_NOTES + 1:
+        elif self._notes == self._max_notes + 1:
             self.print("More is left out, but only failures are listed from here on.")
 
     @property
     def unlisted_notes(self) -> int:
-        return max(0, self._notes - _MAX_NOTES)
+        return max(0, self._notes - self._max_notes)
 
     def print(self, text: str) -> None:
         super().print(printable(text))

@@ -24,6 +24,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.moving.check import Check
 from penncloud.services.moving.destination import Destination
 from penncloud.services.moving.origin import Amount, Origin
+from penncloud.store.table import StorageFull, Unavailable
 
 # An item takes about as long as so many bytes.
 _ITEM_BYTES: Final = 20_000
@@ -33,7 +34,13 @@ def read_password(prompt: str) -> str:
     return getpass.getpass(prompt) if sys.stdin.isatty() else read_stdin_line() or ""
 
 
-def run_origin(arguments: argparse.Namespace, user: str, make: Callable[[Cloud], Origin]) -> int:
+def run_origin(
+    arguments: argparse.Namespace,
+    user: str,
+    make: Callable[[Cloud], Origin],
+    *,
+    lists_all: bool = False,
+) -> int:
     """Run an import, or its `--check`, for the user or group `user` as typed. Return the exit code."""
     typed = get_user_name(arguments, user)
 
@@ -43,17 +50,22 @@ def run_origin(arguments: argparse.Namespace, user: str, make: Callable[[Cloud],
             await get_account(cloud.table, owner)
         origin = make(cloud)
         if arguments.check:
-            with CheckOutput() as result:
+            with CheckOutput(lists_all=lists_all) as result:
                 await origin.copy_to(Check(cloud, owner, result))
                 return result.conclude()
-        with _Output() as output:
+        with _Output(lists_all=lists_all) as output:
             await output.survey(origin)
             try:
                 await origin.copy_to(Destination(cloud, owner, output))
             except QuotaExceeded:
                 output.print(f"Give {typed} more space, and run the command again for the rest.")
                 raise
-            except TryLater:
+            except StorageFull:
+                output.print(
+                    "Give the cloud more disk space, and run the command again for the rest."
+                )
+                raise
+            except (TryLater, Unavailable):
                 output.print("Run the command again later for the rest.")
                 raise
             finally:
@@ -68,8 +80,8 @@ def run_origin(arguments: argparse.Namespace, user: str, make: Callable[[Cloud],
 class _Output(ImportProgress):
     """Shows one progress bar for all kinds of items, and the count of each kind at the end."""
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, *, lists_all: bool) -> None:
+        super().__init__(lists_all=lists_all)
         self._expected: Mapping[Kind, Amount] = {}
 
     async def survey(self, origin: Origin) -> None:

@@ -19,6 +19,7 @@ from penncloud.cli.data._imap_login import add_login_options, ask_for_consent, g
 from penncloud.cli.data._import_check import CheckOutput, add_check_option
 from penncloud.cli.data._import_collections import add_calendar_command, add_contacts_command
 from penncloud.cli.data._import_dav import add_dav_command
+from penncloud.cli.data._import_directory import add_directory_command
 from penncloud.cli.data._import_pst import add_pst_command
 from penncloud.cli.data._import_slack import add_slack_command
 from penncloud.cli.data._import_takeout import add_takeout_command
@@ -100,6 +101,7 @@ def add_to(commands: Any) -> None:
     add_takeout_command(sources)
     add_pst_command(sources)
     add_dav_command(sources)
+    add_directory_command(sources)
     add_slack_command(sources)
     add_calendar_command(sources)
     add_contacts_command(sources)
