@@ -31,7 +31,7 @@ from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.damage.recovered_cells import is_backup_of
 from penncloud.services.damage.recovery import Recovery
-from penncloud.services.damage.recovery_report import describe_recovery
+from penncloud.services.damage.recovery_report import describe_recovery, report_incomplete
 from penncloud.services.identity.cloud_settings import RENAMED_USERS, SETTINGS_ROW
 from penncloud.store.lsm.salvage import Salvage
 from penncloud.store.server.node import engine_options
@@ -148,16 +148,18 @@ async def _recover(
         print("The tables, the log and the manifest are intact. Nothing was changed.")
         return DONE
     layout = Layout.at(arguments.data)
-    is_lossy = bool(recovery.cells.final_losses or recovery.incomplete)
+    is_lossy = bool(recovery.cells.final_losses or recovery.gaps)
     with closing(recovery.new_draft()) as draft:
         cloud = Cloud(draft, environment, read_cluster(layout))
         renamed = await SETTINGS_ROW.open(draft).get(RENAMED_USERS, {})
         usernames = {key: names.current for key, names in renamed.items()}
         modified_at = partial(_modified_at, layout.data(role.id))
         found = list(describe_recovery(recovery, DECLARATIONS, usernames, modified_at))
-        found += await recovery.adapt(
+        adapted = await recovery.adapt(
             draft, cloud.features, choices_of(arguments), environment.now()
         )
+        found += await report_incomplete(recovery, cloud, usernames)
+        found += adapted
         print_preview(Preview((*found, *_advice(recovery, found))), is_dry_run=arguments.dry_run)
         if arguments.dry_run:
             return DONE
@@ -168,7 +170,7 @@ async def _recover(
         await recovery.write(draft, engine_options(role, disk), environment.entropy)
     result = "Recovered, with the losses above." if is_lossy else "Recovered. Nothing was lost."
     print(f"{result} Start the cloud, and make a backup.")
-    if recovery.incomplete:
+    if recovery.gaps:
         print("Until the incomplete items are replaced or deleted, `backup` needs --allow-missing.")
     return DONE
 

@@ -6,7 +6,6 @@ contents that their owners have replaced or deleted, and tells the owners about 
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
@@ -55,8 +54,6 @@ MAX_ATTEMPTS: Final = 11
 _UNSEEN_S: Final = 120.0
 # `is_current` looks only at the first items.
 _REFRESH_S: Final = 6 * 3600.0
-# A notification for each item would bury the others of a user.
-_MAX_TOLD_PER_OWNER: Final = 20
 
 Cells = Mapping[CellName, DamagedCell]
 
@@ -109,7 +106,7 @@ class DamageJob:
             cells, items = await self._survey()
         if await self._remove_given_up(items, state):
             cells, items = await self._survey()
-        await self._tell_owners(items)
+        await tell_damaged(self._common, items)
         if cells:
             key = _attempt_key(tried.intersection(cells.values()), backups)
             await self._row.put(STATE, replace(state, cells=_digest(cells.values()), tried=key))
@@ -181,13 +178,6 @@ class DamageJob:
                 await tell_removed(common, item)
                 has_removed = True
         return has_removed
-
-    async def _tell_owners(self, items: Sequence[DamagedItem]) -> None:
-        told = Counter[str]()
-        for item in items:
-            told[item.owner] += 1
-            if told[item.owner] <= _MAX_TOLD_PER_OWNER:
-                await tell_damaged(self._common, item)
 
 
 def repair_plan(stored: StoredPlan | None, state: BackupState) -> Plan | None:

@@ -27,7 +27,7 @@ from penncloud.services.backups.storage.access import (
     AccessState,
     apply_offline,
 )
-from penncloud.services.backups.storage.contents import GapSearch
+from penncloud.services.backups.storage.contents import Gap, GapSearch
 from penncloud.services.backups.storage.layers import CellName, SavedCell
 from penncloud.services.backups.storage.lookup import SavedBackup
 from penncloud.services.backups.storage.saved_table import SavedTable
@@ -86,7 +86,7 @@ class Recovery:
 
     problems: why tablets must be written again. There is nothing to do without any.
     rows: for each loss that the backup does not repair, the known rows that it may affect.
-    incomplete: the files and messages whose contents are missing.
+    gaps: the missing cells with contents of files and messages.
     """
 
     def __init__(
@@ -118,7 +118,7 @@ class Recovery:
             dict.fromkeys(filter(None, [*self._damage.values(), self._metadata_damage]))
         )
         self.rows: dict[Loss, set[bytes]] = defaultdict(set)
-        self.incomplete: list[str] = []
+        self.gaps: dict[CellName, Gap] = {}
         self._access: list[SavedCell] = []
         self._doubtful_access: set[CellName] = set()
         saved = backup.manifest.tablets if backup else ()
@@ -159,8 +159,7 @@ class Recovery:
                     self._add_row(row)
                     if row.startswith(prefixes):
                         owners.add(row.partition(b"/")[2].decode(errors="replace"))
-            gaps = search.finish(self._read_or_empty)
-        self.incomplete = sorted({gap.needed_by for gap in gaps.values()})
+            self.gaps = search.finish(self._read_or_empty)
         self._access = access.found
         # A loss can have all cells of a row.
         for kind in kinds:

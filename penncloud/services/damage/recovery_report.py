@@ -4,10 +4,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import translate
 from penncloud.services.base.consequences import Consequence
+from penncloud.services.base.damaged_items import DamagedItem
 from penncloud.services.base.declarations import Feature
+from penncloud.services.common import Common
+from penncloud.services.damage.naming import find_items
+from penncloud.services.damage.notifications import tell_incomplete
 from penncloud.services.damage.recovery import Recovery
 from penncloud.services.formats.times import utc_time
 from penncloud.store.lsm.salvage import Loss
@@ -53,8 +60,20 @@ def describe_recovery(
             yield Consequence(
                 "loss", f"data {number + 1}", name, f"  {name or 'Shared data'}: {data}"
             )
-    for name in recovery.incomplete:
-        yield Consequence("loss", "content", name, f"The content of {name} is incomplete.")
+
+
+async def report_incomplete(
+    recovery: Recovery, common: Common, usernames: Mapping[str, str]
+) -> list[Consequence]:
+    """Name the files and messages that lack contents, and notify their owners. `common` uses the draft."""
+    items: list[DamagedItem] = []
+    with suppress(PennCloudError):  # Lost records must not prevent the recovery.
+        items = [each for each in await find_items(common, recovery.gaps) if each.owner]
+        await tell_incomplete(common, items)
+    named = {cell for item in items for cell in item.cells}
+    names = {f"{usernames.get(x.owner, x.owner)}: {translate(x.name)}" for x in items}
+    names |= {gap.needed_by for cell, gap in recovery.gaps.items() if cell not in named}
+    return [Consequence("loss", "content", name, f"Incomplete: {name}") for name in sorted(names)]
 
 
 def _describe_loss(
@@ -88,7 +107,7 @@ def _describe_rows(
     kinds = [(_LABELS.get(x.name, x.name.replace("_", " ")), k) for x in features for k in x.rows]
     for row in rows:
         if row.startswith(BLOB_ROWS):
-            continue  # `Recovery.incomplete` has the files and messages that lack chunks.
+            continue  # `report_incomplete` has the files and messages that lack chunks.
         label, kind = next(((x, k) for x, k in kinds if k.matches(row)), ("other programs", None))
         if kind is not None and kind.is_owned:
             owned[row.partition(b"/")[2].decode(errors="replace")].add(label)

@@ -37,7 +37,7 @@ from penncloud.services.files.tree.cells import (
     TREE,
     VERSIONS,
 )
-from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.files.tree.entries import ROOT, Entry
 from penncloud.services.files.tree.rows import FILE_ROWS, NAME_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.groups import find_group
@@ -98,10 +98,10 @@ class _OwnerSearch:
         row, search = self._tree.row, self._search
         async for entry in scan_readable(row, ENTRIES):
             if cells := await search.chunks_of(entry.value.blob):
-                await self._add_file(entry.value.id, cells, source(row, entry))
+                await self._add_file(entry.value, cells, source(row, entry))
         async for trashed in scan_readable(row, TRASHED):
             if cells := await search.chunks_of(trashed.value.entry.blob):
-                await self._add_file(trashed.value.entry.id, cells, source(row, trashed))
+                await self._add_file(trashed.value.entry, cells, source(row, trashed))
         async for version in scan_readable(row, VERSIONS):
             cells = await search.chunks_of(version.value.blob)
             if cells and (place := await self._locate(version.key[0])):
@@ -128,8 +128,8 @@ class _OwnerSearch:
             name = tr("the editing history of the file “{path}”", path=place.path)
             self._search.add(self._item(name, cells, place))
 
-    async def _add_file(self, file_id: str, cells: Sequence[CellName], entry: CellVersion) -> None:
-        place = await self._locate(file_id)
+    async def _add_file(self, file: Entry, cells: Sequence[CellName], entry: CellVersion) -> None:
+        place = await self._locate(file.id, file.name)
         if place is None:
             self._search.add_unused(cells)
         elif place.trashed is None:
@@ -160,8 +160,11 @@ class _OwnerSearch:
             sources=[*place.sources, *sources],
         )
 
-    async def _locate(self, entry_id: str) -> _Place | None:
-        """Return where a file or folder is, or None if it is being deleted for good."""
+    async def _locate(self, entry_id: str, name: str = "…") -> _Place | None:
+        """Return where a file or folder is, or None if it is being deleted for good.
+
+        `name` is used if the record of its place is lost.
+        """
         row = self._tree.row
         sources = [source(row, await row.read(TREE))]
         names: list[str] = []
@@ -169,7 +172,7 @@ class _OwnerSearch:
         while current != ROOT and len(names) < MAX_READ_DEPTH:
             node = await row.read(NODES[current])
             if node.value is None:
-                return await self._unless_deleted(current, names, sources)
+                return await self._unless_deleted(current, names or [name], sources)
             sources.append(source(row, node))
             if node.value.parent == TRASH:
                 return await self._locate_in_trash(current, names, sources)

@@ -1,5 +1,6 @@
 """`penncloud recover` on real files. `tests.harness.simulation.test_decay` compares it with a model."""
 
+import random
 import subprocess
 from contextlib import closing
 
@@ -10,6 +11,7 @@ from twisted.internet.defer import succeed
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.stored import decode_json
+from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.identity.accounts import Account
 from penncloud.store.lsm.engine import Engine
 from penncloud.store.lsm.entry import Entry, PutEffect
@@ -78,11 +80,25 @@ class RecoverTests(ExportCase):
         self.create()
         self.damage(self.storage / "lsm/tables", self.note[5000:5020])
         before = tree_of(self.storage / "lsm")
-        self.assertRegex(self.recover(0, "--dry-run"), "content of leavy: .*note.* is incomplete")
+        self.assertRegex(self.recover(0, "--dry-run"), "Incomplete: leavy: the file “.*note”")
         self.assertIn("add --yes", self.recover(2))
         self.assertEqual(tree_of(self.storage / "lsm"), before)
         self.assertIn("with the losses above", self.recover(0, "--yes"))
         self.assertIn("are intact", self.recover(0))
+
+    def test_owner_is_told_the_path_of_an_incomplete_file(self):
+        home = self.world.cloud.files.home("leavy")
+        folder = self.world.run(home.create_folder(ROOT, "Photos"))
+        photo = random.Random(5).randbytes(20_000)
+        upload = self.world.run(home.upload(folder.id, "a.jpg"))
+        self.world.run(upload.write(photo))
+        self.world.run(upload.finish())
+        self.back_up()
+        self.create()
+        self.damage(self.storage / "lsm/tables", photo[5000:5020])
+        self.assertIn("leavy: the file “Photos/a.jpg”", self.recover(0, "--yes"))
+        stored = [x for (row, _), x in self.cells().items() if row == b"notifications/leavy"]
+        self.assertIn("Damaged: the file “Photos/a.jpg”".encode(), b"".join(stored))
 
     def test_lost_write_closes_access(self):
         self.create()
