@@ -89,6 +89,7 @@ _MODULES: Final = (
     "backups.recover",
     "backups.extract",
     "running.node",
+    "running.contents",
     "running.address",
     "running.lb",
     "running.coordinator",

@@ -69,13 +69,14 @@ class Paths:
     """Paths in the units: programs, configuration file, and data directories outside /var/lib/penncloud.
 
     The configuration of SINGLE and MACHINE is the data directory. `disk` is the mount point of the data, if
-    the service must not begin anew without it.
+    the service must not begin anew without it. `contents` are the values of `content_dir`.
     """
 
     bin: PurePosixPath = _DEFAULT_BIN
     configuration: PurePosixPath = _DEFAULT_CONFIGURATION
     writable: tuple[PurePosixPath, ...] = ()
     disk: Path | None = None
+    contents: tuple[PurePosixPath, ...] = ()
 
 
 @frozen
@@ -121,7 +122,9 @@ def plan_installation(
         if role == "http" and values.smtp_standby:
             ports += listening_ports(section(Smtp, document.get("smtp", {}), f"{config}: [smtp]"))
         disk = mount_point(directory if directory.is_absolute() else "/")
-        paths = Paths(bin_, config, writable, disk if disk.name else None)
+        content_dir = getattr(values, "content_dir", "")
+        contents = (PurePosixPath(content_dir),) if content_dir else ()
+        paths = Paths(bin_, config, writable, disk if disk.name else None, contents)
         files[_UNIT_DIRECTORY / unit] = service(role, paths, ports)
         if cluster.tls_dir:
             secret_files.append(PurePosixPath(cluster.tls_dir) / f"{values.id}.key")
@@ -147,7 +150,11 @@ def configured_roles(document: Mapping[str, Any]) -> list[str]:
 
 
 def plan_directory(
-    kind: str, data: PurePosixPath, ports: Sequence[int], bin_: PurePosixPath
+    kind: str,
+    data: PurePosixPath,
+    ports: Sequence[int],
+    bin_: PurePosixPath,
+    contents: Sequence[PurePosixPath] = (),
 ) -> Installation:
     """Return the systemd files and units that run a data directory made by `penncloud up` or `join`.
 
@@ -157,7 +164,7 @@ def plan_directory(
     writable = () if data.is_relative_to(_STATE_DIRECTORY) else (data,)
     files = {
         _UNIT_DIRECTORY / unit: service(
-            kind, Paths(bin_, data, writable, mount_point(data)), ports
+            kind, Paths(bin_, data, writable, mount_point(data), tuple(contents)), ports
         ),
         _UNIT_DIRECTORY / TARGET: target(),
         _SYSUSERS: sysusers(),
@@ -210,7 +217,7 @@ def enabled_unit(directory: Path) -> str:
 
 def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:
     """Return the unit file of a role that listens on `ports`."""
-    for path in (paths.bin, paths.configuration, *paths.writable):
+    for path in (paths.bin, paths.configuration, *paths.writable, *paths.contents):
         if not path.is_absolute() or set(str(path)) & set(" \t\n\"'\\%$"):
             raise ConfigurationError(
                 f"{path}: systemd units need an absolute path without spaces, quotes, \\, % and $"
@@ -300,6 +307,11 @@ def _sandbox(role: str, paths: Paths, ports: Sequence[int]) -> list[str]:
         # With "-", the server starts without the directory, and says why it is missing.
         optional = "" if paths.disk is None else "-"
         lines.append("ReadWritePaths=" + " ".join(f"{optional}{each}" for each in paths.writable))
+    if paths.contents:
+        lines.append(
+            "# Without this disk, the storage server says so, and is restarted until it is mounted."
+        )
+        lines.append("ReadWritePaths=" + " ".join(f"-{each}" for each in paths.contents))
     if role in ("agent", SINGLE, MACHINE):
         lines.append("# For backups, where the user may write. A directory with - may be missing.")
         lines.append("ReadWritePaths=" + " ".join(f"-{each}" for each in WRITABLE_PLACES))

@@ -157,6 +157,7 @@ class Coordinator(Role, frozen=True, kw_only=True):
 class Storage(Role, frozen=True, kw_only=True):
     port: int = 8700
     data_dir: str = "penncloud-data/storage"
+    content_dir: str = ""
     split_bytes: int = 0
     memtable_bytes: int = 32 * 1024 * 1024
     large_value_bytes: int = 64 * 1024

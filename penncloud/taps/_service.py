@@ -91,7 +91,7 @@ class RoleServer:
         self._build = build
         self._nodes: Sequence[Node] = ()
         self._metrics_port: IListeningPort | None = None
-        self._lock: DirectoryLock | None = None
+        self._locks: list[DirectoryLock] = []
         self._failed: Callable[[str], None] = lambda _: None
         self._is_stopping = False
         self.is_ready = False
@@ -147,8 +147,8 @@ class RoleServer:
             await node.stop()
         if self._metrics_port is not None:
             await maybeDeferred(self._metrics_port.stopListening)
-        if self._lock is not None:
-            self._lock.release()
+        while self._locks:
+            self._locks.pop().release()
 
     def fail(self, reason: str) -> None:
         """Stop the server with an error."""
@@ -156,7 +156,7 @@ class RoleServer:
         self._failed(reason)
 
     def open_disk(self, data_dir: str) -> Disk:
-        """Lock the data directory until `stop`, and return its disk. Raises ConfigurationError."""
+        """Lock a directory with data until `stop`, and return its disk. Raises ConfigurationError."""
 
         def failed(error: BaseException) -> None:
             _log.error(
@@ -167,7 +167,7 @@ class RoleServer:
             self._failed("the disk has failed")
 
         require_disk(data_dir)
-        self._lock = DirectoryLock(data_dir)
+        self._locks.append(DirectoryLock(data_dir))
         # The storage engine would take a file that it cannot read for a damaged one.
         require_access(Path(data_dir, "lsm"))
         disk = RealDisk(data_dir, self.environment.reactor)

@@ -14,7 +14,7 @@ from penncloud.cli._main import parser, run_parser
 from penncloud.deploy.child import rotated_log
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.machines.directory_lock import lock_directory
-from penncloud.deploy.systemd_units import SINGLE, Paths, plan_directory, service
+from penncloud.deploy.systemd_units import SINGLE, Paths, plan_directory, plan_installation, service
 from penncloud.platform.disks.disk_problems import (
     DISK_VARIABLE,
     explained,
@@ -146,6 +146,13 @@ class DiskTests(SynchronousTestCase):
         self.assertIn(f"\nEnvironment={DISK_VARIABLE}=/", planned)
         unit = service(SINGLE, Paths(configuration=data, disk=Path(data.parent)))
         self.assertIn("\nWantedBy=mnt-disk\\x2d1.mount\n", unit)
+
+    def test_unit_may_write_to_the_second_disk(self):
+        storage = {"id": "storage-1", "content_dir": "/large/cloud"}
+        document = {"cluster": {"coordinators": ["127.0.0.1:8600"]}, "storage": storage}
+        paths = PurePosixPath("/opt/bin"), PurePosixPath("/etc/cloud.toml")
+        plan = plan_installation(document, ["storage"], *paths)
+        self.assertIn("\nReadWritePaths=-/large/cloud\n", "".join(plan.files.values()))
 
     def test_disk_in_fstab_that_is_not_mounted(self):
         fstab = Path(self.mktemp())

@@ -130,13 +130,14 @@ def describe_options(arguments: argparse.Namespace) -> str:
 def can_restore_offline(arguments: argparse.Namespace) -> bool:
     """Return whether the restore can write the servers' files directly, with no server running.
 
-    PostgreSQL and buckets have no such files.
+    PostgreSQL and buckets have no such files, and a second disk is set up by its server.
     The cloud of an earlier attempt may have served, and then has revocations that the restore must keep.
     """
     layout = Layout.at(arguments.data)
     has_cloud = not layout.unfinished_tables.exists() and read_topology(layout) is not None
     settings = [parse_setting(text) for text in arguments.set or ()]
-    return not (has_cloud or any(each.section == "store" for each in settings))
+    is_elsewhere = any(each.section == "store" or each.key == "content_dir" for each in settings)
+    return not (has_cloud or is_elsewhere)
 
 
 @contextmanager

@@ -20,6 +20,7 @@ from penncloud.cli.running._questions import optional_input
 from penncloud.deploy.data_directory.configuration import read_cluster, read_topology
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Storage, read_file, section
+from penncloud.platform.disks.file_owners import give_all_to_owner
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.environment import Environment
@@ -33,7 +34,9 @@ from penncloud.services.damage.recovered_cells import is_backup_of
 from penncloud.services.damage.recovery import Recovery
 from penncloud.services.damage.recovery_report import describe_recovery, report_incomplete
 from penncloud.services.identity.cloud_settings import RENAMED_USERS, SETTINGS_ROW
+from penncloud.store.lsm.content_directory import content_root, require_contents
 from penncloud.store.lsm.salvage import Salvage
+from penncloud.store.lsm.store import ROOT
 from penncloud.store.server.node import engine_options
 
 _HOW_TO_REOPEN: Final = Consequence(
@@ -84,6 +87,9 @@ def run_recover(arguments: argparse.Namespace) -> int:
         has_target = arguments.target is not None
         repository = stack.enter_context(open_repository(arguments)) if has_target else None
         stack.enter_context(_locked(layout.data(role.id)))
+        require_contents(layout.data(role.id))
+        if contents := content_root(layout.data(role.id)):
+            stack.callback(give_all_to_owner, contents, ROOT.__eq__)
 
         async def run(environment: Environment) -> int:
             disk = RealDisk(str(layout.data(role.id)), environment.reactor)

@@ -6,6 +6,7 @@ import argparse
 import os
 from collections.abc import Callable
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
@@ -27,6 +28,7 @@ from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.formats.times import utc_time
 from penncloud.store.lsm import tool
+from penncloud.store.lsm.content_directory import require_contents
 from penncloud.store.lsm.entry import PutEffect
 from penncloud.store.server.quarantine import (
     QuarantinedFile,
@@ -89,6 +91,7 @@ def add_to(commands: Any) -> None:
 def _run(command: _Command, arguments: argparse.Namespace, lock: bool) -> int:
     if not os.path.isdir(os.path.join(arguments.path, "lsm")):
         raise ConfigurationError(f"{arguments.path}: not the data directory of a storage server")
+    require_contents(Path(arguments.path))
     # Reading needs no reactor.
     disk = RealDisk(arguments.path, None)
     if not lock:

@@ -13,6 +13,8 @@ from pwd import getpwnam
 from shlex import quote
 from typing import Any
 
+from attrs import evolve
+
 from penncloud.cli._command import DONE, add_command
 from penncloud.cli._default_cloud import LOCAL_DATA, DefaultData
 from penncloud.deploy import systemd_units
@@ -34,6 +36,7 @@ from penncloud.deploy.systemd_units import (
 from penncloud.platform.config import SECTIONS, read_file, section
 from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.errors import ConfigurationError
+from penncloud.store.lsm.content_directory import content_root
 
 
 def add_to(commands: Any) -> None:
@@ -138,7 +141,21 @@ def plan_directory(layout: Layout, bin_: str) -> Installation:
         ports += listening_ports(section(SECTIONS[server.role], keys, path))
     kind = SINGLE if topology.single else MACHINE
     programs = PurePosixPath(os.path.abspath(bin_))
-    return systemd_units.plan_directory(kind, PurePosixPath(layout.root), ports, programs)
+    found = (content_root(layout.data(server.id)) for server in topology.of("storage"))
+    roots = [root for root in found if root is not None]
+    contents = sorted({PurePosixPath(root.parent) for root in roots})
+    plan = systemd_units.plan_directory(kind, PurePosixPath(layout.root), ports, programs, contents)
+    if _belongs_to_service(layout.root):
+        # That user can change the links, so they must not decide what it gets.
+        return plan
+    handed_over = [PurePosixPath(root) for root in roots if root.is_dir()]
+    return evolve(plan, data_directories=(*plan.data_directories, *handed_over))
+
+
+def _belongs_to_service(directory: Path) -> bool:
+    with contextlib.suppress(KeyError):
+        return directory.owner() == USER
+    return False
 
 
 def install(installation: Installation, *, start: bool) -> None:

@@ -42,6 +42,7 @@ from penncloud.store.coordinator.cluster_records import ClusterRecords, read_rec
 from penncloud.store.coordinator.machines import machine_of
 from penncloud.store.coordinator.messages import ClusterView
 from penncloud.store.coordinator.state import ClusterRecord
+from penncloud.store.lsm.content_directory import content_root
 
 RETRY_S: Final = 30.0
 # Our units can write here, but not below /etc.
@@ -109,7 +110,7 @@ class BackupHost:
         shared: dict[str, bool | None] = {}
         for node in view.nodes:
             if data := self._data_of(node.id):
-                shared[node.id] = devices.share_disk(data, directory)
+                shared[node.id] = _shares_disk(devices, [Path(data)], directory)
             elif self.cluster.machine not in ("", machine_of(node)):
                 shared[node.id] = False
         machines = {node.id: machine_of(node) for node in view.nodes}
@@ -124,7 +125,9 @@ class BackupHost:
         address = parse_target(target)
         if is_bucket(address):
             return self.shares_disk(target, ClusterView([], [], []))
-        return Devices().share_disk(str(self.layout.root), expanduser(address))
+        return _shares_disk(
+            Devices(), [self.layout.root, *self.layout.root.glob("storage-*")], expanduser(address)
+        )
 
     def _data_of(self, server: str) -> str:
         """Return the data directory of a server, or "" if it is not known to be on this machine."""
@@ -145,6 +148,8 @@ class BackupHost:
             root = Path(realpath(self.layout.root))
             names = (each.name for each in (path, *path.parents) if each.parent == root)
             places += [str(root / name) for name in names if _OWN_NAMES.fullmatch(name)]
+            places += map(str, self.layout.root.glob("storage-*"))
+        places += [str(content_root(Path(each)) or "") for each in places if each]
         return any(path.is_relative_to(realpath(each)) for each in places if each)
 
     @asynccontextmanager
@@ -201,6 +206,15 @@ class BackupHost:
 async def _can_always_hide(_: StoredPlan) -> bool:
     """Every agent can read the secrets of a backup plan from the coordinators."""
     return True
+
+
+def _shares_disk(devices: Devices, data: list[Path], directory: str) -> bool | None:
+    """Return whether a directory is on a disk with data directories or their contents. None: unknown."""
+    places = [*data, *filter(None, map(content_root, data))]
+    answers = {devices.share_disk(str(place), directory) for place in places}
+    if True in answers:
+        return True
+    return None if None in answers else False
 
 
 def _all_shared(

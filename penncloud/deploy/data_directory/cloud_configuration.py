@@ -52,6 +52,7 @@ _OWN_KEYS: Final = frozenset(
         *("id", "host", "advertise", "agent", "data_dir", "expect_storage", "admin_password"),
         *("coordinators", "machine", "tls_dir", "store", "imap_url", "submission_url"),
         *("workers", "memtable_bytes", "block_cache_bytes", "reserve_bytes", "follow_machines"),
+        "content_dir",
     )
 )
 

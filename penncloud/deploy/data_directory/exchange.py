@@ -14,6 +14,7 @@ from typing import Final
 
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.disks.plain_files import as_owner_of, replace_file, sync_directory
+from penncloud.store.lsm.content_directory import content_root
 
 ASIDE_PREFIX: Final = "before-rollback-"
 _SERVER: Final = re.compile(r"(coordinator|storage)-[0-9]+")
@@ -68,8 +69,11 @@ def copy_settings(layout: Layout, target: Path) -> None:
 
 
 def has_own_disks(layout: Layout) -> bool:
-    """Return whether a server's directory is a link or mount point, which a restore cannot swap out."""
-    return any(each.is_symlink() or each.is_mount() for each in server_directories(layout.root))
+    """Return whether a server has files behind a link or mount point, which a restore cannot swap out."""
+    return any(
+        each.is_symlink() or each.is_mount() or content_root(each)
+        for each in server_directories(layout.root)
+    )
 
 
 def _marker(layout: Layout) -> Path:

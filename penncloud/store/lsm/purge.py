@@ -20,11 +20,12 @@ from twisted.internet.task import deferLater
 from penncloud.platform.errors import DiskFull, PennCloudError
 from penncloud.store.lsm.background import Pacer
 from penncloud.store.lsm.compaction import Compactor, hides_cells
+from penncloud.store.lsm.content_directory import NEW_VALUES, OLD_VALUES
 from penncloud.store.lsm.errors import Overloaded
 from penncloud.store.lsm.flush import Flusher
 from penncloud.store.lsm.manifest import Manifest
 from penncloud.store.lsm.sizes import has_foreign_rows
-from penncloud.store.lsm.store import LOG, TABLES, VALUES, Store
+from penncloud.store.lsm.store import LOG, ROOT, TABLES, VALUES, Store
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.tablet import TabletStore
 from penncloud.store.lsm.value_collector import ValueCollector
@@ -71,6 +72,10 @@ class FilePurger:
             store.remove_leftovers()
             if errors:
                 raise errors[0]
+            if {NEW_VALUES, OLD_VALUES} & {f"{ROOT}/{name}" for name in store.disk.listdir(ROOT)}:
+                raise Overloaded(
+                    "an unfinished `penncloud contents move` has a copy of the contents"
+                )
 
     async def record(self, at: float) -> None:
         store = self._store
