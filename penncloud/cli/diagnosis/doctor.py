@@ -25,6 +25,7 @@ from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.leftovers import find_leftovers, kept_originals
 from penncloud.platform.config import SECTIONS, Cluster, Http, read_file, section
 from penncloud.platform.disks.disk_encryption import DiskEncryption
+from penncloud.platform.disks.disk_problems import mount_advice
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.resources import manual_dir
@@ -38,6 +39,7 @@ from penncloud.services.health.help_sections import with_help
 from penncloud.services.health.reports import TIMEOUT_S, is_running
 from penncloud.services.health.status import Health, Status
 from penncloud.store.client.directory import NodeInfo
+from penncloud.store.lsm.content_directory import content_root
 from penncloud.store.table import Unavailable
 
 _SYNC_COUNT: Final = 5
@@ -180,6 +182,15 @@ def _check_host(
         if directory:
             directories.append(directory)
     findings = [_check_disk(environment, path) for path in dict.fromkeys(directories)]
+    servers = [each for x in map(Path, directories) for each in (x, *sorted(x.glob("storage-*")))]
+    for contents in dict.fromkeys(filter(None, map(content_root, servers))):
+        if os.path.isdir(contents):
+            directories.append(str(contents))  # Its server reports its space.
+        else:
+            advice = mount_advice(contents) or "mount its disk"
+            findings.append(
+                Finding("bad", str(contents), "the contents of files are missing", advice)
+            )
     findings += map(_check_encryption, dict.fromkeys(directories))
     certificates = sorted(Path(cluster.tls_dir).glob("*.pem")) if cluster.tls_dir else []
     validities = [_check_certificate(path, environment.now()) for path in certificates]
