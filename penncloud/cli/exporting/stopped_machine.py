@@ -23,10 +23,11 @@ from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.services.backups.storage.saved_table import CellSource
 from penncloud.store.damage import DAMAGED
 from penncloud.store.lsm import keys
+from penncloud.store.lsm.content_directory import is_missing, require_contents
 from penncloud.store.lsm.entry import size_of
 from penncloud.store.lsm.memtable import LargeCell, StoredCell
 from penncloud.store.lsm.salvage import Salvage, SalvagedTablet
-from penncloud.store.lsm.store import ROOT
+from penncloud.store.lsm.store import ROOT, VALUES
 from penncloud.store.server.assignment import AssignmentFile
 from penncloud.store.table import BACKUP_ROW, BUCKET_MARK, StorageFailed, Unavailable
 
@@ -54,6 +55,8 @@ def open_machine(root: Path) -> Iterator[StoppedMachine]:
     with ExitStack() as stack:
         for directory in dict.fromkeys((root, *directories)):
             _hold_lock(stack, directory, root)
+        for directory in directories:
+            require_contents(directory)
         disks = [RealDisk(str(each), None) for each in directories]
         servers = [stack.enter_context(closing(Salvage(each))) for each in disks]
         yield StoppedMachine(directories, servers, _other_servers(directories, disks))
@@ -160,8 +163,9 @@ class StoppedMachine(CellSource):
                 if found.value is not None:
                     return found.value
                 damage = found.damage
-        if not all(os.path.isdir(each / ROOT) for each in self._directories):
-            raise Unavailable(f"{self._directories[0]} can no longer be read")
+        for directory in self._directories:
+            if not os.path.isdir(directory / ROOT) or is_missing(directory / VALUES):
+                raise Unavailable(f"{directory} can no longer be read")
         raise StorageFailed(DAMAGED, damage)
 
 
