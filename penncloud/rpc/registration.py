@@ -143,12 +143,34 @@ class Left(msgspec.Struct, tag="left", frozen=True):
     """The coordinator's acknowledgement of a server's notice that it is stopping (`Leave`)."""
 
 
+class PlacementAdvice(msgspec.Struct, frozen=True):
+    """What storage servers should do so that the coordinators can fill the disks evenly."""
+
+    # Split tablets that are larger, with their large values. 0: no such limit.
+    tablet_bytes: int = 0
+    # Replicas can move away from a full disk, so writes to it should wait instead of failing.
+    can_make_room: bool = False
+
+
 class Ping(msgspec.Struct, tag="ping", frozen=True):
     """Notification, coordinator to server: a heartbeat, to which the server responds with a Pong."""
 
     number: int
     # `ReplicaChanges.revision` of the last Pong that the coordinator received from this process; or 0.
     revision: int = 0
+    placement: PlacementAdvice | None = None  # only from the leader to storage servers
+
+
+class DiskStatus(msgspec.Struct, frozen=True):
+    """The disk that limits a storage server's file contents. Large writes leave `reserve_bytes` free.
+
+    `file_system` is the same for the servers of a machine that share the space.
+    """
+
+    file_system: str
+    capacity_bytes: int
+    free_bytes: int
+    reserve_bytes: int
 
 
 class ReplicaStatus(msgspec.Struct, frozen=True):
@@ -191,7 +213,7 @@ class Worker(msgspec.Struct, frozen=True):
 class Pong(msgspec.Struct, tag="pong", frozen=True):
     """Notification, server to coordinator: the response to the Ping with the same number.
 
-    `replicas` is sent by storage servers, `mail` and `workers` by frontends.
+    `replicas` and `disk` are sent by storage servers, `mail` and `workers` by frontends.
     """
 
     number: int
@@ -200,6 +222,7 @@ class Pong(msgspec.Struct, tag="pong", frozen=True):
     replicas: ReplicaChanges = ReplicaChanges()
     mail: MailStatus = ""
     workers: tuple[Worker, ...] = ()
+    disk: DiskStatus | None = None
 
 
 # -- storage servers ---------------------------------------------------------------------------------
@@ -356,8 +379,8 @@ class Registration:
     These are the configured coordinators and the members of their group, whose addresses are passed to
     `on_coordinators` when they change. `on_assign` handles assignments of a storage server and returns
     when they are durable; if it raises an error, the coordinator sends the assignment again. `replicas`
-    (with the revision in the Ping), `mail` and `workers` return the content of each Pong. `incarnation` is
-    created from the clock by default.
+    (with the revision in the Ping), `mail`, `workers` and `disk` return the content of each Pong.
+    `on_advice` gets the advice in a Ping. `incarnation` is created from the clock by default.
     """
 
     log = Logger()
@@ -374,6 +397,8 @@ class Registration:
         on_coordinators: OnCoordinators | None = None,
         mail: Callable[[], MailStatus] = lambda: "",
         workers: Callable[[], Sequence[Worker]] = tuple,
+        disk: Callable[[], DiskStatus | None] = lambda: None,
+        on_advice: Callable[[PlacementAdvice], None] = lambda _: None,
     ) -> None:
         self.info = msgspec.structs.replace(info, machine=cluster.machine)
         self.incarnation = new_incarnation(environment) if incarnation is None else incarnation
@@ -384,6 +409,8 @@ class Registration:
         self._replicas = replicas
         self._mail = mail
         self._workers = workers
+        self._disk = disk
+        self._on_advice = on_advice
         self._on_coordinators = on_coordinators
         calls = Calls()
         calls.on_notification(Ping, self._ping)
@@ -447,6 +474,8 @@ class Registration:
         connection.drop(f"registration failed: {failure.getErrorMessage()}")
 
     def _ping(self, connection: RpcProtocol, ping: Ping) -> None:
+        if ping.placement is not None:
+            self._on_advice(ping.placement)
         pong = Pong(
             number=ping.number,
             pid=self.info.pid,
@@ -454,6 +483,7 @@ class Registration:
             replicas=self._replicas(ping.revision),
             mail=self._mail(),
             workers=tuple(self._workers()),
+            disk=self._disk(),
         )
         try:
             connection.notify(pong)

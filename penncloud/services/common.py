@@ -22,6 +22,7 @@ from penncloud.services.base.search import Search
 from penncloud.services.base.virus_scanner import VirusScanner
 from penncloud.services.cooperation import NoticeSender
 from penncloud.services.identity.administration import MAX_KEPT_BYTES, UserAdministration
+from penncloud.services.identity.cloud_space import CloudSpace
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.guests.guests import Guests
 from penncloud.services.identity.meetings import Meetings
@@ -120,6 +121,10 @@ class Common(IdentityServices):
     @cached_property
     def quotas(self) -> Quotas:
         return Quotas(self.table, self.features, self.settings)
+
+    @cached_property
+    def space(self) -> CloudSpace:
+        return CloudSpace(self.environment, self.directory)
 
     @cached_property
     def guests(self) -> Guests:

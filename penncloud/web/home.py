@@ -79,7 +79,9 @@ class _HomePage(Pages):
         usage = await quotas.usage_within(
             user, await quotas.default_quota() if quota is None else quota
         )
-        storage = self._context.macro("components.html", "storage")(usage)
+        storage = self._context.macro("components.html", "storage")(
+            await self._cloud.space.added_to(usage)
+        )
         if not checklists:
             return "", storage
         return self._context.part("checklists.html", checklists=checklists, csrf=csrf), storage

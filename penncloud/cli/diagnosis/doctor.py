@@ -33,7 +33,7 @@ from penncloud.rpc.endpoints import address_text, client_endpoint, connect
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.findings import Finding
 from penncloud.services.cloud import Cloud
-from penncloud.services.health import leftovers, server_findings, thefts
+from penncloud.services.health import leftovers, server_findings, space_findings, thefts
 from penncloud.services.health.checks import Checks
 from penncloud.services.health.help_sections import with_help
 from penncloud.services.health.reports import TIMEOUT_S, is_running
@@ -227,7 +227,7 @@ def _check_disk(environment: Environment, path: str) -> Finding:
         text = f"not writable: {error.strerror or error}"
         advice = "check the directory's permissions and the disk"
         return Finding("bad", path, text, advice, help="/help/running/repair#permission-denied")
-    return server_findings.check_disk(path, usage.free, usage.total, sync_s)
+    return space_findings.check_disk(path, usage.free, usage.total, sync_s)
 
 
 def _check_encryption(path: str) -> Finding:

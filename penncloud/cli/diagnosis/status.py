@@ -14,6 +14,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.releases import Release
 from penncloud.rpc.endpoints import address_text
 from penncloud.services.cluster.floating_address import read_placement
+from penncloud.services.cluster.space_texts import describe_space
 from penncloud.services.health.reports import read_releases
 from penncloud.store.client.directory import (
     ClusterView,
@@ -29,6 +30,7 @@ from penncloud.store.coordinator.machines import (
     removal_hints,
     survival,
 )
+from penncloud.store.placement.capacity import Space
 from penncloud.store.table import Unavailable
 
 
@@ -36,7 +38,7 @@ def add_to(commands: Any) -> None:
     parser = add_command(
         commands,
         "status",
-        "show servers, tablets, machines, and which failures the cloud can survive",
+        "show servers, tablets, machines, free space, and which failures the cloud can survive",
         lambda arguments: with_directory(
             arguments, lambda directory, environment: show(directory, arguments, environment)
         ),
@@ -76,6 +78,7 @@ def as_document(
             "text": str(survives.sentence),
             "needed": survives.needed,
         },
+        "space": _space_document(view.space),
         "machines": [
             {
                 "name": machine.name,
@@ -132,6 +135,17 @@ def as_document(
     }
 
 
+def _space_document(space: Space | None) -> dict[str, int] | None:
+    if space is None:
+        return None
+    return {
+        "used_bytes": space.used_bytes,
+        "free_bytes": space.free_bytes,
+        "capacity_bytes": space.capacity_bytes,
+        "replicated_bytes": space.replicated_bytes,
+    }
+
+
 def _release_document(release: Release | None, now: float) -> dict[str, object] | None:
     if release is None:
         return None
@@ -153,7 +167,8 @@ def _machines_text(view: ClusterView, releases: Mapping[str, Release], now: floa
     table = format_table(("MACHINE", "HOST", "STATE", "COPIES", "SERVERS"), rows)
     # Not a column: scripts take the rest of a row for its servers.
     known = [f"Release of {name}: {each.text(now)}" for name, each in releases.items()]
-    return "\n".join([table, "", *known, survival(view).sentence, *removal_hints(view)])
+    space = describe_space(view.space) if view.space else []
+    return "\n".join([table, "", *known, *space, survival(view).sentence, *removal_hints(view)])
 
 
 def _node_state(node: NodeInfo) -> str:

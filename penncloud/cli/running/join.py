@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import shlex
+import shutil
 import sys
 from contextlib import ExitStack, suppress
 from typing import Any, Final
@@ -42,6 +43,8 @@ from penncloud.platform.addresses import ALL_ADDRESSES, is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.process import choose_reactor
+from penncloud.services.cluster.space_texts import preview_join
+from penncloud.store.placement.capacity import default_reserve_bytes
 from penncloud.store.table import Unavailable
 
 _POLL_S: Final = 0.25
@@ -92,6 +95,7 @@ def add_to(commands: Any) -> None:
         action=argparse.BooleanOptionalAction,
         help="run all servers in one process (default: same as the cloud)",
     )
+    add("--dry-run", action="store_true", help="only check, and show the resulting capacity")
     add("--no-systemd", action="store_true", help="do not install a service")
     install.add_bin_option(parser)
     add(
@@ -111,6 +115,8 @@ def run(arguments: argparse.Namespace) -> int:
         # As container/start will run the machine.
         arguments.single = True
         arguments.host = arguments.host or ALL_ADDRESSES
+        arguments.detach = False
+    if arguments.dry_run:
         arguments.detach = False
     if arguments.detach and (code := continue_in_background(None)) is not None:
         return code
@@ -144,6 +150,12 @@ class _Join:
         except Exception as error:
             await self._undo(error)
             raise
+        if url is None:
+            self._lock.close()
+            if not self._layout.joining.exists():
+                clear_directory(self._layout, keep_root=self._was_there)
+            print_line("This machine has not joined. The token is still valid.")
+            return DONE
         try:
             await self._report(url)
             if container.runs(self._layout.root):
@@ -168,13 +180,22 @@ class _Join:
         if self._stop.called:
             raise Interrupted("interrupted")
 
-    async def _join(self) -> str:
-        """Join the cloud and start this machine's servers. Return the URL for browsers once they serve."""
+    async def _join(self) -> str | None:
+        """Join the cloud and start this machine's servers. Return the URL for browsers once they serve.
+
+        A dry run returns None.
+        """
         names = ("host", "advertise", "base_port", "smtp_port", "imap_port", "submission_port")
         given = {name: getattr(self._arguments, name) for name in names}
         plan = await self._joining.check(Options(single=self._arguments.single, **given))
         self._check_signals()
         print_line("Checked the cloud, the token, the clock and the ports")
+        if plan.space is not None:
+            disk = shutil.disk_usage(self._layout.root)
+            after = plan.space.with_machine(disk.free - default_reserve_bytes(disk.total))
+            print_line("\n".join(preview_join(plan.space, after)))
+        if self._arguments.dry_run:
+            return None
         self._topology = topology = await self._joining.admit(plan)
         self._check_signals()
         print_line(f"Starting {topology.machine} at {topology.public_host}")

@@ -140,6 +140,9 @@ class DatabaseMachine:
     async def nodes(self) -> list[NodeInfo]:
         return list((await self._cloud.view()).nodes)
 
+    async def space(self) -> None:
+        """PostgreSQL does not tell its free space."""
+
     def admits(self, node: NodeInfo) -> bool:
         return node.role == "agent"
 

@@ -9,10 +9,10 @@ from typing import Final
 from penncloud.deploy.cloud_access import CloudAccess
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.environment import Environment
+from penncloud.platform.scheduling.cached_call import CachedCall
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.services.cluster import agent_calls
 from penncloud.services.cluster.agent_calls import CheckNetwork, NetworkFindings
-from penncloud.services.health.latest import CachedCall
 
 # Limits how often frontends can make the machine connect to other mail servers.
 _KEPT_S: Final = 5.0

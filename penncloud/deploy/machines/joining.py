@@ -60,6 +60,7 @@ from penncloud.rpc.endpoints import address_text, can_connect
 from penncloud.store.client.connect import check_store, connect_directory, started
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.coordinator.machines import by_machine
+from penncloud.store.placement.capacity import Space
 
 _PROBE_TIMEOUT_S: Final = 3.0
 _STOP_WAIT_S: Final = 30.0
@@ -72,10 +73,14 @@ _HARMLESS_FILES: Final = ("LOCK", "lost+found", "JOINING.new")
 
 @frozen
 class Plan:
-    """The servers of a new machine, and `settings` for its additional ports and the store."""
+    """The servers of a new machine, and `settings` for its additional ports and the store.
+
+    `space` is that of the cloud before the machine joins, if it is known.
+    """
 
     topology: Topology
     settings: Sequence[Setting]
+    space: Space | None = None
 
 
 def check_directory(layout: Layout) -> None:
@@ -326,7 +331,7 @@ def plan_machine(options: Options, cloud: Checked, is_free: IsFree) -> Plan:
         Setting(key.partition(".")[0], key.partition(".")[2], further[key]) for key in further
     ]
     store = [Setting("store", key, value) for key, value in asdict(cloud.store).items() if value]
-    return Plan(topology, [*settings, *store])
+    return Plan(topology, [*settings, *store], cloud.space)
 
 
 def _addresses(options: Options, cloud: Checked, is_free: IsFree) -> tuple[str, str]:

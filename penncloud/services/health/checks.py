@@ -26,6 +26,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, message_of, split_advice, tr, trc
 from penncloud.platform.releases import Release
 from penncloud.platform.resources import version
+from penncloud.platform.scheduling.cached_call import CALL_TIMEOUT_S, CachedCall
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.findings import Finding
@@ -45,19 +46,21 @@ from penncloud.services.health import (
     proxy_findings,
     scanner_findings,
     server_findings,
+    space_findings,
 )
 from penncloud.services.health.container_advice import for_container
 from penncloud.services.health.help_sections import with_help
-from penncloud.services.health.latest import CALL_TIMEOUT_S, CachedCall
 from penncloud.services.health.reports import ServerReport, machine_releases, read_reports
 from penncloud.services.mail.authentication.dns_records import RecordChecker
 from penncloud.services.mail.feature import MailFeature
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import by_machine
+from penncloud.store.placement.capacity import Space
 from penncloud.store.table import Unavailable
 
 # The names of checks that others refer to. `FAILURES` has the findings about checks that have failed.
 SERVERS: Final = "servers"
+SPACE: Final = "space"
 JOBS: Final = "jobs"
 DNS: Final = "dns"
 FAILURES: Final = "failures"
@@ -136,6 +139,7 @@ class Checks:
             Check("machines", cluster_findings.MACHINES, self._check_machines),
             Check("reports", tr("clocks and versions"), self._check_reports, _REPORTS_KEPT_S),
             Check("hosts", tr("disks and certificates"), self._check_hosts, _REPORTS_KEPT_S),
+            Check(SPACE, space_findings.SUBJECT, self._check_space, _REPORTS_KEPT_S),
             Check("leftovers", leftovers.SUBJECT, self._check_leftovers, 5, _HOUR_S),
             Check("features", tr("backups and settings"), self._check_features),
             Check("certificate", tr("the public certificate"), self._check_certificate, 5, _HOUR_S),
@@ -194,6 +198,11 @@ class Checks:
         """Return the release of each machine that has answered the latest checks."""
         outcome = self._reports.outcome
         return machine_releases(*outcome) if isinstance(outcome, tuple) else {}
+
+    def space(self) -> Space | None:
+        """Return the space of the cloud as the latest checks have seen it."""
+        outcome = self._view.outcome
+        return outcome.space if isinstance(outcome, ClusterView) else None
 
     async def _read_view(self) -> ClusterView:
         assert self._common.directory is not None
@@ -287,12 +296,13 @@ class Checks:
 
     async def _check_hosts(self) -> Result:
         (nodes, reports), history = await both(self.reports(), self._disk_history())
+        view = await self.view()
         found: dict[str, list[Finding]] = {}
         for machine in by_machine(nodes):
             own = [reports[node.id] for node in machine.nodes if node.id in reports]
             disk = tr("disk of {name}", name=machine.name)
             certificates = tr("certificates of {name}", name=machine.name)
-            space = server_findings.check_disks(disk, own, history)
+            space = space_findings.check_disks(disk, own, history, view.space)
             validity = server_findings.check_certificates(certificates, own, self._now())
             found[disk] = with_help("disks", [space] if space else [])
             found[certificates] = with_help("certificates", [validity] if validity else [])
@@ -300,6 +310,16 @@ class Checks:
             [each for findings in found.values() for each in findings],
             [subject for subject, findings in found.items() if not findings],
         )
+
+    async def _check_space(self) -> Result:
+        space = (await self.view()).space
+        if space is None:
+            return Result((), [space_findings.SUBJECT])
+        try:
+            past = (await self._common.feature(ClusterFeature).history.series("7d")).points
+        except PennCloudError:
+            past = []  # A full disk may be the cause.
+        return Result(space_findings.check_cloud(space, past))
 
     async def _disk_history(self) -> Mapping[str, Sequence[DiskUse]]:
         """Return the disk usage history, or nothing if the store fails: a full disk may be the cause."""

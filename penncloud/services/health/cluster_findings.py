@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import Listed, Number, tr, trc, trn
 from penncloud.platform.text.durations import duration_message
 from penncloud.services.base.findings import Finding, Level
+from penncloud.services.cluster.space_texts import LARGER_DISKS
 from penncloud.services.health.container_advice import UP, or_in_container
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import Machine, by_machine, survival
@@ -73,6 +74,8 @@ def check_survival(view: ClusterView) -> list[Finding]:
         advice = tr(
             "add machines with `penncloud node invite`, or dismiss this warning and keep backups"
         )
+    elif view.space is not None and view.space.optional:
+        advice = LARGER_DISKS
     else:
         advice = tr("run a service of each role on three machines")
     # Dismissing the single-machine warning must not dismiss "two of three are down".
@@ -249,6 +252,9 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
         "damaged": tr("replicas repair each other; on a single machine, run `penncloud recover`"),
         "degraded": tr("start the missing storage servers or add one; replicas are then restored"),
     }
+    lacks_room = view.balanced and view.space is not None and bool(view.space.optional)
+    if lacks_room and all(node.state != "dead" for node in view.nodes):
+        advice["degraded"] = LARGER_DISKS
     for state, text in advice.items():
         if ids := by_state.get(state):
             level: Level = "warn" if state == "degraded" else "bad"
@@ -272,7 +278,7 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
                 copies=replication_factor,
                 tablets=_join(few),
             ),
-            _growth_advice(view)
+            (LARGER_DISKS if lacks_room else _growth_advice(view))
             or tr(
                 "run at least {copies} storage servers on separate hosts", copies=replication_factor
             ),

@@ -42,6 +42,8 @@ SECTIONS: Final = {
     "reports:unreachable": "running/machines#open-the-firewall-between-machines",
     "reports:versions": "running/upgrade#install-the-new-release",
     "reports:workers": "running/repair#a-worker-keeps-dying",
+    "space": "running/space#when-space-runs-out",
+    "space:replicas": "running/space#add-a-small-machine",
     "leftovers": "running/deleted-data#delete-leftovers",
     "reports:leftovers": "running/deleted-data#delete-leftovers",
     "certificate": "running/certificates",

@@ -1,16 +1,13 @@
-"""Health checks of clocks, versions, disks and certificates, based on servers' reports. No I/O."""
+"""Health checks of clocks, versions and certificates, based on servers' reports. No I/O."""
 
 from __future__ import annotations
 
-import math
-import statistics
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from penncloud.platform.i18n import Listed, Number, Size, Wording, tr, trc, trn
 from penncloud.rpc.registration import DATA_VERSION
-from penncloud.services.base.findings import LEVELS, Finding, Level
-from penncloud.services.cluster.history import DiskUse
+from penncloud.services.base.findings import Finding, Level
 from penncloud.services.health import leftovers
 from penncloud.services.health.container_advice import BUILD, or_in_container
 from penncloud.services.health.reports import ServerReport
@@ -20,14 +17,6 @@ from penncloud.store.client.directory import NodeInfo
 # Clocks matter only for timestamps and the expiry of sessions.
 _CLOCK_WARN_S: Final = 2.0
 _CLOCK_BAD_S: Final = 60.0
-# Shares of free disk space.
-_DISK_WARN: Final = 0.15
-_DISK_BAD: Final = 0.05
-_SYNC_WARN_S: Final = 0.05
-_DAY_S: Final = 86400.0
-FULL_WARN_DAYS: Final = 30
-_FULL_BAD_DAYS: Final = 2
-_MAX_FORECAST_DAYS: Final = 365
 CERTIFICATE_WARN_S: Final = 21 * 86400.0
 _CERTIFICATE_BAD_S: Final = 3 * 86400.0
 _OPEN_FILES_WARN: Final = 0.8
@@ -37,7 +26,6 @@ _VERSIONS: Final = trc("what is checked", "versions")
 UNREACHABLE_ADVICE: Final = tr(
     "check that the service is running and that no firewall blocks the port"
 )
-_FREE_SPACE: Final = tr("free disk space or add a storage server")
 _RENEW: Final = tr(
     "see in the log of the machine's agent why it is not renewed, or renew it with "
     "`penncloud ca issue`; servers load it without a restart"
@@ -69,7 +57,7 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
                 else tr("storage is nearly full: all but the smallest writes are refused")
             )
             findings.append(
-                Finding("bad", report.id, text, tr("delete files or add disk space"), "full")
+                Finding("bad", report.id, text, tr("delete files, or enlarge the disk"), "full")
             )
     complete = [report for report in reports if not report.error]
     if not complete:
@@ -221,92 +209,6 @@ def _check_open_files(reports: Sequence[ServerReport]) -> Iterable[Finding]:
                 tr("increase `nofile` under `ulimits` in compose.override.yaml"),
             )
             yield Finding("warn", report.id, text, advice, "files")
-
-
-# -- disks -------------------------------------------------------------------------------------------
-
-
-def check_disk(path: str, free: int, total: int, sync_s: float) -> Finding:
-    """Check a data directory. `free` and `total` are in bytes; `sync_s` is the duration of a small fsync."""
-    text = tr(
-        "{free_space}, fsync takes {milliseconds} ms",
-        free_space=_free_text(free, total),
-        milliseconds=Number(sync_s * 1000, 1),
-    )
-    if (finding := _check_space(path, text, free, total)).level != "ok":
-        return finding
-    if sync_s > _SYNC_WARN_S:
-        return Finding("warn", path, text, tr("use a faster disk: every write waits for fsync"))
-    return Finding("ok", path, text)
-
-
-def check_disks(
-    subject: str, reports: Iterable[ServerReport], history: Mapping[str, Sequence[DiskUse]]
-) -> Finding | None:
-    """Check the disks of a machine's storage servers; return the worst finding. `history` is by server."""
-    found = []
-    for report in reports:
-        free = report.highest("penncloud_storage_disk_free_bytes")
-        if total := report.highest("penncloud_storage_disk_capacity_bytes"):
-            # The past of a disk that has been enlarged says nothing about its free space.
-            past = [
-                x for x in history.get(report.id, ()) if abs(x.capacity_bytes / total - 1) < 0.05
-            ]
-            days = _days_until_full(free, past)
-            text = _with_forecast(_free_text(free, total), days)
-            found.append((_check_space(subject, text, free, total, days), days, free))
-    found.sort(key=lambda each: (LEVELS.index(each[0].level), *each[1:]))
-    return found[0][0] if found else None
-
-
-def _check_space(
-    subject: str, text: str, free: float, total: float, days: float = math.inf
-) -> Finding:
-    share = free / total if total else 0.0
-    if share < _DISK_BAD or days < _FULL_BAD_DAYS:
-        return Finding(
-            "bad",
-            subject,
-            text,
-            tr("free disk space or add a storage server: writes fail when the disk is full"),
-        )
-    if share < _DISK_WARN or days < FULL_WARN_DAYS:
-        return Finding("warn", subject, text, _FREE_SPACE)
-    return Finding("ok", subject, text)
-
-
-def _days_until_full(free: float, past: Sequence[DiskUse]) -> float:
-    """Return the days until no space is left; infinite if the disk does not fill, or is too new to tell."""
-    rates = []
-    for first in past:
-        if last := next((each for each in past if each.at - first.at >= _DAY_S), None):
-            rates.append((first.free_bytes - last.free_bytes) / (last.at - first.at) * _DAY_S)
-    # Rates over whole days do not depend on the time of day, and their median ignores a single import.
-    per_day = statistics.median(rates) if rates else 0.0
-    return free / per_day if per_day > 0 else math.inf
-
-
-def _free_text(free: float, total: float) -> str:
-    return tr(
-        "{free} GB of {total} GB free", free=Number(free / 1e9, 1), total=Number(total / 1e9, 1)
-    )
-
-
-def _with_forecast(free_space: str, days: float) -> str:
-    if math.isinf(days):
-        return free_space
-    if days > _MAX_FORECAST_DAYS:
-        return tr(
-            "{free_space}, enough for more than a year at the present rate", free_space=free_space
-        )
-    if days < 2:
-        return tr("{free_space}, full within two days at the present rate", free_space=free_space)
-    return trn(
-        "{free_space}, full in about {count} day at the present rate",
-        "{free_space}, full in about {count} days at the present rate",
-        round(days),
-        free_space=free_space,
-    )
 
 
 # -- certificates ------------------------------------------------------------------------------------

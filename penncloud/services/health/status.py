@@ -15,6 +15,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, tr, trn
+from penncloud.platform.scheduling.cached_call import CachedCall
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.findings import LEVELS, Finding, Level, worst_level
 from penncloud.services.base.records import MARK, TEXT, RowKind, valid_until
@@ -22,7 +23,6 @@ from penncloud.services.cluster.dns_report import read_dns_report
 from penncloud.services.common import Common
 from penncloud.services.cooperation import ClusterSetup
 from penncloud.services.health.checks import DNS, Checks
-from penncloud.services.health.latest import CachedCall
 from penncloud.store.coordinator.machines import by_machine
 
 HEALTH: Final = RowKind("health", "The problems of the cloud.")

@@ -36,11 +36,13 @@ class Usage:
     """An owner's storage use and quota, in bytes. A quota of 0 means unlimited.
 
     parts: what each feature uses, by its name. labels: `Feature.usage_label`, by the same names.
+    cloud_free: the free space of the whole cloud, where it is known and shown (see `CloudSpace`).
     """
 
     parts: Mapping[str, int]
     quota: int
     labels: Mapping[str, str]
+    cloud_free: int | None = None
 
     @property
     def total(self) -> int:
@@ -50,6 +52,13 @@ class Usage:
     def free(self) -> int:
         """Free space in bytes."""
         return max(0, self.quota - self.total) if self.quota else MAX_COUNTER
+
+    @property
+    def available(self) -> int | None:
+        """The bytes that both the quota and the cloud's disks allow; None if no limit is known."""
+        if self.cloud_free is None:
+            return self.free if self.quota else None
+        return min(self.free, self.cloud_free)
 
     def maximum(self, feature: str) -> int:
         """Return the most bytes that a feature may use within the quota: its current use plus free space.

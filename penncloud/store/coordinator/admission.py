@@ -9,7 +9,7 @@ alone invites nobody: it has to pass on a password whose hash only an administra
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final, Protocol
 
 from attrs import frozen
@@ -55,9 +55,10 @@ from penncloud.store.coordinator.invitations import (
 )
 from penncloud.store.coordinator.machine_password import MachinePassword
 from penncloud.store.coordinator.machines import server_id
-from penncloud.store.coordinator.messages import NodeInfo
+from penncloud.store.coordinator.messages import ClusterView, NodeInfo
 from penncloud.store.coordinator.raft_driver import RaftDriver
 from penncloud.store.coordinator.shared_authority import SharedAuthority
+from penncloud.store.placement.capacity import Space
 
 # The record that a new machine gets with its certificates.
 CONFIGURATION: Final = "configuration"
@@ -71,6 +72,10 @@ class Members(Protocol):
 
     async def nodes(self) -> list[NodeInfo]:
         """Return all servers, without secrets."""
+        ...
+
+    async def space(self) -> Space | None:
+        """Return the space of the cloud, or None if it is unknown."""
         ...
 
     def admits(self, node: NodeInfo) -> bool:
@@ -90,6 +95,10 @@ class GroupMembers:
 
     _raft: RaftDriver
     _nodes: Callable[[], list[NodeInfo]]
+    _view: Callable[[], Awaitable[ClusterView]]
+
+    async def space(self) -> Space | None:
+        return (await self._view()).space
 
     async def nodes(self) -> list[NodeInfo]:
         return self._nodes()
@@ -219,6 +228,7 @@ class Admissions:
             unreachable=[port for port, ok in zip(call.ports, reached, strict=True) if not ok],
             configuration=configuration.value,
             store=self._store,
+            space=await self._members.space(),
         )
 
     async def _admit(self, connection: RpcProtocol, call: Admit) -> Admitted:

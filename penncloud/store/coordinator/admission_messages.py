@@ -17,6 +17,7 @@ import msgspec
 from penncloud.platform.config import Store
 from penncloud.platform.errors import ConfigurationError
 from penncloud.store.coordinator.messages import NodeInfo
+from penncloud.store.placement.capacity import Space
 
 SECRET_BYTES: Final = 16
 DEFAULT_INVITATION_S: Final = 3600
@@ -179,6 +180,7 @@ class Checked(msgspec.Struct, frozen=True):
     configuration: bytes
     store: Store = Store()
     is_dual_stack: bool = False  # A machine of the cloud listens on `::`.
+    space: Space | None = None
 
 
 class Admit(msgspec.Struct, tag="admit", frozen=True):

@@ -106,8 +106,12 @@ class CoordinatorApi:
     # -- view and subscriptions ------------------------------------------------------------------
 
     async def _view_cluster(self, connection: RpcProtocol, call: ViewCluster) -> ClusterView:
+        return await self.view()
+
+    async def view(self) -> ClusterView:
+        """Return the leader's view of the cluster."""
         if not self._raft.is_leader:
-            return await self._raft.call_leader(call, ClusterView)
+            return await self._raft.call_leader(ViewCluster(), ClusterView)
         await self._raft.read_barrier()
         return self._view().cluster(self._clock.seconds())
 

@@ -26,6 +26,8 @@ from penncloud.rpc.registration import Assign, AssignChanges, Assigned, TabletAs
 from penncloud.store.coordinator.commands import ConfirmTablets, TabletRecord
 from penncloud.store.coordinator.raft_driver import RaftDriver
 from penncloud.store.coordinator.servers import Servers, Session
+from penncloud.store.placement.capacity import file_systems
+from penncloud.store.placement.planner import MAX_FILL
 
 ASSIGN_TIMEOUT_S: Final = 5.0
 # Backoff after a failed assignment.
@@ -137,30 +139,43 @@ class Assignments:
     def _unneeded_copies(self, session: Session, assignment: Assign) -> list[int]:
         if session.report is None or session.drop_after > self._clock.seconds():
             return []
-        assigned = {tablet.id for tablet in assignment.tablets}
-        return sorted(
-            number
-            for number in session.report.replicas
-            if number not in assigned and self._is_replaced(number, session)
-        )
+        unassigned = session.report.replicas.keys() - {tablet.id for tablet in assignment.tablets}
+        if not unassigned:
+            return []
+        copies = self._copies_without(session.id)
+        return sorted(number for number in unassigned if self._is_replaced(number, session, copies))
 
-    def _is_replaced(self, number: int, session: Session) -> bool:
+    def _copies_without(self, node_id: str) -> int:
+        """Return how many members a tablet needs before this server may delete its copy.
+
+        An optional server that is nearly full cannot wait for a replacement, see `placement.capacity`.
+        """
+        space = self._servers.space(self._copies)
+        if space is None or node_id not in space.optional:
+            return self._copies
+        disk = next(each for each in file_systems(space.disks) if node_id in each.servers)
+        held = sum(each.held_bytes for each in space.disks if each.server in disk.servers)
+        if held <= MAX_FILL * disk.room_bytes:
+            return self._copies
+        return min(self._copies, len(space.disks) - len(space.optional))
+
+    def _is_replaced(self, number: int, session: Session, copies: int) -> bool:
         """Whether the tablet, or each tablet split from it, has enough replicas without this server's."""
         current = self._raft.state.current_tablets(number)
         assert session.report is not None
         return bool(current) and all(
-            self._is_healthy(tablet)
+            self._is_healthy(tablet, copies)
             and (session.id not in tablet.members or tablet.id in session.report.replicas)
             for tablet in current
         )
 
-    def _is_healthy(self, tablet: TabletRecord) -> bool:
+    def _is_healthy(self, tablet: TabletRecord, copies: int) -> bool:
         observed = self._servers.observations()
         primary = observed.reports.get(tablet.primary)
         return (
             primary is not None
             and primary.incarnation == tablet.incarnation
-            and len(tablet.members) >= self._copies
+            and len(tablet.members) >= copies
             and all(observed.can_use(tablet.id, member) for member in tablet.members)
         )
 

@@ -201,7 +201,9 @@ def _waiting_for(view: ClusterView, live: Mapping[str, str]) -> str:
         len({live[one] for one in _usable(tablet) if one in live}) < wanted
         for tablet in view.tablets
     )
-    if behind and wanted > 1:
+    # Replicas for which a small machine has no room will not come.
+    lacks_room = view.balanced and view.space is not None and bool(view.space.optional)
+    if behind and wanted > 1 and not lacks_room:
         return trn(
             "{count} of {total} tablets is still to be replicated",
             "{count} of {total} tablets are still to be replicated",

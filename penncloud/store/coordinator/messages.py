@@ -17,6 +17,7 @@ import msgspec
 
 from penncloud.rpc.registration import MailStatus, Worker
 from penncloud.store.coordinator.commands import Command, Result
+from penncloud.store.placement.capacity import Space
 from penncloud.store.raft.messages import Message
 
 NodeState = Literal["live", "suspected", "dead", "drained"]
@@ -85,7 +86,8 @@ class ClusterView(msgspec.Struct, frozen=True):
     """State of the cluster. `balanced`: no replica is missing, being copied, or about to be moved.
 
     `copies` is the configured number of members of a tablet. `voters` are the coordinators that vote, also
-    unreachable ones. `regrouping`: coordinators are being added or removed to follow the machines.
+    unreachable ones. `regrouping`: coordinators are being added or removed to follow the machines. `space` is
+    None if the disks are unknown: with PostgreSQL or a bucket, or while a server of an older release runs.
     """
 
     nodes: list[NodeInfo]
@@ -95,6 +97,7 @@ class ClusterView(msgspec.Struct, frozen=True):
     copies: int = 0
     voters: list[str] = []
     regrouping: bool = False
+    space: Space | None = None
 
 
 class ViewCluster(msgspec.Struct, tag="view-cluster", frozen=True):

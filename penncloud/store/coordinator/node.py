@@ -37,6 +37,7 @@ from penncloud.store.coordinator.tablet_manager import TabletManager
 from penncloud.store.coordinator.text_protocol import TextFactory, locate
 from penncloud.store.coordinator.trace import ClusterChanges
 from penncloud.store.coordinator.view import ClusterMetrics, ViewBuilder
+from penncloud.store.placement.capacity import Space
 from penncloud.store.placement.seats import GroupPlan
 from penncloud.store.shared_port import SharedPortFactory
 from penncloud.store.trace import Tracer
@@ -125,7 +126,9 @@ class CoordinatorNode:
         self._admissions = Admissions(
             environment,
             GroupMembers(
-                self.raft, lambda: self.view_builder().nodes(environment.reactor.seconds())
+                self.raft,
+                lambda: self.view_builder().nodes(environment.reactor.seconds()),
+                self._api.view,
             ),
             self.records,
             self._authority,
@@ -247,7 +250,13 @@ class CoordinatorNode:
             copies=self._cluster.replication_factor,
             is_balanced=self.tablet_manager.is_balanced,
             is_regrouping=self._seating.is_regrouping,
+            space=self._space,
         )
+
+    def _space(self) -> Space | None:
+        if self._cluster.store.blobs:
+            return None  # The bucket has the contents of files.
+        return self._servers.space(self._cluster.replication_factor, with_dead=True)
 
     def _plan_group(self) -> GroupPlan | None:
         return self._seating.plan()

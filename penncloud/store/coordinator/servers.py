@@ -20,16 +20,19 @@ from penncloud.platform import config
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.scheduling.periodic import Periodic
+from penncloud.platform.tls.removed_machines import machine_number
 from penncloud.rpc.coordinators import MAX_RECONNECT_PAUSE_S
 from penncloud.rpc.errors import CallFailed, Disconnected, RpcBusy
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import (
     Assign,
     Coordinators,
+    DiskStatus,
     Identity,
     Leave,
     Left,
     Ping,
+    PlacementAdvice,
     Pong,
     Register,
     Registered,
@@ -39,9 +42,11 @@ from penncloud.store.coordinator.failover import Observations, ServerReport
 from penncloud.store.coordinator.failure_detector import FailureDetector
 from penncloud.store.coordinator.group import COORDINATORS, CoordinatorGroup
 from penncloud.store.coordinator.invitations import removals_in
+from penncloud.store.coordinator.machines import machine_of
 from penncloud.store.coordinator.messages import PingResults
 from penncloud.store.coordinator.peers import Peers
 from penncloud.store.coordinator.raft_driver import NoLeader, OutcomeUnknown, RaftDriver, accepted
+from penncloud.store.placement.capacity import ServerDisk, Space, space_of
 
 # Time for servers to connect to a restarted coordinator: twice their longest pause between attempts.
 GRACE_S: Final = 2 * MAX_RECONNECT_PAUSE_S
@@ -49,6 +54,8 @@ GRACE_S: Final = 2 * MAX_RECONNECT_PAUSE_S
 COORDINATOR_TIMEOUT_S: Final = 1.0
 # Interval at which unchanged results are sent again, for coordinators that have restarted.
 RESULTS_INTERVAL_S: Final = 1.0
+# A change of the free space by this share of a disk can change the placement of replicas.
+_NOTABLE_SHARE: Final = 0.01
 
 _ID: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}\Z")
 
@@ -106,6 +113,13 @@ class Servers:
         grace = round(GRACE_S / self._heartbeat_s) + role.dead_after_missed
         self.detector = FailureDetector(role.dead_after_missed, grace)
         self.sessions: dict[str, Session] = {}
+        # The latest report of each storage server's disk, also of dead servers.
+        self._disks: dict[str, DiskStatus] = {}
+        self._server_disks: dict[str, ServerDisk] = {}
+        # The free space of each disk when it last caused a call of `on_change`.
+        self._noted_free_bytes: dict[str, int] = {}
+        # The leader sends it to the storage servers with its pings.
+        self.advice: PlacementAdvice | None = None
         self._by_connection: dict[RpcProtocol, Session] = {}
         self._is_running = False
         self._ping_number = 0
@@ -178,6 +192,43 @@ class Servers:
             if session.role == "storage" and session.report is not None
         }
         return Observations(self.detector.liveness, reports)
+
+    def space(self, copies: int, *, with_dead: bool = False) -> Space | None:
+        """Return the space of the cloud; None unless all live storage servers have reported their disks.
+
+        Servers that are being drained do not count. `with_dead`: dead ones count with their last report.
+        """
+        state, reports = self._raft.state, self.reports()
+        disks = []
+        for node_id, record in state.nodes.items():
+            is_dead = self.detector.liveness(node_id) == "dead"
+            if record.node.role != "storage" or record.draining or (is_dead and not with_dead):
+                continue
+            if node_id in self._disks and node_id in reports:
+                self._server_disks[node_id] = self._server_disk(record.node, reports[node_id])
+            elif node_id not in self._disks:
+                self._server_disks.pop(node_id, None)
+            if node_id in self._server_disks:
+                disks.append(self._server_disks[node_id])
+            elif not is_dead:
+                return None
+        sizes: dict[int, int] = {}
+        for report in reports.values():
+            for number in report.replicas.keys() & state.tablets.keys():
+                sizes[number] = max(sizes.get(number, 0), report.replicas[number].size_bytes)
+        return space_of(disks, sum(sizes.values()), copies) if disks else None
+
+    def _server_disk(self, node: Identity, report: ServerReport) -> ServerDisk:
+        disk = self._disks[node.id]
+        return ServerDisk(
+            server=node.id,
+            machine=machine_of(node),
+            free_bytes=disk.free_bytes,
+            reserve_bytes=disk.reserve_bytes,
+            held_bytes=sum(replica.size_bytes for replica in report.replicas.values()),
+            file_system=disk.file_system or node.id,
+            joined=machine_number(node.id),
+        )
 
     # -- registration ----------------------------------------------------------------------------
 
@@ -291,7 +342,8 @@ class Servers:
         self._ping_number += 1
         for session in self.sessions.values():
             revision = session.report.revision if session.report is not None else 0
-            self._notify(session, Ping(self._ping_number, revision))
+            advice = self.advice if self._raft.is_leader and session.role == "storage" else None
+            self._notify(session, Ping(self._ping_number, revision, advice))
         if self._raft.is_leader:
             self._send_results()
 
@@ -332,6 +384,16 @@ class Servers:
         if changed:
             self._on_change()
 
+    def _note_disk(self, node_id: str, disk: DiskStatus | None) -> None:
+        if disk is None:
+            self._disks.pop(node_id, None)
+            return
+        self._disks[node_id] = disk
+        change = abs(disk.free_bytes - self._noted_free_bytes.get(node_id, 0))
+        if change > _NOTABLE_SHARE * disk.capacity_bytes:
+            self._noted_free_bytes[node_id] = disk.free_bytes
+            self._on_change()
+
     def _pong(self, connection: RpcProtocol, pong: Pong) -> None:
         session = self._by_connection.get(connection)
         if session is None:
@@ -339,6 +401,7 @@ class Servers:
         before, now = self.detector.liveness(session.id), self._clock.seconds()
         if not self.detector.answer(session.id, pong.incarnation, now):
             return
+        self._note_disk(session.id, pong.disk)
         previous = session.report
         if before == "live" and previous is not None and previous.is_confirmed_by(pong):
             return

@@ -17,6 +17,7 @@ from twisted.python.failure import Failure
 from penncloud.platform import config
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.rpc.registration import PlacementAdvice
 from penncloud.store.coordinator.assignments import Assignments
 from penncloud.store.coordinator.commands import (
     Command,
@@ -34,6 +35,7 @@ from penncloud.store.coordinator.failover import (
 from penncloud.store.coordinator.machines import machine_of
 from penncloud.store.coordinator.raft_driver import RaftDriver
 from penncloud.store.coordinator.servers import Servers
+from penncloud.store.placement.capacity import Space
 from penncloud.store.placement.planner import (
     Limits,
     MovePrimary,
@@ -59,6 +61,8 @@ REPLACEMENT_INTERVAL_S: Final = 0.5
 PLAN_INTERVAL_S: Final = 0.5
 # A server receives additional replicas only after it has been alive for this long.
 STABLE_AFTER_S: Final = 10.0
+# Writes wait while replicas move away from a full disk. If it is still full after this time, they fail.
+MAKE_ROOM_S: Final = 60.0
 MAX_IN_FLIGHT: Final = 256
 
 
@@ -102,6 +106,7 @@ class TabletManager:
         self._short_since: dict[int, float] = {}
         self._epoch_since: dict[int, tuple[int, float]] = {}
         self._plan_at = 0.0
+        self._had_room_at = self._clock.seconds()
 
     def run_soon(self) -> None:
         """Run after a change."""
@@ -142,6 +147,7 @@ class TabletManager:
         if self._term != self._raft.term:
             self._term = self._raft.term
             self._leader_since = self._clock.seconds()
+            self._had_room_at = self._leader_since
             self._short_since.clear()
             self._epoch_since.clear()
             self._assignments.reset()
@@ -232,8 +238,23 @@ class TabletManager:
                 self._epoch_since[number] = tablet.epoch, now
         self._epoch_since = {n: since for n, since in self._epoch_since.items() if n in tablets}
         observed = self._servers.observations()
-        for step in plan(servers, self._placement_tablets(observed), self._limits):
+        space = self._servers.space(self._limits.copies)
+        self._servers.advice = self._advice(space)
+        for step in plan(servers, self._placement_tablets(observed), self._limits, space):
             self._execute(step, tablets[step.tablet], observed)
+
+    def _advice(self, space: Space | None) -> PlacementAdvice:
+        now = self._clock.seconds()
+        if space is None or not any(disk.is_nearly_full for disk in space.disks):
+            self._had_room_at = now
+        if space is None:
+            return PlacementAdvice()
+        # Servers check all their tablets when the limit changes, so small changes are left out.
+        tablet_bytes = (self._servers.advice or PlacementAdvice()).tablet_bytes
+        if abs(space.tablet_bytes - tablet_bytes) > tablet_bytes / 8:
+            tablet_bytes = space.tablet_bytes
+        is_patient = now - self._had_room_at < MAKE_ROOM_S
+        return PlacementAdvice(tablet_bytes, space.can_make_room and is_patient)
 
     def _execute(self, step: Step, tablet: TabletRecord, observed: Observations) -> None:
         now = self._environment.now()
@@ -261,7 +282,8 @@ class TabletManager:
         if not tablets or any(tablet.is_new for tablet in tablets):
             return False
         replicas = self._placement_tablets(self._servers.observations())
-        return is_balanced(self._placement_servers(), replicas, self._limits)
+        space = self._servers.space(self._limits.copies)
+        return is_balanced(self._placement_servers(), replicas, self._limits, space)
 
     def _placement_servers(self) -> list[Server]:
         now = self._clock.seconds()

@@ -25,6 +25,7 @@ from penncloud.store.coordinator.messages import (
     TabletState,
 )
 from penncloud.store.coordinator.state import NodeRecord, State
+from penncloud.store.placement.capacity import Space
 
 
 @frozen
@@ -32,8 +33,8 @@ class ViewBuilder:
     """Builds the cluster status (`ClusterView`) from the Raft state and the results of server pings.
 
     `reports` are by id; only the leader has them. `group` is the status of this coordinator. `copies` is the
-    configured number of members of a tablet. `is_balanced` and `is_regrouping` are called for the fields
-    of `ClusterView` with these names.
+    configured number of members of a tablet. `is_balanced`, `is_regrouping` and `space` are called for the
+    fields of `ClusterView` with these names.
     """
 
     state: State
@@ -43,6 +44,7 @@ class ViewBuilder:
     copies: int = 1
     is_balanced: Callable[[], bool] = lambda: False
     is_regrouping: Callable[[], bool] = lambda: False
+    space: Callable[[], Space | None] = lambda: None
 
     def cluster(self, now: float) -> ClusterView:
         """Return the complete view. `now` is the time of the detector's clock."""
@@ -54,6 +56,7 @@ class ViewBuilder:
             copies=self.copies,
             voters=self.group.voters,
             regrouping=self.is_regrouping(),
+            space=self.space(),
         )
 
     def nodes(self, now: float, *, proxy_tokens: bool = False) -> list[NodeInfo]:
@@ -216,4 +219,12 @@ class ClusterMetrics(Collector):
         for coordinator in view.coordinators:
             term.add_metric([coordinator.id], coordinator.term)
             leads.add_metric([coordinator.id], coordinator.role == "leader")
-        return nodes, tablets, term, leads
+        space = GaugeMetricFamily(
+            "penncloud_coordinator_space_bytes",
+            "Space of the cloud, for one replica of the data",
+            labels=["kind"],
+        )
+        if view.space is not None:
+            space.add_metric(["used"], view.space.used_bytes)
+            space.add_metric(["free"], view.space.free_bytes)
+        return nodes, tablets, term, leads, space

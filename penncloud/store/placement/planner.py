@@ -17,10 +17,14 @@ A tablet with too few members gets a new one:
 The members of a tablet are on as many machines as possible. If there are at least as many machines as
 copies, live or not, no machine gets a second copy: while one of three is dead, tablets have two members.
 
-Load is balanced only when no tablet needs repair and no server is being drained. A replica moves only if
-the target's load stays clearly below the source's, so that it does not move back. Then primaries move
-between members until each server has about the same number. Tablets whose configuration has changed
-recently and servers that have returned recently are left alone.
+A server gets no replica that would fill its disk. An optional server (see `capacity`) that is nearly full
+gives up replicas even if no other server can take them: for those tablets, it counts as being drained.
+
+Load is balanced only when no tablet needs repair and no server is being drained. Each server is filled to
+the same share of its room; if the disks are unknown, all count as equal. A replica moves only if the target
+stays clearly emptier than the source, so that it does not move back. Then primaries move between members
+until each server has about the same number. Tablets whose configuration has changed recently and servers
+that have returned recently are left alone.
 
 Each rule must lead to a state in which it plans nothing more. Steps are only requests: the primary changes
 the members, because it knows which replicas are complete. So a wrong plan costs time, but no data.
@@ -35,6 +39,8 @@ from typing import Final
 
 from attrs import define, evolve, field, frozen
 
+from penncloud.store.placement.capacity import FileSystem, Space, file_systems
+
 # Added to the size of each tablet, so that small tablets are distributed by number and large ones by size.
 TABLET_OVERHEAD_BYTES: Final = 1024 * 1024
 # New copies that a server receives at a time, and old copies that it updates.
@@ -42,6 +48,12 @@ MAX_COPYING: Final = 2
 MAX_REJOINING: Final = 32
 # Differences in load up to this share of the mean are accepted.
 TOLERANCE: Final = 0.1
+# From this share of its room on, a server accepts only the smaller difference.
+TIGHT_FILL: Final = 0.7
+TIGHT_TOLERANCE: Final = 0.02
+# The share of its room up to which a server gets replicas, and above which an optional one gives some up.
+MAX_FILL: Final = 0.91
+SURPLUS_FILL: Final = 0.95
 # A new member is not removed as unusable before it has had this time to report its copy.
 REPORT_DELAY_S: Final = 2.0
 MAX_STEPS: Final = 64
@@ -130,68 +142,106 @@ def wanted_copies(servers: Iterable[Server], copies: int) -> int:
     return min(copies, len(set(live) if has_enough_machines else live))
 
 
-def plan(servers: Sequence[Server], tablets: Sequence[Replicas], limits: Limits) -> list[Step]:
+def plan(
+    servers: Sequence[Server],
+    tablets: Sequence[Replicas],
+    limits: Limits,
+    space: Space | None = None,
+) -> list[Step]:
     """Return the next changes, at most MAX_STEPS, that repair and balance the tablets' replicas."""
-    return _Planner.create(servers, tablets, limits).plan()
+    return _Planner.create(servers, tablets, limits, space).plan()
 
 
-def is_balanced(servers: Sequence[Server], tablets: Sequence[Replicas], limits: Limits) -> bool:
+def is_balanced(
+    servers: Sequence[Server],
+    tablets: Sequence[Replicas],
+    limits: Limits,
+    space: Space | None = None,
+) -> bool:
     """Whether every tablet has enough replicas, and none would be moved for load balancing.
 
     All live servers count as stable here.
     Primaries may still move.
     """
     stable = [evolve(server, is_stable=server.is_live) for server in servers]
-    return _Planner.create(stable, tablets, limits).is_balanced()
+    return _Planner.create(stable, tablets, limits, space).is_balanced()
+
+
+@frozen
+class _Goal:
+    """The replicas that a tablet should have, if the servers in `excluded` must not hold it.
+
+    `wanted` is the number of members that it can have now, and `spread` the number of their machines.
+    `complete` is the number of members when all servers are live.
+    """
+
+    excluded: frozenset[str]
+    wanted: int
+    spread: int
+    complete: int
+
+    @classmethod
+    def without(cls, excluded: frozenset[str], servers: Iterable[Server], copies: int) -> _Goal:
+        staying = [one for one in servers if not one.is_draining and one.id not in excluded]
+        wanted = wanted_copies(staying, copies)
+        spread = min(wanted, len({server.machine for server in staying if server.is_live}))
+        # A server without room cannot keep a replica until a dead server returns.
+        complete = max(1, wanted) if excluded else min(copies, len(staying))
+        return cls(excluded, wanted, spread, complete)
 
 
 @define
 class _Planner:
     """Computes one list of changes that repair and balance the tablets' replicas.
 
-    `wanted` is the number of members that a tablet can have now, and `spread` the number of their machines.
-    `complete` is the number of members when all servers are live.
-    `load`, `primaries`, `copying` and `rejoining` are by server and include the steps planned so far.
+    `disks` is by server, and empty if the disks are unknown. `goals` is by tablet.
+    `load`, `size_bytes`, `primaries`, `copying` and `rejoining` are by server and include the steps planned
+    so far. `load` is the sum of the tablets' weights, and `size_bytes` that of their sizes.
     """
 
     servers: Mapping[str, Server]
     tablets: list[Replicas]
     limits: Limits
-    wanted: int
-    spread: int
-    complete: int
+    disks: Mapping[str, FileSystem]
+    mean_room_bytes: float
+    optional: frozenset[str]
+    goals: dict[int, _Goal] = field(factory=dict)
     load: dict[str, int] = field(factory=dict)
+    size_bytes: Counter[str] = field(factory=Counter)
     primaries: dict[str, int] = field(factory=dict)
     copying: dict[str, int] = field(factory=dict)
     rejoining: dict[str, int] = field(factory=dict)
 
     @classmethod
     def create(
-        cls, servers: Sequence[Server], tablets: Sequence[Replicas], limits: Limits
+        cls,
+        servers: Sequence[Server],
+        tablets: Sequence[Replicas],
+        limits: Limits,
+        space: Space | None,
     ) -> _Planner:
         by_id = {server.id: server for server in sorted(servers, key=lambda server: server.id)}
         ordered = sorted(tablets, key=lambda tablet: tablet.id)
-        staying = [server for server in servers if not server.is_draining]
-        wanted = wanted_copies(servers, limits.copies)
-        spread = min(wanted, len({server.machine for server in staying if server.is_live}))
+        systems = file_systems(space.disks if space else ())
         planner = cls(
             servers=by_id,
             tablets=ordered,
             limits=limits,
-            wanted=wanted,
-            spread=spread,
-            complete=min(limits.copies, len(staying)),
+            disks={server: each for each in systems for server in each.servers},
+            mean_room_bytes=sum(each.room_bytes for each in systems) / max(1, len(by_id)),
+            optional=frozenset(space.optional if space else ()),
         )
         for counts in (planner.load, planner.primaries, planner.copying, planner.rejoining):
             counts.update(dict.fromkeys(by_id, 0))
         for tablet in ordered:
             planner._count(tablet)
+        planner._set_goals()
         return planner
 
     def _count(self, tablet: Replicas) -> None:
         for server in (*tablet.members, *tablet.learners):
             if server in self.servers and server not in tablet.leaving:
-                self.load[server] += tablet.weight
+                self._add(tablet, server)
         if tablet.primary in self.servers:
             self.primaries[tablet.primary] += 1
         for learner in tablet.learners:
@@ -199,8 +249,24 @@ class _Planner:
                 has_copy = learner in tablet.holders
                 (self.rejoining if has_copy else self.copying)[learner] += 1
 
+    def _add(self, tablet: Replicas, server_id: str) -> None:
+        self.load[server_id] += tablet.weight
+        self.size_bytes[server_id] += tablet.size_bytes
+
+    def _set_goals(self) -> None:
+        """Set the goal of each tablet, without the servers that have no room for it."""
+        surplus = self._surplus()
+        known: dict[frozenset[str], _Goal] = {}
+        for tablet in self.tablets:
+            holding = {*tablet.members, *tablet.learners}.difference(tablet.leaving)
+            full = {one for one in self.optional - holding if not self._fits(tablet, one)}
+            excluded = frozenset(full | surplus.get(tablet.id, set()))
+            if excluded not in known:
+                known[excluded] = _Goal.without(excluded, self.servers.values(), self.limits.copies)
+            self.goals[tablet.id] = known[excluded]
+
     def plan(self) -> list[Step]:
-        if not self.wanted:
+        if not self._has_servers():
             return []
         repairs = [step for tablet in self.tablets if (step := self._repair(tablet)) is not None]
         if repairs or not self._is_complete():
@@ -209,20 +275,23 @@ class _Planner:
 
     def is_balanced(self) -> bool:
         return (
-            self.wanted > 0
+            self._has_servers()
             and not any(tablet.learners or tablet.leaving for tablet in self.tablets)
             and self._is_complete()
             and not any(self._repair(tablet) for tablet in self.tablets)
             and not self._balance_replicas()
         )
 
+    def _has_servers(self) -> bool:
+        return any(map(self._is_available, self.servers))
+
     def _is_complete(self) -> bool:
         """Whether every tablet has enough members on enough machines, all usable and not drained."""
         return all(
-            len(tablet.members) - len(tablet.leaving) >= self.wanted
-            and len(self._machines(tablet.members)) >= self.spread
+            len(tablet.members) - len(tablet.leaving) >= self.goals[tablet.id].wanted
+            and len(self._machines(tablet.members)) >= self.goals[tablet.id].spread
             and set(tablet.members) <= tablet.usable
-            and not any(self._is_draining(member) for member in tablet.members)
+            and not any(self._must_leave(tablet, member) for member in tablet.members)
             for tablet in self.tablets
         )
 
@@ -234,14 +303,55 @@ class _Planner:
         """Return how many of these servers each machine has."""
         return Counter(map(self._machine, server_ids))
 
-    def _is_draining(self, server_id: str) -> bool:
+    def _must_leave(self, tablet: Replicas, server_id: str) -> bool:
+        """Whether the server is unknown, is being drained, or has no room for the tablet."""
         server = self.servers.get(server_id)
-        return server is None or server.is_draining
+        return server is None or server.is_draining or server_id in self.goals[tablet.id].excluded
 
     def _is_available(self, server_id: str) -> bool:
         """Whether the server may receive replicas."""
         server = self.servers.get(server_id)
         return server is not None and server.is_live and not server.is_draining
+
+    # -- room ------------------------------------------------------------------------------------
+
+    def _fill(self, server_id: str, more_bytes: int = 0) -> float:
+        """Return the share of a server's room that replicas take, or 0 if its disk is unknown."""
+        disk = self.disks.get(server_id)
+        if disk is None:
+            return 0.0
+        size = sum(self.size_bytes[one] for one in disk.servers) + more_bytes
+        return size / max(1, disk.room_bytes)
+
+    def _fits(self, tablet: Replicas, server_id: str) -> bool:
+        """Whether a server can take a missing replica without being the first to refuse writes."""
+        fill = self._fill(server_id, tablet.size_bytes)
+        if server_id in self.optional:
+            return fill <= MAX_FILL
+        fullest = max(map(self._fill, tablet.members), default=0.0)
+        return fill <= max(MAX_FILL, min(1.0, fullest + TIGHT_TOLERANCE))
+
+    def _surplus(self) -> dict[int, set[str]]:
+        """Return the optional servers that have to give up a replica, by tablet."""
+        surplus: dict[int, set[str]] = {}
+        for server in sorted(self.optional):
+            freed = 0
+            # A primary would have to be replaced before it can leave.
+            for tablet in sorted(self.tablets, key=lambda one: (one.primary == server, one.id)):
+                if self._fill(server, -freed) <= SURPLUS_FILL:
+                    break
+                if server in (*tablet.members, *tablet.learners) and server not in tablet.leaving:
+                    surplus.setdefault(tablet.id, set()).add(server)
+                    freed += tablet.size_bytes
+        return surplus
+
+    def _relative_load(self, server_id: str, more: float = 0) -> float:
+        """Return a server's load, scaled as if it had the mean room of all servers."""
+        load = self.load.get(server_id, 0) + more
+        disk = self.disks.get(server_id)
+        if disk is None:
+            return load
+        return load * self.mean_room_bytes * len(disk.servers) / max(1, disk.room_bytes)
 
     # -- repair ----------------------------------------------------------------------------------
 
@@ -249,10 +359,14 @@ class _Planner:
         """Give the tablet the right number of members on enough machines, and none on a drained server."""
         if tablet.primary not in tablet.usable:
             return None  # only a primary can add and remove members
-        learners = [one for one in tablet.learners if self._is_available(one)]
-        staying = [one for one in tablet.members if not self._is_draining(one)]
+        learners = [
+            one
+            for one in tablet.learners
+            if self._is_available(one) and not self._must_leave(tablet, one)
+        ]
+        staying = [one for one in tablet.members if not self._must_leave(tablet, one)]
         # While a replica is moved, there is one member more than usual.
-        learners = learners[: max(0, self.complete + 1 - len(staying))]
+        learners = learners[: max(0, self.goals[tablet.id].complete + 1 - len(staying))]
         while learner := self._new_learner(tablet, [*staying, *learners]):
             learners.append(learner)
         leaving = self._leaving(tablet)
@@ -265,25 +379,27 @@ class _Planner:
     def _new_learner(self, tablet: Replicas, planned: Sequence[str]) -> str:
         """Choose a server in addition to the `planned` members, or "" if none is needed or possible now.
 
-        Servers with a copy are preferred, then machines with few copies, then the least loaded server.
+        Servers with a copy are preferred, then machines with few copies, then the emptiest server.
         """
-        missing = self.wanted - len(planned)
+        goal = self.goals[tablet.id]
+        missing = goal.wanted - len(planned)
         machines = self._machines(planned)
-        missing_machines = max(0, self.spread - len(machines))
-        if (missing <= 0 and not missing_machines) or len(planned) > self.complete:
+        missing_machines = max(0, goal.spread - len(machines))
+        if (missing <= 0 and not missing_machines) or len(planned) > goal.complete:
             return ""
         candidates = [
             one
             for one in self.servers
             if self._is_available(one)
-            and one not in (*tablet.members, *planned)
+            and one not in (*tablet.members, *planned, *goal.excluded)
+            and self._fits(tablet, one)
             and (self._machine(one) not in machines or missing > missing_machines)
         ]
         candidates.sort(
             key=lambda one: (
                 one not in tablet.holders,
                 machines[self._machine(one)],
-                self.load[one],
+                self._relative_load(one, tablet.weight),
                 one,
             )
         )
@@ -293,11 +409,12 @@ class _Planner:
             limit = MAX_REJOINING if has_copy else MAX_COPYING
             if in_progress[one] < limit and (has_copy or self._is_new_copy_due(tablet, one)):
                 in_progress[one] += 1
-                self.load[one] += tablet.weight
+                self._add(tablet, one)
                 return one
         return ""
 
     def _is_new_copy_due(self, tablet: Replicas, server_id: str) -> bool:
+        goal = self.goals[tablet.id]
         dead = [server for server in self.servers.values() if not server.is_live]
         # A machine that joins while another is dead counts as its replacement.
         has_come_since = all(self.servers[server_id].since_s < server.since_s for server in dead)
@@ -305,9 +422,9 @@ class _Planner:
         are_lost = all(server.since_s >= self.limits.repair_after_s for server in dead)
         return (
             are_lost
-            or (has_come_since and self.spread > 1)
-            or len(tablet.members) >= self.complete
-            or any(self._is_draining(member) for member in tablet.members)
+            or (has_come_since and goal.spread > 1)
+            or len(tablet.members) >= goal.complete
+            or any(self._must_leave(tablet, member) for member in tablet.members)
             or tablet.short_for_s >= self.limits.repair_after_s
         )
 
@@ -317,9 +434,10 @@ class _Planner:
         is_unreported = any(self._is_available(one) for one in remaining - tablet.usable)
         if is_unreported and tablet.unchanged_for_s < REPORT_DELAY_S:
             return ()
-        while len(remaining) > self.wanted:
+        goal = self.goals[tablet.id]
+        while len(remaining) > goal.wanted:
             one = self._most_dispensable(tablet, remaining)
-            if not self._can_leave(one, remaining & tablet.usable):
+            if not self._can_leave(one, remaining & tablet.usable, goal):
                 break
             if one == tablet.primary:
                 if len(remaining) == len(tablet.members):
@@ -333,24 +451,24 @@ class _Planner:
         return min(
             members,
             key=lambda one: (
-                not self._is_draining(one),
+                not self._must_leave(tablet, one),
                 one in tablet.usable,
                 -machines[self._machine(one)],
                 one not in tablet.leaving,
-                -self.load.get(one, 0),
+                -self._relative_load(one),
                 one == tablet.primary,
                 one,
             ),
         )
 
-    def _can_leave(self, member: str, usable: set[str]) -> bool:
+    def _can_leave(self, member: str, usable: set[str], goal: _Goal) -> bool:
         """Whether enough `usable` replicas would remain if this member left."""
         if member not in usable:
-            return len(usable) >= self.wanted
+            return len(usable) >= goal.wanted
         others = usable - {member}
-        spread = min(self.spread, len(self._machines(usable)))
+        spread = min(goal.spread, len(self._machines(usable)))
         # Also while fewer servers are live, a usable copy is removed only if it is one too many.
-        return len(others) >= self.complete and len(self._machines(others)) >= spread
+        return len(others) >= goal.complete and len(self._machines(others)) >= spread
 
     def _replace_primary(self, tablet: Replicas) -> Step | None:
         candidates = [
@@ -380,8 +498,9 @@ class _Planner:
             if move is None:
                 break
             tablet, source, target = move
+            # The bytes stay on the source's disk until the copy is complete.
             self.load[source] -= tablet.weight
-            self.load[target] += tablet.weight
+            self._add(tablet, target)
             self.copying[target] += 1
             tablets.remove(tablet)
             steps.append(SetReplicas(tablet.id, (target,), ()))
@@ -392,10 +511,15 @@ class _Planner:
         servers = self._stable_servers()
         if not servers:
             return None
-        tolerance = TOLERANCE * sum(self.load[one] for one in servers) / len(servers)
-        for source in sorted(servers, key=lambda one: (-self.load[one], one)):
-            for target in sorted(servers, key=lambda one: (self.load[one], one)):
-                difference = self.load[source] - self.load[target]
+        load = {one: self._relative_load(one) for one in servers}
+        mean_load = sum(self.load[one] for one in servers) / len(servers)
+        for source in sorted(servers, key=lambda one: (-load[one], one)):
+            is_tight = self._fill(source) >= TIGHT_FILL
+            tolerance = mean_load * (TIGHT_TOLERANCE if is_tight else TOLERANCE)
+            # The target stays emptier than the source was, even if the tablet is so many times as large.
+            margin = 1.1 if is_tight else 4 / 3
+            for target in sorted(servers, key=lambda one: (load[one], one)):
+                difference = load[source] - load[target]
                 if difference <= tolerance or difference < 2 * TABLET_OVERHEAD_BYTES:
                     break
                 candidates = [
@@ -403,7 +527,8 @@ class _Planner:
                     for tablet in tablets
                     if source in tablet.members
                     and target not in tablet.members
-                    and 4 * tablet.weight <= 3 * difference
+                    and self._relative_load(target, margin * tablet.weight) <= load[source]
+                    and self._can_move_to(tablet, target)
                     and self._keeps_spread(tablet, source, target)
                 ]
                 if candidates and self.copying[target] < MAX_COPYING:
@@ -418,6 +543,11 @@ class _Planner:
                     )
                     return best, source, target
         return None
+
+    def _can_move_to(self, tablet: Replicas, target: str) -> bool:
+        """Whether a server has room for a replica that moves there."""
+        limit = MAX_FILL if target in self.optional else 1.0
+        return self._fill(target, tablet.size_bytes) <= limit
 
     def _keeps_spread(self, tablet: Replicas, source: str, target: str) -> bool:
         """Whether the members are spread at least as evenly over the machines after a move."""

@@ -60,6 +60,7 @@ class Splitter:
         self._replicas = replicas
         self._policy = policy
         self._call: Call | None = None
+        self._tablet_bytes = 0
         # The tablet that is being prepared for its split, and the splits proposed to the coordinators.
         self._preparing: ReplicaDriver | None = None
         self._proposing: set[int] = set()
@@ -80,6 +81,15 @@ class Splitter:
 
     def stop(self) -> None:
         self._loop.stop()
+
+    def set_tablet_bytes(self, tablet_bytes: int) -> None:
+        """Set the coordinators' limit for the size of tablets with their large values; 0 for none."""
+        if tablet_bytes == self._tablet_bytes:
+            return
+        self._tablet_bytes = tablet_bytes
+        # Tablets that were compared with the previous limit start again.
+        self._indivisible.clear()
+        self._unfinished.update(self._replicas.drivers)
 
     def _check(self) -> None:
         now = self._context.clock.seconds()
@@ -117,7 +127,10 @@ class Splitter:
 
     def _fullness(self, driver: ReplicaDriver) -> float:
         hashes, servers = driver.hi - driver.lo, len(self._replicas.addresses)
-        return self._policy.fullness(driver.cell_bytes, driver.size_bytes, hashes, servers)
+        fullness = self._policy.fullness(driver.cell_bytes, driver.size_bytes, hashes, servers)
+        if self._tablet_bytes:
+            return max(fullness, driver.size_bytes / self._tablet_bytes)
+        return fullness
 
     def _is_too_large(self, driver: ReplicaDriver) -> bool:
         return (

@@ -163,6 +163,6 @@ class AccountSettings(LoginSteps):
     async def _read_storage(self, request: WebRequest) -> dict[str, Any]:
         name = request.login.name
         return {
-            "usage": await self._cloud.quotas.usage(name),
+            "usage": await self._cloud.space.added_to(await self._cloud.quotas.usage(name)),
             "chat_bytes": await self._chat_bytes(name),
         }

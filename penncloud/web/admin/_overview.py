@@ -59,6 +59,7 @@ class OverviewPages(ClusterPages):
             max_counted=MAX_COUNTED,
             graphs=graphs,
             releases=releases,
+            space=self._health.checks.space(),
             remedy_for=partial(remedy_for, servers=known, user=request.login.name),
             **servers,
         )

@@ -191,7 +191,7 @@ def _share_permissions(file: File, _: SyncedFiles) -> str:
 def _available(file: File, _: SyncedFiles) -> str | None:
     if file.usage is None:
         return None
-    return str(file.usage.free) if file.usage.quota else UNLIMITED
+    return UNLIMITED if file.usage.available is None else str(file.usage.available)
 
 
 # Clients may store these, like any unknown property.

@@ -179,9 +179,10 @@ class ServerInfo(Pages):
         if self._context.cloud.renamed.key(name) not in ("", user):
             raise WebError(404, "You can only see your own account.")
         usage, person = await both(self._cloud.quotas.usage(user), self._cloud.people.get(user))
-        total = usage.quota or usage.total
+        available = (await self._cloud.space.added_to(usage)).available
+        total = usage.quota if available == usage.free else usage.total + (available or 0)
         quota = {
-            "free": usage.free if usage.quota else _UNLIMITED,
+            "free": _UNLIMITED if available is None else available,
             "used": usage.total,
             "total": total,
             "relative": round(100 * usage.total / total, 2) if total else 0,

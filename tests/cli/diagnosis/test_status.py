@@ -2,11 +2,14 @@
 
 import json
 
+from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._command import format_json
 from penncloud.cli.diagnosis.status import as_document, as_text
+from penncloud.store.placement.capacity import space_of
 from tests.store.coordinator.views import THREE, view
+from tests.store.placement.test_capacity import GB, disks
 
 
 class MachineTests(SynchronousTestCase):
@@ -17,6 +20,15 @@ class MachineTests(SynchronousTestCase):
             ["machine-2", "10.0.0.1", "live", "1", "storage-2", "http-2", "coordinator-2"],
         )
         self.assertEqual(sentence, "The cloud survives the loss of any one machine.")
+
+    def test_space(self):
+        unknown = view(THREE, THREE, THREE)
+        self.assertIsNone(as_document(unknown)["space"])
+        known = replace(unknown, space=space_of(disks(400 * GB, 400 * GB, 120 * GB), 100 * GB, 3))
+        self.assertEqual(as_document(known)["space"]["free_bytes"], 300 * GB)
+        self.assertRegex(
+            as_text(known), r"Space: 100\S* GB used, 300\S* GB free.\nNote: m3: too little"
+        )
 
     def test_json(self):
         document = json.loads(format_json(**as_document(view(THREE, THREE, [2, 3], dead=[1]))))

@@ -34,10 +34,10 @@ class TmpfsDisks:
 
     _mounted: list[Path] = field(factory=list)
 
-    def add(self, directory: Path) -> None:
+    def add(self, directory: Path, size_bytes: int = DISK_BYTES) -> None:
         """Mount an empty file system over a directory. Raises MountError."""
         unmount(directory)
-        options = f"size={DISK_BYTES},mode=0700"
+        options = f"size={size_bytes},mode=0700"
         _run("mount", "-t", "tmpfs", "-o", options, "penncloud-torture", str(directory))
         self._mounted.append(directory)
 

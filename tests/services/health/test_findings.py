@@ -18,10 +18,9 @@ from penncloud.services.health.reports import ServerReport, parse_metrics
 from penncloud.services.health.server_findings import (
     check_certificate,
     check_certificates,
-    check_disk,
-    check_disks,
     check_servers,
 )
+from penncloud.services.health.space_findings import check_disk, check_disks
 from penncloud.services.mail.queue.items import Item, Recipient
 from penncloud.store.client.directory import (
     ClusterView,
@@ -125,7 +124,7 @@ class MachineTests(SynchronousTestCase):
             )
             for name, free in (("roomy", 9e11), ("filling", past[-1].free_bytes))
         ]
-        return check_disks("disk", reports, {"filling": past})
+        return check_disks("disk", reports, {"filling": past}, None)
 
     def test_the_disk_that_fills_first_gets_a_forecast(self):
         for per_day, level, text in (

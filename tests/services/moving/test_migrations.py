@@ -8,11 +8,9 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.base.records import WHOLE_ROW
 from penncloud.services.base.rights import SYSTEM, NotAllowed
 from penncloud.services.base.throttle import TooManyAttempts
-from penncloud.services.cluster.activity import Disk
 from penncloud.services.cluster.cell_browser import CellBrowser
-from penncloud.services.cluster.feature import ClusterFeature
-from penncloud.services.cluster.history import Slot
 from penncloud.services.formats.sources import Skipped, SourceError, TryLater
+from penncloud.services.identity.cloud_space import CloudSpace
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.imports.logins import PendingConsent
 from penncloud.services.moving import imap_origin
@@ -23,7 +21,10 @@ from penncloud.services.moving.plans.service import ATTEMPTS, MAX_OWN_MIGRATIONS
 from penncloud.services.moving.plans.stored_ledger import MAX_LISTED
 from penncloud.services.moving.plans.systems import BadMigration, DavServer, ImapServer, normalized
 from penncloud.services.moving.plans.workers import MAX_SILENCE_S
+from penncloud.store.client.directory import ClusterView
+from penncloud.store.placement.capacity import ServerDisk, space_of
 from penncloud.store.table import BACKUP_ROW
+from tests.harness.memory_directory import MemoryDirectory
 from tests.services.moving.migration_case import SECRET, SERVER, MigrationCase
 
 
@@ -40,9 +41,9 @@ class CourseTests(MigrationCase):
         self.assertIn("more space: bob", status.advice[0])
 
     def test_the_disks_have_to_hold_all_copies(self):
-        disks = {f"storage-{each}": Disk(6000 + each, 10**6) for each in range(4)}
-        history = self.cloud.feature(ClusterFeature).history
-        self.do(history.fill(lambda start, _: Slot(start, disks=disks, measured=start)))
+        disks = [ServerDisk(f"storage-{n}", f"machine-{n}", 6000) for n in range(4)]
+        view = ClusterView([], [], [], space=space_of(disks, 0, 3))
+        self.cloud.space = CloudSpace(self.cloud.environment, MemoryDirectory(view))
         self.create()
         self.assertEqual(self.status().free_bytes, 8000)
         self.assertIn("the disks", self.status().advice[0])

@@ -22,7 +22,6 @@ from penncloud.services.base.jobs.queue import MARGIN_S
 from penncloud.services.base.records import Identity, Row, name_of
 from penncloud.services.base.rights import COMMAND_SUFFIX, NotAllowed
 from penncloud.services.base.throttle import Limit
-from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
 from penncloud.services.formats.csv_tables import write_rows
 from penncloud.services.formats.sources import SourceError
@@ -622,18 +621,8 @@ class MigrationService:
         await wake(self._common, migration)
 
     async def _free_bytes(self) -> int | None:
-        """Estimate how much more data the cluster can store, or return None.
-
-        Data is spread evenly, so the fullest disk decides.
-        """
-        cluster = self._common.cluster
-        if self._is_own or cluster.store.blobs:
-            return None
-        uses = await self._common.feature(ClusterFeature).history.disks(days=0.25)
-        if not (latest := [each[-1] for each in uses.values()]):
-            return None
-        copies = min(cluster.replication_factor, len(latest))
-        return min(each.free_bytes for each in latest) * len(latest) // copies
+        """Return how much more data the cloud can store; None if it is unknown or not for this user."""
+        return None if self._is_own else await self._common.space.free_bytes()
 
 
 def _ended() -> BadMigration:

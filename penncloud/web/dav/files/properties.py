@@ -54,7 +54,8 @@ class File(Resource):
 
 
 def _available(file: File, _: object) -> str | None:
-    return str(file.usage.free) if file.usage and file.usage.quota else None
+    available = file.usage.available if file.usage else None
+    return None if available is None else str(available)
 
 
 def _used(file: File, _: object) -> str | None:

@@ -58,7 +58,8 @@ def _resource_type(node: Node[Any], _: object) -> str:
 
 
 def _available(node: Node[Any], home: Home[Any]) -> str | None:
-    return str(home.usage.free) if not node.path and home.usage and home.usage.quota else None
+    available = home.usage.available if home.usage and not node.path else None
+    return None if available is None else str(available)
 
 
 def _used(node: Node[Any], home: Home[Any]) -> str | None:

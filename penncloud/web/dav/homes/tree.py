@@ -276,7 +276,7 @@ class Home(ResourceTree[Node[F]]):
 
     async def _read_usage(self, names: frozenset[str]) -> None:
         if self.usage is None and not names.isdisjoint(QUOTA):
-            self.usage = await self.cloud.quotas.usage(self.user)
+            self.usage = await self.cloud.space.added_to(await self.cloud.quotas.usage(self.user))
 
     async def _add_app_properties(self, resources: Sequence[Node[F]]) -> None:
         for each in resources:
