@@ -251,6 +251,7 @@ class MemoryDisk:
         # Descriptions of all operations, for messages of failing tests.
         self.trace: list[str] = []
         self.capacity_bytes = capacity_bytes
+        self.file_system = ""
         self.dead = False
         self.failure: DiskFailed | None = None
         self._clock = clock

@@ -93,6 +93,11 @@ class Disk(Protocol):
 
     def free_bytes(self) -> int: ...
 
+    @property
+    def file_system(self) -> str:
+        """A name that is the same for the disks of a machine that share their space; or empty."""
+        ...
+
     def create(self, path: str, preallocate_bytes: int = 0, background: bool = False) -> AppendFile:
         """Create a file, and return it opened for appending.
 

@@ -409,6 +409,10 @@ class RealDisk:
         found = self._measure()
         return found.f_blocks * found.f_frsize if found else 0
 
+    @property
+    def file_system(self) -> str:
+        return str(os.stat(self.directory).st_dev)
+
     def free_bytes(self) -> int:
         found = self._measure()
         return found.f_bavail * found.f_frsize if found else 0

@@ -20,13 +20,22 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DiskError, DiskFull
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
-from penncloud.rpc.registration import DATA_VERSION, Assign, Registration, identity, new_incarnation
+from penncloud.rpc.registration import (
+    DATA_VERSION,
+    Assign,
+    DiskStatus,
+    PlacementAdvice,
+    Registration,
+    identity,
+    new_incarnation,
+)
 from penncloud.rpc.server import RpcServerFactory
 from penncloud.store.lsm.compaction import Merger
 from penncloud.store.lsm.engine import Engine
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged
-from penncloud.store.lsm.options import EngineOptions
-from penncloud.store.placement.split_policy import FIRST_SPLIT_BYTES, SplitPolicy
+from penncloud.store.lsm.options import MIB, EngineOptions
+from penncloud.store.placement.capacity import default_reserve_bytes
+from penncloud.store.placement.split_policy import SplitPolicy, first_split_bytes
 from penncloud.store.replication.state import Options
 from penncloud.store.server.assignment import AssignmentFile
 from penncloud.store.server.backup import BackupServer
@@ -48,7 +57,7 @@ from penncloud.store.server.replica_metadata import CorruptMetadata, ReplicaMeta
 from penncloud.store.server.replicas import Replicas
 from penncloud.store.server.restore import RestoreServer
 from penncloud.store.server.router import RequestRouter
-from penncloud.store.server.space import DiskSpace, default_reserve_bytes
+from penncloud.store.server.space import DiskSpace
 from penncloud.store.server.splitter import Splitter
 from penncloud.store.server.stamps import RowStamps
 from penncloud.store.shared_port import SharedPortFactory
@@ -112,6 +121,7 @@ class StorageNode:
         self._role = role
         self._disk = disk
         self._content_disk = content_disk
+        self._file_system = (content_disk or disk).file_system
         clock = environment.reactor
         options = engine_options(role, disk, content_disk)
         self._engine = Engine(
@@ -143,7 +153,9 @@ class StorageNode:
         self._lifecycle = ReplicaLifecycle(context, self._replicas)
         self._purger = Purger(context, self._replicas, environment.now, cluster.purge_share_s)
         self._maintenance = Maintenance(context, self._replicas, self._purger)
-        policy = SplitPolicy(role.split_bytes, options.reserve_bytes)
+        policy = SplitPolicy(
+            role.split_bytes, options.reserve_bytes, first_split_bytes(disk.capacity_bytes)
+        )
         self._splitter = Splitter(context, self._replicas, policy)
         self._router = RequestRouter(self._replicas, context)
         self._repair = ValueRepair(context, self._replicas)
@@ -234,10 +246,22 @@ class StorageNode:
             on_assign=self._assigned,
             replicas=self._replicas.changes,
             incarnation=incarnation,
+            disk=self._disk_status,
+            on_advice=self._follow_advice,
         )
         context.proposals.registration = self._registration
         self._splitter.start(self._registration.coordinators.call)
         self._registration.start()
+
+    def _follow_advice(self, advice: PlacementAdvice) -> None:
+        self._splitter.set_tablet_bytes(advice.tablet_bytes)
+        self._context.space.can_make_room = advice.can_make_room
+
+    def _disk_status(self) -> DiskStatus:
+        space = self._context.space.of_disks().for_contents
+        return DiskStatus(
+            self._file_system, space.capacity_bytes, space.free_bytes, space.reserve_bytes
+        )
 
     async def _listen(self) -> None:
         environment, peers = self._environment, self._context.peers
@@ -376,8 +400,11 @@ def engine_options(
     role: config.Storage, disk: Disk, content_disk: Disk | None = None
 ) -> EngineOptions:
     defaults = EngineOptions()
+    # The log and the reserve grow with the memtables, and must leave most of a small disk to the data.
+    memtable_bytes = min(role.memtable_bytes, max(MIB, disk.capacity_bytes // 200))
     # Space for the log, the memtables, and the compaction of a large tablet.
-    working_bytes = 4 * role.memtable_bytes + 2 * (role.split_bytes or FIRST_SPLIT_BYTES)
+    split_bytes = role.split_bytes or first_split_bytes(disk.capacity_bytes)
+    working_bytes = 4 * memtable_bytes + 2 * split_bytes
     if role.block_cache_bytes == "auto":
         cache_bytes = defaults.block_cache_bytes
         # The operating system caches the files too, so a larger cache would gain little.
@@ -386,17 +413,19 @@ def engine_options(
         cache_bytes, growth_bytes = role.block_cache_bytes, 0
     return EngineOptions(
         # Small memtables need only a short log.
-        segment_bytes=min(defaults.segment_bytes, role.memtable_bytes),
-        memtable_bytes=role.memtable_bytes,
+        segment_bytes=min(defaults.segment_bytes, memtable_bytes),
+        memtable_bytes=memtable_bytes,
         large_value_bytes=role.large_value_bytes,
-        value_file_bytes=8 * role.memtable_bytes,
+        value_file_bytes=8 * memtable_bytes,
         checkpoint_writes=role.checkpoint_writes,
         block_cache_bytes=cache_bytes,
         cache_growth_bytes=growth_bytes,
         scrub_bytes_per_s=role.scrub_bytes_per_s,
         scrub_rest_s=role.scrub_rest_s,
-        reserve_bytes=role.reserve_bytes or default_reserve_bytes(disk, working_bytes),
-        content_reserve_bytes=role.reserve_bytes or default_reserve_bytes(content_disk or disk, 0),
+        reserve_bytes=role.reserve_bytes
+        or default_reserve_bytes(disk.capacity_bytes, working_bytes),
+        content_reserve_bytes=role.reserve_bytes
+        or default_reserve_bytes((content_disk or disk).capacity_bytes),
     )
 
 

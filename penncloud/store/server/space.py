@@ -20,10 +20,9 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 from typing import Final
 
-from penncloud.platform.disks.disk import Disk
 from penncloud.store.lsm.disk_space import ServerSpace
 from penncloud.store.lsm.entry import Effect, PutEffect
-from penncloud.store.wire.messages import Error
+from penncloud.store.wire.messages import Busy, Error
 
 # Enough for small mails and pictures, and for sessions, accounts and folder entries.
 LARGE_BYTES: Final = 64 * 1024
@@ -31,7 +30,7 @@ SMALL_BYTES: Final = 4 * 1024
 # Reply to a refused mutation.
 STORAGE_FULL: Final = Error("FULL", "storage is full")
 
-_MAX_DEFAULT_RESERVE_BYTES: Final = 1024**3
+_RETRY_MS: Final = 250
 
 
 class SpaceLevel(IntEnum):
@@ -51,6 +50,8 @@ class DiskSpace:
     def __init__(self, server_id: str, of_disks: Callable[[], ServerSpace]) -> None:
         self._server_id = server_id
         self.of_disks = of_disks
+        # See the field of this name in `rpc.registration.PlacementAdvice`.
+        self.can_make_room = False
         self._levels = {server_id: SpaceLevel.NORMAL}
         self._is_normal_everywhere = True
 
@@ -74,6 +75,11 @@ class DiskSpace:
         self._levels[server] = level
         self._is_normal_everywhere = not any(self._levels.values())
 
+    @property
+    def refusal(self) -> Busy | Error:
+        """The reply to a mutation that is not accepted."""
+        return Busy(_RETRY_MS) if self.can_make_room else STORAGE_FULL
+
     def accepts(self, effects: Sequence[Effect], members: Iterable[str]) -> bool:
         """Return whether a mutation with these effects may be written to the disks of all members."""
         if self._is_normal_everywhere:
@@ -93,13 +99,3 @@ def _level_of(space: ServerSpace, margin: float = 1) -> SpaceLevel:
     disks = (space.data, space.for_contents)
     is_low = any(each.free_bytes < each.reserve_bytes * margin for each in disks)
     return SpaceLevel.LOW if is_low else SpaceLevel.NORMAL
-
-
-def default_reserve_bytes(disk: Disk, working_bytes: int) -> int:
-    """Return how much disk space to keep free by default: a twentieth of the disk, at most 1 GiB.
-
-    It is at least `working_bytes`, which flushes and merges need for a while, where that is no more than a
-    quarter of the disk.
-    """
-    capacity = disk.capacity_bytes
-    return max(min(capacity // 20, _MAX_DEFAULT_RESERVE_BYTES), min(working_bytes, capacity // 4))

@@ -57,7 +57,6 @@ from penncloud.store.server.reads import (
     ReadResult,
     page,
 )
-from penncloud.store.server.space import STORAGE_FULL
 from penncloud.store.server.split import PREPARE, Split, last_split, split_entry, split_of
 from penncloud.store.server.trace import trace_commit
 from penncloud.store.server.uncommitted import Respond, UncommittedWrites, Write
@@ -275,7 +274,7 @@ class Tablet:
             self._respond_after(reader.newest_version, reply, respond)
             return
         if not self._context.space.accepts(decision.effects, primary.membership.config.members):
-            respond(STORAGE_FULL)
+            respond(self._context.space.refusal)
             return
         client, seq, result = b"", 0, b""
         if request_id is not None:
@@ -307,7 +306,7 @@ class Tablet:
             respond(Busy(RETRY_MS))
             return
         if not self._context.space.accepts(effects, primary.membership.config.members):
-            respond(STORAGE_FULL)
+            respond(self._context.space.refusal)
             return
         version, epoch = primary.next_position()
         entry = Entry(

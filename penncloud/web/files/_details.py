@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Any
 from urllib.parse import urlencode
 
+from attrs import evolve
+
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cloud import Cloud
@@ -110,8 +112,10 @@ class Details(FilePages):
     async def storage(self, request: WebRequest) -> bytes:
         """Render the page that shows what uses the user's storage."""
         use = await self._cloud.files.home(request.login.name).space.use()
+        use = evolve(use, usage=await self._cloud.space.added_to(use.usage))
         teams = await self._home(request).teams.all()
         usages = await gather(Space(each.place.tree).usage() for each in teams)
+        usages = await gather(map(self._cloud.space.added_to, usages))
         return self._context.page(
             request,
             "files/storage.html",

@@ -184,6 +184,8 @@ class DavFiles(ResourceTree[File]):
                     continue  # The share has just ended.
             file.sharer, usage = self._owners[file.share]
             file.usage = usage if file.is_collection else None
+            if file.usage and QUOTA_AVAILABLE in names:
+                file.usage = await self.cloud.space.added_to(file.usage)
             existing.append(file)
         return existing
 

@@ -1,0 +1,81 @@
+"""Clouds of machines with small disks of different sizes, which are filled with files."""
+
+from __future__ import annotations
+
+import random
+from pathlib import Path
+
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from tests.harness.torture.tmpfs import MountError, TmpfsDisks
+from tests.processes.cluster import RunningCluster
+from tests.processes.user import RequestFailed, User
+from tests.tiers import second_tier
+from tests.waiting import PATIENCE_S, wait_until
+
+MB = 10**6
+FILE_BYTES = 2 * MB
+
+
+def content(number: int) -> bytes:
+    return random.Random(number).randbytes(FILE_BYTES)
+
+
+@second_tier
+class CapacityTests(SynchronousTestCase):
+    def setUp(self) -> None:
+        self.disks = TmpfsDisks()
+        self.addCleanup(self.disks.remove)
+        self.machines: list[RunningCluster] = []
+        self.files = 0
+
+    def add_machine(self, size_mb: int) -> str:
+        """Start a machine with a disk of this size. Return the output of `penncloud join`."""
+        directory = Path(self.mktemp()).absolute()
+        directory.mkdir()
+        try:
+            self.disks.add(directory, size_mb * MB)
+        except MountError as error:
+            raise SkipTest(str(error)) from error
+        machine = RunningCluster(str(directory), ["--single"])
+        self.addCleanup(machine.kill_all)
+        self.machines.append(machine)
+        if len(self.machines) > 1:
+            return machine.join(self.machines[0].invite())
+        machine.start()
+        self.user = User(machine.url, "ada", timeout_s=PATIENCE_S)
+        self.user.sign_up("correct horse battery")
+        return ""
+
+    def upload_until(self, size_mb: float) -> None:
+        """Upload files without a pause. A refusal raises RequestFailed."""
+        while self.files * FILE_BYTES < size_mb * MB:
+            self.user.upload(f"{self.files}.bin", content(self.files))
+            self.files += 1
+
+    def check_files(self) -> None:
+        for number in range(self.files):
+            self.assertTrue(self.user.download(f"{number}.bin") == content(number), number)
+
+    def replicas(self) -> set[int]:
+        return {len(tablet["members"]) for tablet in self.machines[0].status["tablets"]}
+
+    def test_four_disks_hold_85_percent_of_what_three_replicas_allow(self) -> None:
+        for size_mb in (120, 400, 400, 400):
+            self.add_machine(size_mb)
+        self.upload_until(0.85 * (120 + 400 + 400 + 400) / 3)
+        wait_until(lambda: self.replicas() == {3}, "replicas are missing", PATIENCE_S)
+        promised = self.machines[0].status["space"]["capacity_bytes"]
+        with self.assertRaises(RequestFailed):
+            self.upload_until(440)
+        self.assertApproximates(self.files * FILE_BYTES, promised, 0.08 * promised)
+        self.check_files()
+
+    def test_small_machine_stops_no_uploads(self) -> None:
+        self.add_machine(400)
+        self.upload_until(60)
+        self.assertIn("fewer replicas", self.add_machine(120))
+        wait_until(lambda: self.replicas() == {2}, "replicas are missing", PATIENCE_S)
+        self.upload_until(340)
+        self.assertEqual(self.replicas(), {1, 2})
+        self.check_files()
