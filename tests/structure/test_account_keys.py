@@ -26,7 +26,6 @@ _RESPONSE_FILES = (
 # Values with such a name that are no keys, or never those of a user.
 NO_KEYS = {
     "imap/acl.py {access.owner}",
-    "services/backups/storage/one_owner.py {owner}",
     "services/chat/search.py name=author",
     "services/mail/lists/rewriting.py author=name",
     "web/calendars/_api.py CalendarEvent.organizer",

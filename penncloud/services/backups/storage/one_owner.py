@@ -11,6 +11,7 @@ from contextlib import closing, contextmanager, suppress
 from twisted.internet.defer import CancelledError
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import account_name
 from penncloud.services.backups.storage.backup_cells import table_of_backup
 from penncloud.services.backups.storage.checking import hash_of
 from penncloud.services.backups.storage.files import BackupDamaged
@@ -118,23 +119,25 @@ async def _convert(saved: Common, owner: str) -> str:
 
 async def _check_owner(cloud: Common, saved: Common, owner: str) -> None:
     """Raise NoSuchAccount unless both the backup and the cloud have this user or group."""
+    name = account_name(owner)
     is_saved = await _exists(saved, owner)
     if not is_saved and (key := await find_renamed(saved.table, owner)):
+        later = owner  # In the backup, it is no key.
         raise NoSuchAccount(
-            f"the backup's user {owner} was first named {key}. Create {key}, restore that user with"
-            f" --into-new-owner, and then rename the user to {owner}"
+            f"the backup's user {later} was first named {key}. Create {key}, restore that user with"
+            f" --into-new-owner, and then rename the user to {later}"
         )
     if not is_saved:
-        raise NoSuchAccount(f"the backup has no user or group {owner}; an older one may have it")
+        raise NoSuchAccount(f"the backup has no user or group {name}; an older one may have it")
     if not await _exists(cloud, owner):
         raise NoSuchAccount(
-            f"the cloud has no user or group {owner}; create it first, after `penncloud user release`"
+            f"the cloud has no user or group {name}; create it first, after `penncloud user release`"
             " if it was deleted, and then restore with --into-new-owner"
         )
     if (present := await find_owner(cloud.table, owner)) and present.is_leaving:
         # The restored data would be erased with the rest.
         raise NoSuchAccount(
-            f"{owner} has been deleted. Undo that with `penncloud user delete {owner} --cancel`; or erase,"
+            f"{name} has been deleted. Undo that with `penncloud user delete {name} --cancel`; or erase,"
             " release and create the name, and then restore with --into-new-owner"
         )
 
@@ -147,8 +150,9 @@ async def _check_same_person(cloud: Common, saved: Common, owner: str) -> None:
     if _external_ids(present) & _external_ids(old):
         return
     old_kind, kind = ("user" if isinstance(x, Account) else "group" for x in (old, present))
+    name = account_name(owner)
     raise DifferentOwner(
-        f"the {kind} {owner} was created separately from the {old_kind} {owner} in the backup, so the"
+        f"the {kind} {name} was created separately from the {old_kind} {name} in the backup, so the"
         " name may belong to somebody else now. Nothing was changed. If the present owner should get"
         " this data, add --into-new-owner"
     )
