@@ -44,7 +44,7 @@ class KnownItem(Stored, frozen=True):
 
 
 class State(Stored, frozen=True):
-    """What the job has done.
+    """The progress of the job, with its attempts to repair the damage.
 
     cells: the digest of the damaged cells to which the items belong; empty if there are none.
     tried: the digest of the cells and the backups for which `attempts` counts the attempts to repair.

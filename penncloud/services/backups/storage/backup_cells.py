@@ -26,6 +26,7 @@ from penncloud.services.backups.storage.layers import (
 )
 from penncloud.services.backups.storage.repository import Manifest, Repository, SavedTablet
 from penncloud.services.backups.storage.saved_table import CellSource, OnDamage, SavedTable
+from penncloud.store.damage import DAMAGED
 from penncloud.store.lsm.keys import hash_key, pack
 from penncloud.store.server.backup_messages import DELETED
 from penncloud.store.table import StorageFailed, Unavailable
@@ -67,7 +68,7 @@ class _BackupCells(CellSource):
         self._lacking = sorted(pack(*each) for each in lacking)
         self._repository = repository
         self._cells = repository.indexed(tablets)
-        # The others have only the chunks of a bucket, which nobody scans.
+        # A tablet without a positive id has only chunks, which are read by name and never scanned.
         self._tablets = sorted((each for each in tablets if each.id > 0), key=attrgetter("lo"))
         self._ends = [hash_key(each.hi) for each in self._tablets]
         self._stack = cache(lambda number: self._cells.stack(self._tablets[number]))
@@ -78,7 +79,7 @@ class _BackupCells(CellSource):
     def get(self, row: bytes, col: bytes) -> SavedCell | None:
         key = pack(row, col)
         if self._lacks(key, key + b"\0"):
-            raise StorageFailed("DAMAGED", _LACKING)
+            raise StorageFailed(DAMAGED, _LACKING)
         with self._errors_of_table():
             return self._cells.get(row, col)
 
@@ -141,7 +142,7 @@ class _BackupCells(CellSource):
             yield
         except BackupDamaged as error:
             check_reachable(self._repository)
-            raise StorageFailed("DAMAGED", str(error)) from error
+            raise StorageFailed(DAMAGED, str(error)) from error
         except PennCloudError as error:
             raise Unavailable(str(error)) from error
 

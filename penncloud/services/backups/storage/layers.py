@@ -44,7 +44,7 @@ _FRAME_HEADER_BYTES: Final = 8
 
 _T = TypeVar("_T")
 
-# Layers of a tablet, if those of one backup count as one, and otherwise.
+# Limits for the layers of a tablet. In the first, all layers of one backup count as one.
 MAX_LAYERS: Final = 32
 _MAX_PIECES: Final = 256
 # Outdated bytes in the layers of a tablet, relative to the current ones. A split makes half of them outdated.

@@ -19,6 +19,7 @@ import msgspec
 from penncloud.services.backups.storage.layers import SavedCell
 from penncloud.store.client.mutations import MutationMethods
 from penncloud.store.client.reads import ReadMethods
+from penncloud.store.damage import DAMAGED
 from penncloud.store.lsm import keys
 from penncloud.store.lsm.entry import PutEffect
 from penncloud.store.server.decide import NO_CELL, CellState, decide
@@ -37,7 +38,7 @@ OnDamage: TypeAlias = Callable[[bytes, str], None]
 
 def refuse_damage(_row: bytes, reason: str) -> None:
     """Raise StorageFailed. It is the `OnDamage` of callers that need all cells."""
-    raise StorageFailed("DAMAGED", reason)
+    raise StorageFailed(DAMAGED, reason)
 
 
 def describe_damage(row: bytes, reason: str) -> str:
