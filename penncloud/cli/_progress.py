@@ -6,11 +6,11 @@ import math
 import re
 import sys
 import time
-from collections import deque
 from collections.abc import Callable
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self
 
+from penncloud.platform.scheduling.estimate import Estimate
 from penncloud.platform.text.terminal_text import exact
 from penncloud.services.formats.ledger import Kind, Ledger
 from penncloud.services.formats.sources import Skipped
@@ -25,9 +25,7 @@ _WITHOUT_BAR: Final = "{desc}"
 # The most lines about skipped items. A directory can have thousands of such files.
 _MAX_NOTES: Final = 100
 _LOG_EVERY_S: Final = 60.0
-# An estimate needs so much time, and uses at most so many samples, which are a second apart.
-_MIN_ESTIMATE_S: Final = 5.0
-_ESTIMATE_SAMPLES: Final = 120
+_ESTIMATE_WINDOW_S: Final = 120.0
 
 
 class Progress:
@@ -40,7 +38,7 @@ class Progress:
         self._is_terminal = sys.stdout.isatty()
         self._clock = clock
         self._log_at = clock() + _LOG_EVERY_S if logs else math.inf
-        self._estimate = _Estimate()
+        self._estimate = Estimate(_ESTIMATE_WINDOW_S)
         self._line: tqdm | None = None
 
     def __enter__(self) -> Self:
@@ -54,7 +52,7 @@ class Progress:
     def show(self, text: str, part: float | None = None) -> None:
         """Show the current activity and the fraction done, from 0 to 1. Safe to call often."""
         now = self._clock()
-        left = self._estimate.update(now, part)
+        left = self._time_left(now, part)
         if not self._is_terminal and now < self._log_at:
             return
         text = printable(text) + left
@@ -72,6 +70,17 @@ class Progress:
             line.bar_format = layout
             line.update(percent - line.n)
 
+    def _time_left(self, now: float, part: float | None) -> str:
+        """Record the fraction done, and return a text to append to the activity, or ""."""
+        if part is None:
+            self._estimate.reset()
+            return ""
+        if (left_s := self._estimate.update(now, part)) is None:
+            return ""
+        minutes = math.ceil(left_s / 60)
+        hours = f"{minutes // 60} h " if minutes >= 60 else ""
+        return f", about {hours}{minutes % 60} min left"
+
     def print(self, text: str) -> None:
         """Print permanent lines, which the progress line does not overwrite."""
         self.clear()
@@ -81,29 +90,6 @@ class Progress:
         line, self._line = self._line, None
         if line is not None:
             line.close()
-
-
-class _Estimate:
-    """Estimates the remaining time from the recent speed, which ignores work that a command has resumed."""
-
-    def __init__(self) -> None:
-        self._samples: deque[tuple[float, float]] = deque(maxlen=_ESTIMATE_SAMPLES)
-
-    def update(self, now: float, part: float | None) -> str:
-        """Record the fraction done, and return a text to append to the activity, or ""."""
-        samples = self._samples
-        if part is None or (samples and part < samples[-1][1]):  # Another step has begun.
-            samples.clear()
-        if part is None:
-            return ""
-        if not samples or now >= samples[-1][0] + 1:
-            samples.append((now, part))
-        since, earlier = samples[0]
-        if now - since < _MIN_ESTIMATE_S or not earlier < part < 1:
-            return ""
-        minutes = math.ceil((1 - part) * (now - since) / (part - earlier) / 60)
-        hours = f"{minutes // 60} h " if minutes >= 60 else ""
-        return f", about {hours}{minutes % 60} min left"
 
 
 def _start_line(text: str, percent: int, layout: str) -> tqdm:

@@ -45,6 +45,15 @@ class WatchTests(BackupTestCase):
         self.end()
         self.assertIsNone(self.after(0))
 
+    def test_estimate_follows_a_new_speed(self):
+        for minute in range(600):
+            self.show("", minute / 6000)
+            slow = self.after(60)
+        for minute in range(150):
+            self.show("", 0.1 + minute / 300)
+            fast = self.after(60)
+        self.assertEqual((round(slow.left_s / 3600), round(fast.left_s / 3600)), (90, 2))
+
     def test_run_that_hangs_gives_no_sign_of_life(self):
         self.show("", 0.1)
         self.after(INTERVAL_S)

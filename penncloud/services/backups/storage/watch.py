@@ -7,18 +7,21 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.internet.task import LoopingCall
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
+from penncloud.platform.scheduling.estimate import Estimate
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import RunProgress, Step, StoredPlan
 from penncloud.services.backups.storage.files import Traffic
 from penncloud.services.backups.storage.repository import ShowProgress
 
 INTERVAL_S: Final = 5.0
+_ESTIMATE_WINDOW_S: Final = 3600.0
 
 
 class PlanChanged(PennCloudError):
@@ -46,8 +49,8 @@ class Watch:
         self._is_outdated = False
         self._reports = 0
         self._seen = 0, 0
-        # The first report of the step, and the latest one. Other threads replace them.
-        self._first: RunProgress | None = None
+        self._estimate = Estimate(_ESTIMATE_WINDOW_S)
+        # The latest report. Other threads replace it.
         self._latest: RunProgress | None = None
 
     def progress(self, step: Step) -> ShowProgress:
@@ -71,11 +74,10 @@ class Watch:
     def _report(self, step: Step, text: str, part: float) -> None:
         if self._is_outdated:
             raise PlanChanged
-        latest = RunProgress(step, min(part, 1.0), self._environment.now())
-        # A backup that continues stays at its part until it has caught up.
-        if self._first is None or self._first.step != step or part <= self._first.part:
-            self._first = latest
-        self._latest = latest
+        if self._latest is not None and self._latest.step != step:
+            self._estimate.reset()
+        now = self._environment.now()
+        self._latest = RunProgress(step, min(part, 1.0), now, self._estimate.update(now, part))
         self._reports += 1
         self._show(text, part)
 
@@ -90,14 +92,5 @@ class Watch:
             if stored is not None:
                 self.traffic.upload_limit = stored.plan.upload_limit
             if has_advanced:
-                await self._plans.record_progress(self._estimated())
-
-    def _estimated(self) -> RunProgress | None:
-        first, latest, now = self._first, self._latest, self._environment.now()
-        if first is None or latest is None:
-            return None
-        done = latest.part - first.part
-        if done <= 0 or latest.at - first.at < INTERVAL_S:
-            return RunProgress(latest.step, latest.part, now)
-        left_s = (1 - latest.part) * (latest.at - first.at) / done
-        return RunProgress(latest.step, latest.part, now, left_s)
+                latest = self._latest and replace(self._latest, at=self._environment.now())
+                await self._plans.record_progress(latest)
