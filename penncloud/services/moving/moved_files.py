@@ -26,6 +26,7 @@ from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.blobs import INLINE_BYTES, BlobDamaged, UploadExpired
+from penncloud.services.base.rights import Manage
 from penncloud.services.common import Common
 from penncloud.services.files.documents.comments.rows import THREADS
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, LAST
@@ -41,6 +42,8 @@ from penncloud.services.files.tree.entries import (
     if_exists,
     storable_name,
 )
+from penncloud.services.files.tree.paths import UPLOAD
+from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.files.writing.uploads import FileOptions, Uploads, find_uploaded
 from penncloud.services.formats.ledger import Ledger, Tally
@@ -65,6 +68,7 @@ from penncloud.services.moving.marks import (
 Reader = Callable[[], AsyncIterator[bytes]]
 
 _KEPT_STATES: Final = 8
+_RECENT_FOLDERS: Final = 256
 _YEAR_1601_S: Final = -11_644_473_600
 _YEAR_9999_S: Final = 253_370_764_800
 
@@ -149,6 +153,7 @@ class MovedFiles:
         self._folder_times = FOLDER_TIMES.under(digest_of(source))
         self._pace = Pace(common.environment)
         self._folder_lock = DeferredLock()
+        self._recent_folders: dict[tuple[str, ...], str] = {}  # their ids, by old path
         self._is_refused: bool | None = None
         self._top = ROOT
 
@@ -256,6 +261,8 @@ class MovedFiles:
     async def _begin(self) -> bool:
         """Let other tasks run, then return whether the owner can get files: a group needs a team folder."""
         await self._pace.step()
+        if self._is_refused is not None:
+            return not self._is_refused
         async with self._folder_lock:
             if self._is_refused is None:
                 group = await find_group(self._common.table, self._tree.user)
@@ -337,15 +344,21 @@ class MovedFiles:
 
         The file is None if the content is the one that the mark records.
         """
+        tree = self._tree
         existing: Entry | None
         if earlier:
             folder_id = earlier.folder
             name = earlier.name
             existing = earlier
         else:
-            folder_id = await self._folder(old.path[:-1])
+            # Without reading ahead, a new file three folders deep takes 21 reads instead of 6.
+            tree = self._files.for_request().as_owner(tree.user)
             name = self._name_here(old.path[-1])
-            existing = await self._claim_name(folder_id, name)
+            folder_id = await self._folder_for_file(tree, tuple(old.path[:-1]), name)
+            existing = await tree.find(folder_id, name)
+            if existing and existing.owner:
+                existing = await self._claim_name(folder_id, name)
+                tree.forget()
             if old.namesakes:  # The file with this name is the copy of the first of them.
                 existing = None
         if existing and await self._is_equal(existing, old, content):
@@ -355,7 +368,14 @@ class MovedFiles:
             options = FileOptions(modified=old.modified, replace=earlier.version)
         known = mark.sha256 if mark else ""
         entry = await self._store(
-            folder_id, name, old.size, content, options, upload_id=upload_id, known_sha256=known
+            folder_id,
+            name,
+            old.size,
+            content,
+            options,
+            tree=tree,
+            upload_id=upload_id,
+            known_sha256=known,
         )
         if entry and earlier and entry.id != earlier.id:
             problem = tr(
@@ -379,11 +399,12 @@ class MovedFiles:
         content: Content,
         options: FileOptions,
         *,
+        tree: Tree[Manage],
         upload_id: str,
         known_sha256: str,
     ) -> Entry | None:
         """Store content and return the new file. If it turns out to have the known hash, store nothing."""
-        uploads = Uploads(self._tree)
+        uploads = Uploads(tree)
         head = b""
         while len(head) <= INLINE_BYTES and (piece := await content.next()):
             head += piece
@@ -393,7 +414,12 @@ class MovedFiles:
             return await uploads.create_file(folder_id, name, head, upload_id=upload_id, **options)
         try:
             upload = await uploads.start(
-                folder_id, name, upload_id=upload_id, size_bytes=size, **options
+                folder_id,
+                name,
+                upload_id=upload_id,
+                size_bytes=size,
+                is_at_hand=len(head) == size,
+                **options,
             )
         except AlreadyStored as error:
             return error.entry
@@ -410,6 +436,17 @@ class MovedFiles:
         await upload.abort()
         return None
 
+    async def _folder_for_file(self, tree: Tree[Manage], path: tuple[str, ...], name: str) -> str:
+        """Return the id of a new file's folder, and let `tree` read ahead what storing the file needs."""
+        if folder_id := self._recent_folders.get(path):
+            await tree.read_ahead([name], UPLOAD, folder_id)
+            if await if_exists(tree.folder(folder_id)):
+                return folder_id
+            tree.forget()
+        folder_id = await self._folder(path)
+        await tree.read_ahead([name], UPLOAD, folder_id)
+        return folder_id
+
     async def _folder(self, path: Sequence[str], modified: float | None = None) -> str:
         """Return the id of the folder for an old path. One that was deleted here is created again."""
         async with self._folder_lock:
@@ -424,6 +461,9 @@ class MovedFiles:
                 depth -= 1
             for end in range(depth + 1, len(path) + 1):
                 folder_id = await self._subfolder(folder_id, path[:end], modified)
+            if len(self._recent_folders) == _RECENT_FOLDERS:
+                self._recent_folders.clear()
+            self._recent_folders[tuple(path)] = folder_id
             return folder_id
 
     async def _subfolder(self, parent_id: str, path: Sequence[str], modified: float | None) -> str:

@@ -8,13 +8,14 @@ import shutil
 import socket
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 from attrs import evolve
 from twisted.internet.defer import ensureDeferred, maybeDeferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run
-from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.moving.directory.local_tree import LocalTree
 from penncloud.services.moving.directory.origin import DirectoryOrigin
 from penncloud.store.table import StorageFull
@@ -114,6 +115,15 @@ class CopyingTests(DirectoryCase):
         found = {path.partition("/")[2]: x for path, x in self.files("sales").items()}
         self.assertEqual(found, {"Old/one/x": b"1", "Old/two/x": b"2"})
         self.assertIn("not allowed", self.command("--folder=a/..", code=2))
+
+    def test_a_small_file_takes_few_reads_however_deep_it_is(self):
+        self.write({f"a/b/c/d/e/f/{number}": LARGE[:10_000] for number in range(100)})
+        table = self.cloud.table
+        spies = {x: Mock(wraps=getattr(table, x)) for x in ("get", "get_many", "get_with_ranges")}
+        for name, spy in spies.items():
+            self.patch(table, name, spy)
+        self.command()
+        self.assertLess(sum(each.call_count for each in spies.values()), 100 * 10)
 
     def test_a_missing_mount_is_no_success(self):
         self.assertIn("Nothing was found to import", self.command("--folder=NAS", code=1))
@@ -229,6 +239,17 @@ class ChangeTests(DirectoryCase):
         self.assertEqual(self.files(), {"once": new})
         self.assertIn("always: it keeps changing", output)
         self.assertIn("deleted: it was moved or deleted during the import", output)
+
+    def test_a_folder_that_its_user_deletes_meanwhile_is_created_again(self):
+        self.write({"a/1": b"1", "a/2": b"2", "a/3": b"3"})
+
+        def delete(name, _):
+            if name == "2":
+                self.successResultOf(ensureDeferred(self.home.delete([Item(ROOT, "a")])))
+
+        self.before_reading(delete)
+        self.assertIn("a/2: this folder has been deleted", self.command(code=1))
+        self.assertEqual(self.files(), {"a/3": b"3"})
 
     def test_a_link_or_pipe_that_takes_the_place_of_an_item_is_not_read(self):
         self.write({"home/a/x": b"mine", "home/y": b"mine", "home/z": b"", "other/x": b"not mine"})
