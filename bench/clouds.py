@@ -104,8 +104,10 @@ def start(
     certificate: Certificate | None,
     revision: Revision,
     settings: Sequence[str],
+    *,
+    options: Sequence[str] = (),
 ) -> Iterator[Cloud]:
-    """Run a new cloud. `settings` have the form SECTION.KEY=VALUE."""
+    """Run a new cloud. `settings` have the form SECTION.KEY=VALUE, and `options` are for `penncloud up`."""
     hosts = _MACHINES if setup == "machines" else ("127.0.0.1",)
     scheme = "http" if certificate is None else "https"
     detached = ["--detach", f"--timeout={_START_S}"]
@@ -114,6 +116,7 @@ def start(
         up = [
             "up",
             *detached,
+            *options,
             f"--set=smtp.resolver=127.0.0.1:{stack.enter_context(name_server())}",
         ]
         if setup != "cluster":

@@ -226,14 +226,14 @@ def _download(user: User, path: str, checksum: int) -> float:
 
 
 def _transfer(documents: list[ClusterFile], quiet_s: float, run: Callable[[], float]) -> Transfer:
-    for pid in _processes(*documents):
+    for pid in processes(*documents):
         with suppress(FileNotFoundError, ProcessLookupError):  # Child processes end at any time.
             Path(f"/proc/{pid}/clear_refs").write_text("5")
     before = usage(*documents)
     seconds = run()
     after = _settle(documents, quiet_s)
     peak: dict[str, int] = {}
-    for pid, server in _processes(*documents).items():
+    for pid, server in processes(*documents).items():
         role = server.partition("-")[0]
         peak[role] = max(peak.get(role, 0), _peak_memory(pid))
     return Transfer(
@@ -257,7 +257,7 @@ def _settle(documents: list[ClusterFile], quiet_s: float) -> Usage:
 def usage(*documents: ClusterFile) -> Usage:
     """Return the totals of all servers of a cluster on this machine."""
     usage = Usage(Counter(), Counter())
-    for pid, server in _processes(*documents).items():
+    for pid, server in processes(*documents).items():
         try:
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
             written = Path(f"/proc/{pid}/io").read_text()
@@ -271,7 +271,7 @@ def usage(*documents: ClusterFile) -> Usage:
     return Usage(Counter({k: v / ticks for k, v in usage.cpu_s.items()}), usage.written_bytes)
 
 
-def _processes(*documents: ClusterFile) -> dict[int, str]:
+def processes(*documents: ClusterFile) -> dict[int, str]:
     """Return the server of each process of the cluster by pid. Child processes belong to their parent's."""
     parents = {}
     for entry in Path("/proc").iterdir():

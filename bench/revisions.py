@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import subprocess
 import sys
@@ -15,7 +14,7 @@ from typing import Final
 from attrs import frozen
 
 from tests import IS_MEASURED
-from tests.processes.cluster import ROOT, RunningCluster
+from tests.processes.cluster import ROOT, RunningCluster, program_environment
 
 
 @frozen
@@ -32,7 +31,7 @@ class Revision:
             [self.python, *arguments],
             # `python -m` looks in the working directory first.
             cwd=self.code,
-            env={**os.environ, "PYTHONPATH": str(self.code)},
+            env=program_environment(self.code),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

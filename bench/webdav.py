@@ -97,7 +97,7 @@ def main() -> None:
         certificate = clouds.create_certificate(arguments.setup, files.path)
         running = stack.enter_context(clouds.start_all(arguments, files.path, certificate))
         clients = [_sign_up(cloud, files) for cloud in running.values()]
-        clients.append(stack.enter_context(_rclone_server(files, certificate)))
+        clients.append(stack.enter_context(_rclone_client(files, certificate)))
         print(f"| {arguments.setup} | {' | '.join(running)} | rclone serve webdav |")
         print(f"|---|{'---|' * len(clients)}")
         if arguments.only_tiny:
@@ -243,13 +243,18 @@ class Client:
         return content
 
     def _copy(self, source: str, target: str) -> None:
-        obscured = subprocess.run(
-            ["rclone", "obscure", PASSWORD], capture_output=True, text=True, check=True
-        )
-        options = [f"--webdav-url={self.url}", "--webdav-user=ada"]
-        options += [f"--webdav-pass={obscured.stdout.strip()}", "--transfers=8", "--retries=1"]
-        environment = {**os.environ, "RCLONE_CONFIG": os.devnull}
-        subprocess.run(["rclone", "copy", *options, source, target], check=True, env=environment)
+        rclone(self.url, "copy", source, target)
+
+
+def rclone(url: str, *arguments: str) -> None:
+    """Run a command of rclone, in which `:webdav:` is the server at `url`."""
+    obscured = subprocess.run(
+        ["rclone", "obscure", PASSWORD], capture_output=True, text=True, check=True
+    )
+    options = [f"--webdav-url={url}", "--webdav-user=ada"]
+    options += [f"--webdav-pass={obscured.stdout.strip()}", "--transfers=8", "--retries=1"]
+    environment = {**os.environ, "RCLONE_CONFIG": os.devnull}
+    subprocess.run(["rclone", *arguments, *options], check=True, env=environment)
 
 
 def _measure(client: Client) -> list[float]:
@@ -292,9 +297,17 @@ def _seconds(work: Callable[[], object]) -> float:
 
 
 @contextmanager
-def _rclone_server(files: TestFiles, certificate: clouds.Certificate | None) -> Iterator[Client]:
-    """Run rclone's server for a new directory, and yield its client."""
+def _rclone_client(files: TestFiles, certificate: clouds.Certificate | None) -> Iterator[Client]:
     directory = files.path / "served"
+    with rclone_server(directory, certificate) as (url, pid):
+        yield Client(url, files, partial(_cpu_s, pid), directory)
+
+
+@contextmanager
+def rclone_server(
+    directory: Path, certificate: clouds.Certificate | None
+) -> Iterator[tuple[str, int]]:
+    """Run rclone's server for a new directory, and yield its URL and pid."""
     directory.mkdir()
     port = free_ports(1)
     command = ["rclone", "serve", "webdav", str(directory), f"--addr=127.0.0.1:{port}"]
@@ -305,7 +318,7 @@ def _rclone_server(files: TestFiles, certificate: clouds.Certificate | None) -> 
     url = f"{scheme}://127.0.0.1:{port}/"
     try:
         _wait_for(url)
-        yield Client(url, files, partial(_cpu_s, server.pid), directory)
+        yield url, server.pid
     finally:
         server.terminate()
         server.wait()

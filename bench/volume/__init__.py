@@ -1,0 +1,1 @@
+"""Measures what a large amount of files costs. See `__main__`."""

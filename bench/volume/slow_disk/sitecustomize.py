@@ -1,0 +1,36 @@
+"""Makes reads of value files as slow as on a hard disk with an empty cache: 12 ms and 7 ms for each MB.
+
+Put this directory in the PYTHONPATH of a server. All threads of a process share one disk arm.
+"""
+
+import errno
+import os
+import threading
+import time
+
+_SEEK_S = 0.012
+_BYTE_S = 0.007 / 1e6
+_arm = threading.Lock()
+_pread = os.pread
+_preadv = os.preadv
+
+
+def _is_slow(descriptor: int) -> bool:
+    return os.readlink(f"/proc/self/fd/{descriptor}").endswith(".values")
+
+
+def pread(descriptor: int, size: int, offset: int) -> bytes:
+    if _is_slow(descriptor):
+        with _arm:
+            time.sleep(_SEEK_S + size * _BYTE_S)
+    return _pread(descriptor, size, offset)
+
+
+def preadv(descriptor: int, buffers: list[bytearray], offset: int, flags: int = 0) -> int:
+    if flags & os.RWF_NOWAIT and _is_slow(descriptor):
+        raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
+    return _preadv(descriptor, buffers, offset, flags)
+
+
+os.pread = pread  # type: ignore[assignment]
+os.preadv = preadv  # type: ignore[assignment]
