@@ -40,6 +40,7 @@ class CachedReads:
 
     def __enter__(self) -> None:
         self._values.may_block = False
+        self._values.used_loads = 0
 
     def __exit__(self, kind: object, error: object, traceback: object) -> None:
         self._values.may_block = True

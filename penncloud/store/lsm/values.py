@@ -35,6 +35,9 @@ _MAX_OPEN: Final = 64
 MAX_DAMAGED: Final = 100_000
 # Beginnings of values whose checksums are remembered.
 _MAX_STARTS: Final = 4096
+# Values for which one page waits, so that it is ready before its client gives up. With the default sizes,
+# only a page of truncated values can have so many.
+MAX_LOADS: Final = 48
 
 
 def path_of(directory: str, number: int) -> str:
@@ -84,9 +87,13 @@ class ValueDamaged(TabletDamaged):
 
 
 class NotCached(Exception):
-    """A read needs the first `size_bytes` of a value from the disk, see `cached_reads`."""
+    """A read needs the first `size_bytes` of a value from the disk, see `cached_reads`.
 
-    def __init__(self, reference: bytes, size_bytes: int) -> None:
+    `ends_page`: the request has waited for so many values that it should return the cells before this one.
+    """
+
+    def __init__(self, reference: bytes, size_bytes: int, ends_page: bool = False) -> None:
+        self.ends_page = ends_page
         self.reference = reference
         self.size_bytes = size_bytes
 
@@ -109,6 +116,8 @@ class ValueReader:
         self.may_block = True
         self.loaded: dict[tuple[bytes, int], bytes | TableDamaged] = {}
         self.keeps_cached = True
+        # How many of these the current request has used.
+        self.used_loads = 0
         self.damaged: dict[bytes, DamagedValue] = {}
         self.on_damage: Callable[[DamagedValue, bool], None] = lambda _value, _is_wanted: None
 
@@ -170,11 +179,12 @@ class ValueReader:
         if isinstance(loaded, TableDamaged):
             raise loaded
         if loaded is not None:
+            self.used_loads += 1
             return loaded
         try:
             return self._read_start(reference, size_bytes)
         except NotCached:
-            raise NotCached(reference, size_bytes) from None
+            raise NotCached(reference, size_bytes, self.used_loads >= MAX_LOADS) from None
 
     def _read_start(self, reference: bytes, size_bytes: int) -> bytes:
         """Read the first bytes of a value. The checksum covers all of it, so the first call reads all."""

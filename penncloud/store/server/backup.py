@@ -244,6 +244,10 @@ class BackupServer:
             if not cells:
                 raise
             return SnapshotPage(cells, True)
+        except NotCached as missing:
+            if not missing.ends_page:
+                raise
+            return SnapshotPage(cells, True)
         return SnapshotPage(cells, False)
 
     def _cell(self, call: ReadCell) -> SnapshotPage:

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 from twisted.internet.defer import Deferred
 
 from penncloud.store.lsm.tablet import ScannedCell
-from penncloud.store.lsm.values import ValueDamaged
+from penncloud.store.lsm.values import NotCached, ValueDamaged
 from penncloud.store.replication.primary import NotAccepted
 from penncloud.store.replication.replica import Replica
 from penncloud.store.wire.limits import MAX_SCAN_BYTES
@@ -91,10 +91,13 @@ class LinearizableReads:
             result.callback(Busy(RETRY_MS))
 
 
-def page(cells: Iterator[ScannedCell], limit: int, max_value: int | None) -> Cells:
+def page(
+    cells: Iterator[ScannedCell], limit: int, max_value: int | None, *, is_scan: bool = False
+) -> Cells:
     """Return the first cells of a scan, up to `limit` and MAX_SCAN_BYTES, but at least one.
 
-    A page ends before a damaged value. If it would begin with one, it raises ValueDamaged.
+    A page ends before a damaged value. If it would begin with one, it raises ValueDamaged. A scan
+    also ends when it has waited for many values from the disk. GETM does not, because it is atomic.
     """
     lines: list[CellLine] = []
     size = 0
@@ -107,6 +110,10 @@ def page(cells: Iterator[ScannedCell], limit: int, max_value: int | None) -> Cel
             size += len(value)
     except ValueDamaged:
         if not lines:
+            raise
+        return Cells(tuple(lines), True)
+    except NotCached as missing:
+        if not (is_scan and missing.ends_page):
             raise
         return Cells(tuple(lines), True)
     return Cells(tuple(lines), False)

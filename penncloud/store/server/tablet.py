@@ -559,7 +559,8 @@ class Tablet:
         for each in request.ranges:
             scanned = engine.scan(self.id, row, each.start, each.stop, max_value=max_value)
             cells = chain(cells, islice(scanned, each.limit))
-        return self._page(cells, MAX_GET_CELLS + MAX_SCAN_CELLS, max_value)
+        with engine.cached_reads:
+            return page(cells, MAX_GET_CELLS + MAX_SCAN_CELLS, max_value)
 
     def scan(self, request: Scan) -> ReadResult:
         return self._read(self._scan, request)
@@ -577,7 +578,7 @@ class Tablet:
 
     def _page(self, cells: Iterator[ScannedCell], limit: int, max_value: int | None) -> Reply:
         with self._engine.cached_reads:
-            return page(cells, limit, max_value)
+            return page(cells, limit, max_value, is_scan=True)
 
     def stamps(self, rows: list[bytes]) -> ReadResult:
         return self._reads.read(self._stamps, rows)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from twisted.internet.defer import Deferred
 
-from penncloud.store.lsm import cached_reads
+from penncloud.store.lsm import cached_reads, values
 from penncloud.store.wire.messages import (
     Busy,
     Delete,
@@ -107,6 +107,14 @@ class SlowDiskTests(RepairCase):
     def test_pages_are_whole_with_confirmed_reads(self):
         self.begin(3, read_mode="confirm")
         self.assert_pages_are_whole()
+
+    def test_scan_ends_after_many_loads_but_getm_stays_atomic(self):
+        self.begin()
+        self.patch(values, "MAX_LOADS", 4)
+        page = self.answer(Scan(ROW, b"", b"", 100))
+        self.assertEqual(([x.col for x in page.cells], page.more), (COLS[:4], True))
+        self.assertFalse(self.answer(GetMany(ROW, tuple(COLS))).more)
+        self.assertTrue(self.back_up() == VALUES)
 
     def test_other_requests_do_not_wait(self):
         self.begin()
