@@ -62,7 +62,7 @@ class BucketTests(BackupTestCase):
 
         stranger = Repository(self.open(url, ("tester", "wrong")), RECOVERY_KEY)
         self.assertIn("SignatureDoesNotMatch", str(self.assertRaises(BucketFailed, stranger.check)))
-        [pack] = files.sizes("packs")
+        pack = min(files.sizes("packs"))
         files.delete(pack)
         reader = Repository(self.open(url), RECOVERY_KEY)
         self.assertIn(pack, str(self.assertRaises(BackupDamaged, reader.verify, reader.latest())))
