@@ -95,6 +95,12 @@ class Journal:
         for key, record in self._database.execute("SELECT key, record FROM files ORDER BY rowid"):
             yield key, _DECODER.decode(record)
 
+    def forget_unseen(self) -> None:
+        """Forget the files that only earlier runs have met, and their losses. They are moved or deleted."""
+        unseen = "SELECT key FROM files WHERE run != ?"
+        self._database.execute(f"DELETE FROM losses WHERE key IN ({unseen})", (self._run,))
+        self._database.execute("DELETE FROM files WHERE run != ?", (self._run,))
+
     def add_loss(self, key: str, line: str) -> None:
         """Record a loss in the file `key`. Other losses have the key "", and each run finds them anew."""
         self._database.execute("INSERT OR IGNORE INTO losses VALUES (?, ?)", (key, line))

@@ -1,7 +1,7 @@
 """Exports an owner to a zip file, which grows in a hidden directory until it is complete.
 
 A later run appends what is missing. If a file has changed since it was written, it is appended again, and the
-zip's directory names only the new copy.
+zip's directory names only the new copy. It does not name a file that has been moved or deleted since.
 """
 
 from __future__ import annotations
@@ -77,6 +77,7 @@ async def _write(cloud: Cloud, owner: str, part: Path, journal: Journal, progres
         writer.total_bytes = sum([await each.usage(owner) for each in cloud.features])
         async for exported in cloud.exports.files(owner):
             await writer.add(exported)
+        journal.forget_unseen()
         losses = writer.print_losses()
         if losses:
             lines = "".join(f"{line}\n" for line in journal.losses())

@@ -4,6 +4,7 @@ import shutil
 import subprocess
 import zipfile
 
+from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.store.table import BLOB_ROWS, Unavailable
 from tests.cli.exporting.case import MB, ExportCase
 from tests.harness.memory_connector import MemoryConnector
@@ -54,6 +55,15 @@ class ZipTests(ExportCase):
         self.contents["a"] = self.upload("a", 5000)
         self.export()
         self.check()
+
+    def test_file_that_was_deleted_meanwhile_is_only_in_the_trash(self):
+        self.export(3, limit=15)
+        self.world.run(self.world.cloud.files.home("leavy").delete([Item(ROOT, "b")]))
+        self.export()
+        with zipfile.ZipFile(self.path) as archive:
+            self.assertIsNone(archive.testzip())
+            found = [name for name in archive.namelist() if name.endswith("/b")]
+        self.assertEqual(found, ["files/trash/1/b"])
 
     def test_after_a_day_it_starts_again(self):
         self.export(3, limit=15)
