@@ -23,7 +23,11 @@ _RAW = (
     "services/cluster/cell_browser.py",  # the raw view
     "services/damage/cells.py",  # rewrites cells of any type
     "services/damage/healing.py",
+    "services/damage/recovered_cells.py",  # merges the files of a server with a backup
+    "services/damage/recovery.py",
     "services/migrations/mail_settings.py",  # compares the stored bytes with the new format
+    "cli/backups/_restore_check.py",  # checks the cells of a backup
+    "cli/exporting/stopped_machine.py",  # reads the files of a server
     "cli/diagnosis/kv.py",
     "cli/diagnosis/lsm.py",
 )
