@@ -57,6 +57,7 @@ from penncloud.services.collections.collections import (
     Put,
     batches,
 )
+from penncloud.services.collections.damage import with_losses
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.groups import find_group
@@ -88,7 +89,7 @@ async def exported_files(calendars: Calendars, owner: str) -> AsyncIterator[Expo
         return name
 
     for view in await _with_own_objects(calendars, owner):
-        yield ExportedFile(unique(file_name(view)), as_file(view))
+        yield ExportedFile(unique(file_name(view)), with_losses(as_file(view), view.stored()))
     async for view in calendars.visited(owner):
         if [each.uid async for each in _private_events(view, owner)]:
             title = f"Private events in {view.owner}"

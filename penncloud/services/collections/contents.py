@@ -72,6 +72,22 @@ class Contents:
             for name, (header, data) in zip(page.keys(), page.values(), strict=True):
                 yield _object(name, header, data)
 
+    async def damaged_names(self) -> AsyncIterator[str]:
+        """Yield the names of the objects that `all_objects` skips."""
+        span = OBJECTS.under(self.collection.id)
+        async for page in self._row.pages(span, max_value=0):
+            names = page.keys()
+            if not await self._are_readable(names):
+                for name in names:
+                    if not await self._are_readable([name]):
+                        yield name
+
+    async def _are_readable(self, names: Sequence[str]) -> bool:
+        with skipping_lost():
+            await self._read(names)
+            return True
+        return False
+
     async def names_of(self, uids: Sequence[str]) -> dict[str, str]:
         """Return the names of the objects with these UIDs, keyed by UID."""
         names = NAMES.under(self.collection.id)

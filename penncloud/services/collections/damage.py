@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 
@@ -17,11 +17,25 @@ from penncloud.services.base.damaged_items import (
     ItemFinder,
     ItemSearch,
 )
+from penncloud.services.base.declarations import LostContent
 from penncloud.services.base.trash import NotInTrash
 from penncloud.services.collections.cells import OBJECTS, TRASHED_OBJECTS
 from penncloud.services.collections.collections import Collection, Delete
 from penncloud.services.collections.contents import Contents
 from penncloud.services.collections.store import Collections
+
+TitleOf = Callable[[Contents, str], Awaitable[str]]
+
+
+async def with_losses(
+    exported: AsyncIterator[bytes], contents: Contents, title_of: TitleOf | None = None
+) -> AsyncIterator[bytes | LostContent]:
+    """Yield the export of a collection, and then the damaged objects that it lacks."""
+    async for piece in exported:
+        yield piece
+    async for name in contents.damaged_names():
+        title = await title_of(contents, name) if title_of else ""
+        yield LostContent(f"“{title or name}” is missing")
 
 
 @frozen
@@ -30,7 +44,7 @@ class ObjectFinder(ItemFinder):
 
     _collections: Collections
     _url: str
-    _title_of: Callable[[Contents, str], Awaitable[str]] | None = None
+    _title_of: TitleOf | None = None
 
     async def find_items(self, search: ItemSearch) -> None:
         rows = self._collections.rows

@@ -26,7 +26,7 @@ from penncloud.services.collections.collections import (
     etag_of,
 )
 from penncloud.services.collections.contents import Contents
-from penncloud.services.collections.damage import ObjectFinder
+from penncloud.services.collections.damage import ObjectFinder, with_losses
 from penncloud.services.common import Common
 from penncloud.services.contacts.books import (
     BIRTHDAYS,
@@ -141,7 +141,8 @@ class ContactsFeature(Feature):
                 if stem.casefold() in taken:
                     name = f"{stem} {book.collection.id}"
                 taken.add(name.casefold())
-                yield ExportedFile(f"{name}.vcf", as_vcards(book))
+                cards = with_losses(as_vcards(book), book.stored(), _label_of)
+                yield ExportedFile(f"{name}.vcf", cards)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(given=(trc("data of a deleted account", "contacts"),))
