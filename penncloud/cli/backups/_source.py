@@ -23,6 +23,7 @@ from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import StoredPlan, last_regular
 from penncloud.services.backups.storage.checkpoints import keep_trying
 from penncloud.services.backups.storage.create import create_backup, get_cluster_id
+from penncloud.services.backups.storage.files import lacks_space
 from penncloud.services.backups.storage.repository import Manifest, Repository, ShowProgress
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.common import Common
@@ -81,6 +82,8 @@ class Source:
         table: StoreTable,
         progress: Progress,
     ) -> None:
+        self.has_resumed = False  # A backup has continued an unfinished one.
+        self._arguments = arguments
         self._environment = environment
         self._cluster = get_cluster(arguments)
         # The coordinators do not know the mail domains.
@@ -117,6 +120,7 @@ class Source:
         take = partial(take_snapshot, self._environment, self._cluster, self._table)
 
         async def attempt(show: ShowProgress) -> Manifest:
+            self.has_resumed |= repository.checkpoint() is not None
             snapshot = await take()
             try:
                 return await create_backup(
@@ -136,6 +140,8 @@ class Source:
                     progress=show,
                 )
             except OSError as error:
+                if lacks_space(error):
+                    await self._relieve_shared_disk(repository)
                 raise ConfigurationError(f"{repository.label}: {error.strerror}") from error
             finally:
                 await snapshot.close()
@@ -152,6 +158,12 @@ class Source:
             f" ({manifest.new_bytes:,} bytes new)"
         )
         return manifest
+
+    async def _relieve_shared_disk(self, repository: Repository) -> None:
+        """Give up the unfinished backup if it fills a disk that the cloud needs."""
+        if await shares_disk(self._arguments, self._environment, repository.label):
+            with suppress(OSError):
+                repository.discard_checkpoint()
 
     def read_setup(self) -> SavedSetup | None:
         """Return the configuration to back up, or None if it is unreadable: the data is still backed up."""

@@ -34,7 +34,7 @@ from penncloud.services.backups.plan.plan import MAX_UPLOAD_LIMIT, is_bucket, pa
 from penncloud.services.backups.plan.recovery_key import RecoveryKey
 from penncloud.services.backups.plan.state import SHARES_DISK
 from penncloud.services.backups.storage.contents import describe_gaps, verify_backup
-from penncloud.services.backups.storage.files import BackupDamaged, Traffic
+from penncloud.services.backups.storage.files import BackupDamaged, TargetFull, Traffic
 from penncloud.services.backups.storage.planned import made_of
 from penncloud.services.backups.storage.pruning import last_copies, prune
 from penncloud.services.backups.storage.repository import Manifest, NoSuchBackup, Repository
@@ -141,12 +141,25 @@ def _remove(repository: Repository, name: str, progress: Progress) -> None:
             f"{name} may have the last good copy of items that the latest backup lacks. Restore them or"
             " delete them permanently, and create a new backup; `--verify` lists them"
         )
-    repository.remove(name)
+    try:
+        repository.remove(name)
+    except NoSuchBackup:
+        _free_space(repository, progress)  # The same command may have been interrupted.
+        raise
+    _free_space(repository, progress)
+    if repository.checkpoint() is not None:
+        warn(
+            "an unfinished backup keeps some of the space. Run the backup again to finish it, or give it"
+            " up with --purge"
+        )
+
+
+def _free_space(repository: Repository, progress: Progress) -> None:
     try:
         if freed := prune(repository, time.time, progress.show):
             progress.print(f"Freed {size_text(freed)} by rewriting partly used files")
-    except (BackupDamaged, OSError) as error:
-        warn(f"{name} is deleted, but the partly used files could not be rewritten: {error}")
+    except (BackupDamaged, OSError, TargetFull) as error:
+        warn(f"the partly used files could not be rewritten: {error}")
 
 
 def _purge(repository: Repository, progress: Progress) -> None:
@@ -169,10 +182,12 @@ def _require_complete(arguments: argparse.Namespace, manifest: Manifest) -> None
 def _back_up(arguments: argparse.Namespace) -> int:
     cluster, credentials = get_cluster(arguments), get_credentials(arguments)
     traffic = Traffic(arguments.upload_limit)
+    has_resumed = False
 
     async def run(environment: Environment) -> int:
-        if traffic.upload_limit:  # Otherwise, Ctrl-C would wait minutes for the end of an upload.
-            environment.reactor.addSystemEventTrigger("before", "shutdown", traffic.interrupt)
+        nonlocal has_resumed
+        # Otherwise, Ctrl-C would wait for the end of an upload, or of the whole verification.
+        environment.reactor.addSystemEventTrigger("before", "shutdown", traffic.interrupt)
         async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
             source = Source(arguments, environment, table, progress)
             setup = source.read_setup() if repository.key else None
@@ -193,6 +208,7 @@ def _back_up(arguments: argparse.Namespace) -> int:
                 )
             else:
                 manifest = await back_up()
+                has_resumed = source.has_resumed
             is_shared = await shares_disk(arguments, environment, plan_target(arguments.target))
             for text in repository.advice():
                 warn(text)
@@ -212,7 +228,10 @@ def _back_up(arguments: argparse.Namespace) -> int:
         files = open_target(arguments.target, traffic=traffic)
         with closing(Repository(files, key)) as repository:
             repository.open_to_write()
-            return connector_of(arguments).run(run, credentials)
+            code = connector_of(arguments).run(run, credentials)
+            if has_resumed:  # Earlier attempts may have saved data that is deleted by now.
+                _free_space(repository, progress)
+            return code
 
 
 def _find_key(arguments: argparse.Namespace, progress: Progress) -> RecoveryKey | None:

@@ -28,6 +28,13 @@ class RemovalTests(TargetTestCase):
         self.assertEqual(self.command("--remove", self.save_before_and_after_deleting(40))[0], 0)
         self.assertLess(self.target_bytes(), 125_000)
 
+    def test_repeating_an_interrupted_removal_frees_the_space(self):
+        name = self.save_before_and_after_deleting(40)
+        self.repository.remove(name)
+        code, output = self.command("--remove", name)
+        self.assertEqual(code, 1, output)
+        self.assertLess(self.target_bytes(), 125_000)
+
     def test_purge_also_erases_a_small_rest(self):
         self.command("--remove", self.save_before_and_after_deleting(2))
         self.assertGreater(self.target_bytes(), 500_000)

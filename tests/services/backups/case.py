@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import random
 from collections.abc import AsyncIterator, Sequence
@@ -283,10 +284,12 @@ class Killed(BaseException):
 class MeteredDirectory(Directory):
     """A target that counts the bytes that are read and written, and the files that are changed.
 
-    From the time when `is_killed` returns True, all changes raise Killed and have no effect.
+    From the time when `is_killed` returns True, all changes raise Killed and have no effect. Its files
+    can have `capacity` bytes together.
     """
 
     read_bytes = written_bytes = changes = 0
+    capacity: int | None = None
 
     def is_killed(self) -> bool:
         return False
@@ -302,6 +305,8 @@ class MeteredDirectory(Directory):
 
         def write(data: bytes) -> None:
             self._check()
+            if self.capacity is not None and self._used_bytes() + len(data) > self.capacity:
+                raise OSError(errno.ENOSPC, "No space left on device")
             self.written_bytes += len(data)
             file.write(data)
 
@@ -321,6 +326,9 @@ class MeteredDirectory(Directory):
         super().delete(name)
         self.changes += 1
 
+    def _used_bytes(self) -> int:
+        return sum(self.sizes("").values())
+
     def _check(self) -> None:
         if self.is_killed():
             raise Killed
@@ -333,7 +341,7 @@ class TargetTestCase(BackupTestCase):
         super().setUp()
         self.patch(os, "fsync", lambda _: None)
         self.patch(repository, "PACK_BYTES", 100_000)
-        self.patch(checkpoints, "MIN_INTERVAL_BYTES", 40_000)
+        self.patch(checkpoints, "MIN_INTERVAL_BYTES", 30_000)
         self.patch(layers, "_FRAME_BYTES", 2000)
         self.patch(pruning, "MIN_WASTE_BYTES", 20_000)
         self.restart()

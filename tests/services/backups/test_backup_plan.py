@@ -148,6 +148,8 @@ class DirectoryTests(SynchronousTestCase):
 class AutomaticBackupTests(BackupTestCase):
     """The job runs as in a frontend, and `run_at_agent` stands for the process that an agent starts."""
 
+    room_for_backups = 1000
+
     def setUp(self):
         super().setUp()
         self.servers = MemoryDirectory()
@@ -168,6 +170,8 @@ class AutomaticBackupTests(BackupTestCase):
         repository = Repository(Path(stored.plan.target), stored.key)
 
         def back_up(is_full):
+            if len(repository.names()) >= self.room_for_backups:
+                raise OSError(errno.ENOSPC, "No space left on device")
             snapshot = MemorySnapshot(self.table, 1)
             return create_backup(
                 snapshot,
@@ -223,7 +227,7 @@ class AutomaticBackupTests(BackupTestCase):
         )
 
     def test_bucket_is_written_by_a_running_machine_that_has_its_keys(self):
-        find = self.cloud.feature(BackupPlanFeature)._find_agent
+        find = self.cloud.feature(BackupPlanFeature).find_agent
         bucket = Plan(target="s3://saved")
         self.run_now(self.plans.add_holders(StoredPlan(bucket, b"key"), ["storage-2"]))
         self.assertEqual(self.run_now(find(bucket)), storage_on(2).agent)
@@ -244,6 +248,18 @@ class AutomaticBackupTests(BackupTestCase):
         self.assertEqual(self.names(), [last, *later[-2:]])
         self.after(4 * DAY_S)
         self.assertNotIn(last, self.names())
+
+    def test_shorter_retention_makes_room_in_a_full_target(self):
+        self.room_for_backups = 2
+        self.start()
+        second = self.after(DAY_S).latest.name
+        self.now += DAY_S
+        self.failureResultOf(self.jobs(), OSError)
+        shorter = replace(self.plan, keep_daily=0)
+        self.run_now(self.plans.set("admin", shorter, may_delete=self.names()[:1]))
+        status = self.after(3600)
+        self.assertEqual(status.problem, "")
+        self.assertGreater(status.latest.name, second)
 
     def manual_backups(self, count):
         self.recovery_key = self.run_now(self.plans.set("admin", self.plan))

@@ -7,7 +7,12 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.services.backups.storage import bucket
 from penncloud.services.backups.storage.bucket import BucketFailed, BucketFiles
-from penncloud.services.backups.storage.files import TargetUnreachable, Traffic, write_file
+from penncloud.services.backups.storage.files import (
+    TargetFull,
+    TargetUnreachable,
+    Traffic,
+    write_file,
+)
 from penncloud.store.table import StorageFailed
 from tests.store.client.fake_s3 import FakeS3, error
 
@@ -81,6 +86,24 @@ class ProviderTests(TestCase):
                 return files.read("second", 0, 1)
 
         self.assertEqual(await deferToThread(work), b"2")
+
+    async def test_interrupt_ends_a_download_that_waits(self):
+        self.patch(bucket, "_PAUSES_S", (0,) * 7)
+        self.patch(bucket, "_OUTAGE_PAUSE_S", 0)
+        traffic = Traffic()
+
+        def work():
+            with closing(BucketFiles(self.s3.url(), ("tester", "secret"), traffic)) as files:
+                files.lock()
+                self.s3.answers += [error(503, "ServiceUnavailable")] * 8
+                traffic.interrupt()
+                self.assertRaises(KeyboardInterrupt, files.read, "absent", 0, 1)
+
+        await deferToThread(work)
+
+    async def test_full_bucket_is_told_from_other_failures(self):
+        with self.assertRaises(TargetFull):
+            await self.write(*[error(507, "InsufficientStorage")] * 4)
 
     async def test_bucket_without_versions_needs_no_advice(self):
         for self.s3.put_fields in ({}, {"x-amz-version-id": "null"}):

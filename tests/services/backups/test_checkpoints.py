@@ -11,6 +11,7 @@ from penncloud.services.backups.storage.checkpoints import MAX_OUTAGE_S, SNAPSHO
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.files import TargetUnreachable, Traffic
 from penncloud.services.backups.storage.repository import no_progress
+from penncloud.services.backups.storage.watch import PlanChanged
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.store.client.snapshot import SnapshotLost
 from tests.services.backups.case import KEY, Killed, MemorySnapshot, TargetTestCase
@@ -66,6 +67,19 @@ class KillTests(ResumingTestCase):
             self.assertEqual(self.repository.names(), [])
             self.assertLess(sent + self.finish(tablets), 1.05 * once, (size, tablets))
             self.restart()
+
+    def test_any_two_interruptions_lose_at_most_5_percent(self):
+        self.write(10_000)
+        saved, save = [0], self.repository.save_checkpoint
+
+        def note(checkpoint):
+            saved.append(checkpoint.manifest.new_bytes)
+            save(checkpoint)
+
+        self.repository.save_checkpoint = note
+        self.finish()
+        gaps = sorted(b - a for a, b in pairwise(saved))
+        self.assertLess(sum(gaps[-2:]), 0.052 * TOTAL_BYTES)
 
     def test_result_has_the_changes_and_splits_between_the_attempts(self):
         self.write(10_000)
@@ -140,20 +154,20 @@ class EncryptedKillTests(ResumingTestCase):
 
 
 class RetryTests(ResumingTestCase):
-    def start(self, fault=lambda: None):
+    def start(self, fault=lambda: None, progress=no_progress):
         """Start a backup. `fault` is called at each report of progress."""
         self.snapshot_times = []
 
         async def attempt(show):
-            def progress(step, part):
+            def show_or_fail(step, part):
                 show(step, part)
                 fault()
 
             self.snapshot_times.append(self.now)
-            return await self.back_up(MemorySnapshot(self.table, 2), progress=progress)
+            return await self.back_up(MemorySnapshot(self.table, 2), progress=show_or_fail)
 
         self.repository.open_to_write = lambda: None  # A directory keeps its lock.
-        arguments = self.environment, self.repository, attempt, self.messages.append, no_progress
+        arguments = self.environment, self.repository, attempt, self.messages.append, progress
         return Deferred.fromCoroutine(keep_trying(*arguments))
 
     def wait(self, seconds):
@@ -206,6 +220,40 @@ class RetryTests(ResumingTestCase):
             if outage_s > MAX_OUTAGE_S:
                 self.failureResultOf(result, TargetUnreachable)
         self.assertEqual(self.saved(self.successResultOf(result).name), self.contents(self.table))
+
+    def test_short_outages_and_restarts_do_not_end_a_backup_that_is_catching_up(self):
+        for error in TargetUnreachable, SnapshotLost:
+            self.write(10_000, 500_000)
+            self.kill_after(450_000)
+            self.write(10_000, 1_000_000)
+
+            def fail(error=error):
+                if self.files.written_bytes > len(self.snapshot_times) * 150_000:
+                    self.now += 2 * MAX_OUTAGE_S  # The upload has taken so long.
+                    raise error("interrupted")
+
+            result = self.start(fail)
+            self.wait(400)
+            self.assertEqual(
+                self.saved(self.successResultOf(result).name), self.contents(self.table)
+            )
+            self.restart()
+
+    def test_change_of_the_plan_ends_the_wait_for_the_target(self):
+        self.write(10_000, 100_000)
+        began = self.now
+
+        def fail():
+            self.repository.open_to_write = fail
+            raise TargetUnreachable("no route")
+
+        def progress(step, part):
+            if self.now > began + 30:
+                raise PlanChanged
+
+        result = self.start(fail, progress)
+        self.wait(100)
+        self.failureResultOf(result, PlanChanged)
 
     def test_uploads_keep_their_limit_also_after_a_pause(self):
         def sleep(seconds):

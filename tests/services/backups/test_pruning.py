@@ -10,7 +10,8 @@ from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.files import BackupDamaged, Directory
 from penncloud.services.backups.storage.layers import SavedCell, read_frames
 from penncloud.services.backups.storage.pruning import prune
-from penncloud.services.backups.storage.repository import BackupPruned, Repository
+from penncloud.services.backups.storage.reading import BackupPruned
+from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.cloud import DECLARATIONS
 from tests.cli.backups.release_backups import backup_of
 from tests.services.backups.case import KEY, Killed, MemorySnapshot, TargetTestCase
@@ -166,6 +167,65 @@ class PruningTests(PruningTestCase):
             self.assertEqual({name: self.saved(name) for name in expected}, expected)
             self.assertEqual(self.prune(), 0)
         self.assertEqual([each for each in self.messages if "everything" in each], [])
+
+
+class WastefulTargetCase(PruningTestCase):
+    """A target whose only backup, `kept`, needs a fifth of its 2 MB."""
+
+    key = KEY
+
+    def setUp(self):
+        super().setUp()
+        self.write(range(200))
+        first = self.save()
+        self.delete(n for n in range(200) if n % 5)
+        self.kept = self.save()
+        self.repository.remove(first.name)
+        self.restart()
+
+
+class ReaderTests(WastefulTargetCase):
+    def setUp(self):
+        super().setUp()
+        self.reader = Repository(self.directory, KEY)
+        self.reader.latest()
+
+    def test_pruned_layers_are_no_damage(self):
+        self.prune()
+        self.assertRaises(BackupPruned, self.reader.verify, self.kept)
+
+    def test_removed_backup_is_no_damage(self):
+        cells = list(self.reader.all_cells(self.kept.name, self.kept.tablets))
+        self.save(is_full=True)
+        self.repository.remove(self.kept.name)
+        self.assertRaises(BackupPruned, self.reader.values, cells)
+
+    def test_lost_pack_is_damage_beside_the_files_of_a_killed_pruning(self):
+        self.files.is_killed = lambda: any(self.directory.glob("layers/*p.*.cells"))
+        self.assertRaises(Killed, prune, self.repository, lambda: self.now)
+        (self.directory / "packs" / f"{self.kept.packs[0]}.pack").unlink()
+        self.assertRaises(BackupDamaged, self.reader.verify, self.kept)
+
+
+class FullTargetTests(WastefulTargetCase):
+    def test_pruning_needs_room_for_little_more_than_one_pack(self):
+        self.files.capacity = self.target_bytes() + 150_000
+        prune(self.repository, lambda: self.now)
+        self.assertLess(self.target_bytes(), 800_000)
+        self.assertEqual(self.saved(self.kept.name), self.contents(self.table))
+
+    def test_pruning_without_any_room_fails_and_leaves_nothing(self):
+        self.files.capacity = before = self.target_bytes()
+        self.assertRaises(OSError, prune, self.repository, lambda: self.now)
+        self.assertEqual(self.target_bytes(), before)
+
+    def test_target_that_fills_up_before_the_manifests_are_replaced_can_be_opened(self):
+        self.files.is_killed = (self.directory / "backups/replacements").exists
+        self.assertRaises(Killed, prune, self.repository, lambda: self.now)
+        self.files.is_killed, self.files.capacity = bool, 0
+        self.assertRaises(OSError, self.repository.remove_incomplete)
+        self.repository.remove_incomplete()
+        self.assertEqual(self.saved(self.kept.name), self.contents(self.table))
 
 
 class KillTests(PruningTestCase):

@@ -42,6 +42,7 @@ from penncloud.services.backups.plan.state import EXPIRES_OBJECTS, KEEPS_VERSION
 from penncloud.services.backups.storage.files import (
     LOCK,
     NewFile,
+    TargetFull,
     TargetUnreachable,
     Traffic,
     read_blocks,
@@ -71,6 +72,10 @@ class BucketFailed(PennCloudError):
 
 class BucketUnreachable(BucketFailed, TargetUnreachable):
     """The connection or the server has failed, perhaps only for a while."""
+
+
+class BucketFull(BucketFailed, TargetFull):
+    """The bucket takes no more data."""
 
 
 class BucketFiles:
@@ -125,6 +130,7 @@ class BucketFiles:
         return any(not name.startswith(f"{LOCK}/") for name in names)
 
     def sizes(self, folder: str) -> dict[str, int]:
+        self._blocks.clear()
         listed = self._list(f"{folder}/")
         return {name: each["Size"] for name, each in listed if not name.endswith("/")}
 
@@ -249,6 +255,7 @@ class BucketFiles:
             try:
                 return self._download(name, start)
             except BucketUnreachable:
+                self._traffic.check_interrupt()
                 if _seconds() >= deadline or self._closed.wait(_OUTAGE_PAUSE_S):
                     raise
 
@@ -303,7 +310,9 @@ class BucketFiles:
             reason = tr("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
         elif isinstance(error, ClientError):
             refusal = _error_in(error.response)
-            reason, may_pass = str(refusal), refusal.is_transient and not refusal.is_full
+            reason, may_pass = str(refusal), refusal.is_transient
+            if refusal.is_full:
+                return BucketFull(prefixed(self.label, reason))
         kind = BucketUnreachable if may_pass else BucketFailed
         return kind(prefixed(self.label, reason))
 

@@ -29,9 +29,10 @@ from penncloud.services.backups.storage.repository import (
 )
 from penncloud.store.client.snapshot import SnapshotLost
 
-# An interruption loses about this share of the backup's new data, within these limits.
-_SHARE: Final = 0.03
-MIN_INTERVAL_BYTES: Final = 4 * 1024 * 1024
+# An interruption loses about this share of the backup's new data, within these limits. Two of them stay
+# below 5%.
+_SHARE: Final = 0.018
+MIN_INTERVAL_BYTES: Final = 3 * 1024 * 1024
 _MAX_INTERVAL_BYTES: Final = 128 * 1024 * 1024
 # Values that are in memory together.
 _MAX_STEP_BYTES: Final = 8 * 1024 * 1024
@@ -59,13 +60,17 @@ async def keep_trying(
 
     Each attempt takes its own snapshot. Raises the error of the last one.
     """
-    farthest, advanced_at, losses = 0.0, environment.now(), 0
+    farthest, saved = 0.0, repository.saved_checkpoints
+    losses = 0
+    failing_since: float | None = None
     is_open = True
 
     def show(step: str, part: float) -> None:
-        nonlocal farthest, advanced_at, losses
-        if part > farthest:
-            farthest, advanced_at, losses = part, environment.now(), 0
+        nonlocal farthest, saved, losses, failing_since
+        # The part stays the same while an attempt catches up, which can take days.
+        if part > farthest or repository.saved_checkpoints > saved:
+            farthest, saved = max(farthest, part), repository.saved_checkpoints
+            losses, failing_since = 0, None
         progress(step, part)
 
     while True:
@@ -84,9 +89,12 @@ async def keep_trying(
         except TargetUnreachable as error:
             if is_open:
                 report(f"Waiting for the target: {error}")
-            if environment.now() - advanced_at >= MAX_OUTAGE_S:
+            if failing_since is None:
+                failing_since = environment.now()
+            if environment.now() - failing_since >= MAX_OUTAGE_S:
                 raise
             is_open = False
+            progress("Waiting for the target", farthest)  # It may end the backup.
             await deferLater(environment.reactor, _RETRY_S)
 
 
@@ -99,6 +107,7 @@ class Checkpoints:
     def __init__(
         self,
         environment: Environment,
+        repository: Repository,
         writer: BackupWriter,
         blank: Manifest,
         resumed: Checkpoint | None,
@@ -108,6 +117,7 @@ class Checkpoints:
         self.is_resumed = resumed is not None
         self.part = resumed.part if resumed else 0.0
         self._environment = environment
+        self._repository = repository
         self._writer = writer
         self._blank = blank
         self._is_full = resumed.is_full if resumed else is_full
@@ -146,7 +156,7 @@ class Checkpoints:
             totals.written_to(self._blank), tablets=tablets, new_bytes=self.new_bytes
         )
         checkpoint = Checkpoint(manifest, self.part, self._is_full)
-        await self._environment.run_in_thread(self._writer.save_checkpoint, checkpoint)
+        await self._environment.run_in_thread(self._repository.save_checkpoint, checkpoint)
         since = self._caught_up_at
         if since is not None and self._environment.now() - since >= SNAPSHOT_S:
             raise SnapshotTooOld("the snapshot has been in use for hours")

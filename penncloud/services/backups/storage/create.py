@@ -146,7 +146,9 @@ async def create_backup(
         name = repository.unused_name(environment.now())
         blank = Manifest(name, environment.now(), cluster_id, [], 0, 0, "0", [], 0)
         writer = repository.create(name)
-        checkpoints = Checkpoints(environment, writer, blank, checkpoint, is_full=is_full)
+        checkpoints = Checkpoints(
+            environment, repository, writer, blank, checkpoint, is_full=is_full
+        )
         backup = _Backup(
             repository=repository,
             writer=writer,

@@ -69,6 +69,7 @@ class EncryptedFiles:
         return self._files.has_other_files()
 
     def sizes(self, folder: str) -> dict[str, int]:
+        self._segments.clear()
         return {name: _content_size(size) for name, size in self._files.sizes(folder).items()}
 
     def read(self, name: str, offset: int, size: int) -> bytes:

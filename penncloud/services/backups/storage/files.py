@@ -16,7 +16,7 @@ from penncloud.platform import container
 from penncloud.platform.disks.disk_problems import mount_advice, mount_point
 from penncloud.platform.disks.file_owners import give_all_to_owner
 from penncloud.platform.disks.lockfile import DirectoryLock
-from penncloud.platform.disks.plain_files import sync_directory
+from penncloud.platform.disks.plain_files import NO_SPACE, sync_directory
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.i18n import Listed, prefixed, tr
 from penncloud.services.backups.plan.plan import WRITABLE_PLACES
@@ -46,6 +46,18 @@ class TargetUnreachable(PennCloudError):
     """The server of the target does not answer, or not in time. It may do so later."""
 
 
+class TargetFull(PennCloudError):
+    """The server of the target has no space, or the quota is used up."""
+
+
+def lacks_space(error: BaseException) -> bool:
+    """Return whether an error of `Files`, or one that it has caused, tells that the target is full."""
+    if isinstance(error, OSError):
+        return error.errno in NO_SPACE
+    cause = error.__cause__
+    return isinstance(error, TargetFull) or (cause is not None and lacks_space(cause))
+
+
 class Traffic:
     """Counts the `bytes` to and from a target, and keeps those to it within `upload_limit`.
 
@@ -66,18 +78,23 @@ class Traffic:
         self._is_interrupted = False
 
     def interrupt(self) -> None:
-        """Make a thread that is sending raise KeyboardInterrupt, so that the process can exit."""
+        """Make a thread that sends or receives raise KeyboardInterrupt, so that the process can exit."""
         self._is_interrupted = True
 
+    def check_interrupt(self) -> None:
+        if self._is_interrupted:
+            raise KeyboardInterrupt
+
     def receive(self, data: bytes) -> bytes:
+        self.check_interrupt()
         self.bytes += len(data)
         return data
 
     def send(self, data: bytes) -> bytes:
         """Block until the data may be sent, and return it."""
         self.bytes += len(data)
-        if self._is_interrupted and data:
-            raise KeyboardInterrupt
+        if data:  # The lock of a bucket is empty, and is renewed until the end.
+            self.check_interrupt()
         if limit := self.upload_limit:
             now = self._clock()
             self._sent_until = max(self._sent_until, now - _BURST_S) + len(data) * 8 / (limit * 1e6)
@@ -111,7 +128,10 @@ class Files(Protocol):
         ...
 
     def sizes(self, folder: str) -> dict[str, int]:
-        """Return all files below a folder, each with an upper bound on its content size."""
+        """Return all files below a folder, each with an upper bound on its content size.
+
+        Afterwards, `read` returns the present content of a manifest, and no cached one.
+        """
         ...
 
     def read(self, name: str, offset: int, size: int) -> bytes:

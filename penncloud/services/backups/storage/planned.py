@@ -17,7 +17,7 @@ from attrs import field, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.i18n import message_of, shortened_cause, tr
 from penncloud.platform.text.sizes import size_text
 from penncloud.rpc.registration import DATA_VERSION
@@ -33,7 +33,7 @@ from penncloud.services.backups.plan.state import (
     next_backup,
 )
 from penncloud.services.backups.storage.contents import describe_gaps, verify_backup
-from penncloud.services.backups.storage.files import BackupDamaged
+from penncloud.services.backups.storage.files import BackupDamaged, TargetFull, lacks_space
 from penncloud.services.backups.storage.pruning import last_copies, prune
 from penncloud.services.backups.storage.repository import (
     Manifest,
@@ -125,7 +125,7 @@ class PlannedRun:
         state = await self._state()
         due = next_backup(self.stored.plan, state, self.environment.now())
         if backup or (not check and due is not None and due <= self.environment.now()):
-            manifest = await self.back_up(state.is_damaged)
+            manifest = await self._back_up_or_thin(state)
             waiting = self._permission.waiting(self.withheld)
             if waiting or state.unconfirmed:
                 await self.plans.record_unconfirmed(self.stored, waiting)
@@ -145,6 +145,15 @@ class PlannedRun:
             await self._check(state.kept[-1].name, state.check if is_partial else None)
         await self._thin()
         return await self._state()
+
+    async def _back_up_or_thin(self, state: State) -> Manifest:
+        """Back up. If the target is full, apply the retention, which may have been shortened for that."""
+        try:
+            return await self.back_up(state.is_damaged)
+        except (OSError, PennCloudError) as error:
+            if not (lacks_space(error) and await self._thin()):
+                raise
+        return await self.back_up(state.is_damaged)
 
     async def _require_earlier_backups(self, state: State) -> None:
         """Refuse a target that has become empty, or the backups would fill the disk below a mount point."""
@@ -191,14 +200,15 @@ class PlannedRun:
         if not problem:
             self.report(f"{name}: ok")
 
-    async def _thin(self) -> None:
+    async def _thin(self) -> bool:
+        """Delete the backups that the plan no longer keeps, and free space. Return whether there were any."""
         stored, state = await self.plans.read()
         # The plan may have changed during a long backup. If only its limit has, it keeps the same backups.
         if not stored or _without_limit(stored) != _without_limit(self.stored):
-            return
+            return False
         needed = last_copies(self.repository)
         if not state.kept or state.is_damaged or needed is None:
-            return
+            return False
         latest = state.kept[-1].name
         # Backups with later names are from a clock that was wrong, and must not displace the others.
         earlier = [name for name in self.repository.names() if name <= latest]
@@ -219,6 +229,7 @@ class PlannedRun:
                 )
         await self.plans.record_kept(self.stored, kept)
         await self._prune(next_backup(stored.plan, state, self.environment.now()))
+        return bool(removed)
 
     async def _prune(self, next_backup_at: float | None) -> None:
         """Free space, but interrupt that for the next backup."""
@@ -233,7 +244,7 @@ class PlannedRun:
         try:
             if freed := await self.environment.run_in_thread(work):
                 self.report(f"Freed {size_text(freed)}")
-        except (BackupDamaged, OSError) as error:
+        except (BackupDamaged, OSError, TargetFull) as error:
             self.report(f"No space was freed: {error}")
 
     def _is_needed_for_rollback(self, name: str, successor: str) -> bool:

@@ -5,12 +5,13 @@ with the new places and without unneeded cells. Each backup is read back and com
 then the manifests are replaced, and the old files deleted. So a crash at any point loses nothing, and the
 result has the same format as any backup.
 
-That is done in rounds, which limits both the additional space and what an interruption wastes.
+That is done in rounds, which limits both the additional space and what an interruption wastes. A round that
+does not fit into the target is halved.
 """
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
@@ -20,7 +21,7 @@ from attrs import define, evolve, field
 from msgspec.structs import replace
 
 from penncloud.platform.scheduling.long_work import chunks
-from penncloud.services.backups.storage.files import BackupDamaged
+from penncloud.services.backups.storage.files import BackupDamaged, TargetFull, lacks_space
 from penncloud.services.backups.storage.layers import (
     PackedValue,
     Run,
@@ -81,10 +82,19 @@ def prune(
     with closing(Scratch(SavedCell)) as packed:
         pruning = _Pruning(repository, packed, progress)
         rounds = pruning.plan_thorough() if is_thorough else pruning.plan()
-        for packs in rounds:
-            pruning.run_round(
-                repository.create(repository.unused_name(now(), PRUNED_SUFFIX)), packs
-            )
+        waiting = deque(rounds)
+        while waiting:
+            packs = waiting.popleft()
+            writer = repository.create(repository.unused_name(now(), PRUNED_SUFFIX))
+            try:
+                manifests = pruning.write_round(writer, set(packs))
+            except (OSError, TargetFull) as error:
+                half = len(packs) // 2
+                if not (half and lacks_space(error)):
+                    raise
+                waiting.extendleft((packs[half:], packs[:half]))
+                continue
+            pruning.switch_to(manifests)
             if should_stop():
                 break
     if not rounds:
@@ -188,7 +198,7 @@ class _Pruning:
         self._layer_bytes = sum(self.sizes.get(layer_path(each.name), 0) for each in layers)
         self._cell_bytes = sum(each.index.cell_bytes for each in layers)
 
-    def plan(self) -> list[set[str]]:
+    def plan(self) -> list[list[str]]:
         """Return the packs to rewrite in each round, the emptiest first. A round can have none."""
         total, pack_bytes = sum(self.sizes.values()), sum(self._pack_sizes.values())
 
@@ -214,7 +224,7 @@ class _Pruning:
             left -= max(0, waste[pack])
         return self._rounds(chosen)
 
-    def plan_thorough(self) -> list[set[str]]:
+    def plan_thorough(self) -> list[list[str]]:
         """Like `plan`, with all packs that have an unneeded byte."""
         self._survey()
         is_longer = self._repository.is_longer
@@ -240,32 +250,37 @@ class _Pruning:
             self._needed[cell.packed.pack] += stored_size(cell)
         return cell_bytes
 
-    def _rounds(self, packs: Iterable[str]) -> list[set[str]]:
+    def _rounds(self, packs: Iterable[str]) -> list[list[str]]:
         limit = max(
             ROUND_BYTES,
             _ROUND_SHARE * self._needed.total(),
             _ROUND_PER_LAYER_BYTE * self._layer_bytes,
         )
-        rounds: list[set[str]] = [set()]
+        rounds: list[list[str]] = [[]]
         size = 0
         for pack in packs:
             if size >= limit:
-                rounds.append(set())
+                rounds.append([])
                 size = 0
-            rounds[-1].add(pack)
+            rounds[-1].append(pack)
             size += self._needed[pack]
             self._planned_bytes += self._needed[pack]
         return rounds
 
-    def run_round(self, writer: BackupWriter, packs: set[str]) -> None:
+    def write_round(self, writer: BackupWriter, packs: set[str]) -> list[Manifest]:
+        """Write the files that replace some packs and all layers, and return the manifests for them."""
+        moved_before = self._moved_bytes
         try:
             with closing(Scratch(PackedValue)) as moved:
                 moved.add(self._move_values(writer, packs))
                 writer.finish_pack()
-                manifests = list(self._rewritten(writer, partial(_relocated, packs, moved)))
+                return list(self._rewritten(writer, partial(_relocated, packs, moved)))
         except BaseException:
             writer.abort()
+            self._moved_bytes = moved_before
             raise
+
+    def switch_to(self, manifests: list[Manifest]) -> None:
         self._repository.replace_manifests(manifests)
         self._manifests = manifests
 

@@ -54,6 +54,8 @@ from penncloud.services.backups.storage.files import (
     Directory,
     Files,
     NewFile,
+    TargetFull,
+    lacks_space,
     read_file,
     read_part,
     write_file,
@@ -79,6 +81,7 @@ from penncloud.services.backups.storage.legacy import (
     cells_without_index,
     cells_without_layers,
 )
+from penncloud.services.backups.storage.reading import UnlockedFiles
 from penncloud.store.lsm import keys
 from penncloud.store.lsm.cleared import Cleared
 from penncloud.store.lsm.history import History
@@ -125,10 +128,6 @@ class WrongKey(PennCloudError):
 
 class NoSuchBackup(PennCloudError):
     """The target does not contain this backup, or no backup at all."""
-
-
-class BackupPruned(PennCloudError):
-    """Another process has moved the data of a backup while it was read. Nothing is damaged."""
 
 
 class SavedTablet(msgspec.Struct, frozen=True):
@@ -337,16 +336,19 @@ class SavedCells:
 
 
 class Repository:
-    """A target with backups, which are encrypted if there is a `key`. The methods block."""
+    """A target with backups, which are encrypted if there is a `key`. The methods block.
+
+    Without `open_to_write`, those that read a backup can raise BackupPruned.
+    """
 
     def __init__(self, target: Path | Files, key: RecoveryKey | None = None) -> None:
         self._plain = Directory(target) if isinstance(target, Path) else target
-        self._files = self._plain if key is None else EncryptedFiles(self._plain, key)
+        decrypted = self._plain if key is None else EncryptedFiles(self._plain, key)
+        self._files = UnlockedFiles(decrypted)
         self._decompressor = zstandard.ZstdDecompressor()
-        # The newest layer of each manifest that was read. None if nobody else can prune the target.
-        self._read_layers: dict[str, str] | None = {}
         self.key = key
         self.label = self._plain.label
+        self.saved_checkpoints = 0
 
     def exists(self) -> bool:
         return read_file(self._plain, "FORMAT") is not None
@@ -364,7 +366,6 @@ class Repository:
                 )
             )
         self._files.lock()
-        self._read_layers = None
         try:
             if not self.exists():
                 write_file(self._plain, "FORMAT", self._format)
@@ -489,6 +490,11 @@ class Repository:
                 return found
         return None
 
+    def save_checkpoint(self, checkpoint: Checkpoint) -> None:
+        """Write a checkpoint, after `BackupWriter.keep_files`."""
+        write_file(self._files, _CHECKPOINT, encode_frame(checkpoint))
+        self.saved_checkpoints += 1
+
     def discard_checkpoint(self) -> None:
         """Give up an unfinished backup, and delete its files. Call `open_to_write` before."""
         if _CHECKPOINT in self._files.sizes("backups"):
@@ -508,10 +514,15 @@ class Repository:
         stored = self._files.sizes("backups")
         if _REPLACEMENTS not in stored:
             return
-        with contextlib.suppress(BackupDamaged):  # Each manifest is valid, whether old or new.
-            for name, text in read_frames(self._files, _REPLACEMENTS, tuple[str, bytes]):
-                if _manifest_path(name) in stored:
-                    write_file(self._files, _manifest_path(name), text)
+        try:
+            with contextlib.suppress(BackupDamaged):  # Each manifest is valid, whether old or new.
+                for name, text in read_frames(self._files, _REPLACEMENTS, tuple[str, bytes]):
+                    if _manifest_path(name) in stored:
+                        write_file(self._files, _manifest_path(name), text)
+        except (OSError, TargetFull) as error:
+            if lacks_space(error):  # Otherwise nobody could open the target to delete a backup.
+                self._files.delete(_REPLACEMENTS)
+            raise
         self._files.delete(_REPLACEMENTS)
 
     def remove(self, *names: str) -> None:
@@ -581,7 +592,7 @@ class Repository:
         """Return the manifest of a backup. Raises NoSuchBackup, BackupDamaged."""
         if not name.isalnum():
             raise NoSuchBackup(f"{name!r} is not the name of a backup")
-        text = read_file(self._files, _manifest_path(name))
+        text = self._files.read_manifest(_manifest_path(name))
         if text is None:
             raise NoSuchBackup(
                 tr("{target} contains no complete backup {name}", target=self.label, name=name)
@@ -596,8 +607,6 @@ class Repository:
         if self.key is None:
             # Without a key, these fields are not authenticated.
             manifest = msgspec.structs.replace(manifest, configuration="", plan=None)
-        if self._read_layers is not None and manifest.pack_uses:
-            self._read_layers[name] = max(each.layer or "" for each in manifest.tablets)
         cluster = manifest.cluster.removesuffix(COMPRESSED_MARK)
         # Its directory may have been renamed.
         return msgspec.structs.replace(manifest, name=name, cluster=cluster)
@@ -647,12 +656,7 @@ class Repository:
             return cell.value
         path, offset = pack_path(cell.packed.pack), cell.packed.offset
         size = cell.packed.compressed_size or cell.size
-        try:
-            stored = read_part(self._files, path, offset, _CHECKSUM_BYTES + size)
-        except BackupDamaged as error:
-            if isinstance(error.__cause__, FileNotFoundError):
-                self._check_not_pruned()
-            raise
+        stored = read_part(self._files, path, offset, _CHECKSUM_BYTES + size)
         value = stored[_CHECKSUM_BYTES:]
         if len(value) == size and checksum(value) == stored[:_CHECKSUM_BYTES]:
             if not cell.packed.compressed_size:
@@ -663,20 +667,6 @@ class Repository:
         raise BackupDamaged.of(
             self._files, path, tr("the value at offset {offset} is damaged", offset=offset)
         )
-
-    def _check_not_pruned(self) -> None:
-        """Raise BackupPruned if a pruning, which replaces all layers, is newer than a manifest in use."""
-        if not self._read_layers:
-            return
-        writers = map(_writer_of, self._files.sizes("layers"))
-        newest = max((each for each in writers if each.endswith(PRUNED_SUFFIX)), default="")
-        if newest > min(self._read_layers.values()):
-            raise BackupPruned(
-                tr(
-                    "{path} was pruned while it was being read. Run the command again",
-                    path=self.label,
-                )
-            )
 
     def verify(
         self,
@@ -861,10 +851,6 @@ class BackupWriter:
         assert self._pack is None
         self._written_bytes = self.written_bytes
         self._layers, self._new_packs = [], []
-
-    def save_checkpoint(self, checkpoint: Checkpoint) -> None:
-        """Write a checkpoint, after `keep_files`."""
-        write_file(self._files, _CHECKPOINT, encode_frame(checkpoint))
 
     def finish(self, manifest: Manifest) -> None:
         """Complete the backup."""
