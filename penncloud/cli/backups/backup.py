@@ -182,10 +182,8 @@ def _require_complete(arguments: argparse.Namespace, manifest: Manifest) -> None
 def _back_up(arguments: argparse.Namespace) -> int:
     cluster, credentials = get_cluster(arguments), get_credentials(arguments)
     traffic = Traffic(arguments.upload_limit)
-    has_resumed = False
 
     async def run(environment: Environment) -> int:
-        nonlocal has_resumed
         # Otherwise, Ctrl-C would wait for the end of an upload, or of the whole verification.
         environment.reactor.addSystemEventTrigger("before", "shutdown", traffic.interrupt)
         async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
@@ -208,7 +206,6 @@ def _back_up(arguments: argparse.Namespace) -> int:
                 )
             else:
                 manifest = await back_up()
-                has_resumed = source.has_resumed
             is_shared = await shares_disk(arguments, environment, plan_target(arguments.target))
             for text in repository.advice():
                 warn(text)
@@ -219,7 +216,10 @@ def _back_up(arguments: argparse.Namespace) -> int:
             except (Unavailable, StorageFailed) as error:
                 # The backup is complete, and a cloud whose disks are full needs one all the more.
                 print(f"penncloud: the cloud has not noted this backup: {error}", file=sys.stderr)
-            _require_complete(arguments, manifest)
+        # Earlier attempts may have saved data that is deleted by now. A move does not wait for that.
+        if source.has_resumed and not arguments.final:
+            await environment.run_in_thread(_free_space, repository, progress)
+        _require_complete(arguments, manifest)
         return DONE
 
     with Progress() as progress:
@@ -228,10 +228,7 @@ def _back_up(arguments: argparse.Namespace) -> int:
         files = open_target(arguments.target, traffic=traffic)
         with closing(Repository(files, key)) as repository:
             repository.open_to_write()
-            code = connector_of(arguments).run(run, credentials)
-            if has_resumed:  # Earlier attempts may have saved data that is deleted by now.
-                _free_space(repository, progress)
-            return code
+            return connector_of(arguments).run(run, credentials)
 
 
 def _find_key(arguments: argparse.Namespace, progress: Progress) -> RecoveryKey | None:

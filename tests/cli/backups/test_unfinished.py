@@ -3,6 +3,9 @@
 import contextlib
 import io
 
+from twisted.internet.defer import Deferred
+from twisted.python.failure import Failure
+
 from penncloud.cli.backups import _source, backup
 from penncloud.platform.errors import ConfigurationError
 from tests.harness.memory_connector import MemoryConnector
@@ -15,7 +18,7 @@ class UnfinishedBackupTests(TargetTestCase):
     def setUp(self):
         super().setUp()
         self.repository.close()
-        self.connector = MemoryConnector()
+        self.connector = MemoryConnector(finish=self.run_and_shut_down)
         self.connector.table, self.connector.environment = self.table, self.environment
         self.at_shutdown = []
         self.environment.reactor.addSystemEventTrigger = lambda *x: self.at_shutdown.append(x[2])
@@ -30,6 +33,15 @@ class UnfinishedBackupTests(TargetTestCase):
 
         self.patch(_source, "take_snapshot", take_snapshot)
         self.patch(_source, "shares_disk", shares_disk)
+
+    def run_and_shut_down(self, command):
+        outcome = []
+        Deferred.fromCoroutine(command).addBoth(outcome.append)
+        for trigger in self.at_shutdown:
+            trigger()
+        if isinstance(outcome[0], Failure):
+            outcome[0].raiseException()
+        return outcome[0]
 
     def back_up(self, *words, **faults):
         """Run the command on a `MeteredDirectory` with the attributes `faults`."""
@@ -65,8 +77,6 @@ class UnfinishedBackupTests(TargetTestCase):
 
     def test_shutdown_ends_the_transfers_also_without_a_limit(self):
         self.back_up()
-        for trigger in self.at_shutdown:
-            trigger()
         self.assertRaises(KeyboardInterrupt, self.files.read, "FORMAT", 0, 1)
         file = self.files.create("packs/new.pack")
         self.addCleanup(file.abort)

@@ -5,7 +5,7 @@ import random
 import shutil
 from itertools import count
 
-from penncloud.services.backups.storage import pruning
+from penncloud.services.backups.storage import checkpoints, pruning
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.files import BackupDamaged, Directory
 from penncloud.services.backups.storage.layers import SavedCell, read_frames
@@ -38,6 +38,8 @@ class PruningTestCase(TargetTestCase):
 
 class PruningTests(PruningTestCase):
     def check_shrinks(self, size):
+        # Smaller packs would often be wholly unneeded.
+        self.patch(checkpoints, "MIN_INTERVAL_BYTES", 100_000)
         total = 2_000_000 // size
         self.write(range(total), size)
         first = self.save()
