@@ -44,6 +44,11 @@ def add_directory_command(sources: Any) -> None:
         help="folder to import into, such as Archive/2020 (default: the top of the user's files or of"
         " the group's team folder)",
     )
+    parser.add_argument(
+        "--ignore-permissions",
+        action="store_true",
+        help="for a group: also import what fewer people may read than PATH, so that all members see it",
+    )
     add_encoding_option(parser, "the names that are not UTF-8")
     add_check_option(parser)
     add_cluster_options(parser)
@@ -61,7 +66,13 @@ def _import(arguments: argparse.Namespace) -> int:
     codec = arguments.encoding or _detect_codec(tree)
 
     def make(cloud: Cloud) -> DirectoryOrigin:
-        return DirectoryOrigin(cloud.environment, tree, top=arguments.folder, codec=codec)
+        return DirectoryOrigin(
+            cloud.environment,
+            tree,
+            top=arguments.folder,
+            codec=codec,
+            ignores_permissions=arguments.ignore_permissions,
+        )
 
     return run_origin(arguments, arguments.user, make, lists_all=True)
 

@@ -472,6 +472,9 @@ class MovedFiles:
         if entry and await self._can_merge(entry):
             is_merged = bool((await self._tree.list(entry.id, limit=1)).entries)
         else:
+            mark = await self._marks.get(CONTAINERS[self._key(path)]) if entry else None
+            if mark and await self._entry(mark.id):  # Another run has just created it.
+                return mark.id
             if entry:
                 name = await self._tree.distinct_name(parent_id, name, "folder")
             entry = await Editor(self._tree).create_folder(

@@ -16,6 +16,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run
 from penncloud.services.files.tree.entries import ROOT, Item
+from penncloud.services.files.tree.tree import Tree
 from penncloud.services.moving.directory.local_tree import LocalTree
 from penncloud.services.moving.directory.origin import DirectoryOrigin
 from penncloud.store.table import StorageFull
@@ -200,6 +201,18 @@ class LeftOutTests(DirectoryCase):
         self.assertEqual(output.count("left out: it contains a cloud's own data"), 2)
         self.assertIn("cannot be imported", self.command(path=self.nas / "cloud/etc", code=1))
 
+    def test_a_group_gets_restricted_items_only_on_request(self):
+        self.do(self.cloud.groups.create("sales"))
+        self.do(self.cloud.groups.update("sales", has_folder=True))
+        self.write({"boss/pay": b"1", "diary": b"2", "ours": b"3", "public": b"4"})
+        modes = {".": 0o750, "boss": 0o700, "diary": 0o600, "ours": 0o640, "public": 0o644}
+        for name, mode in modes.items():
+            (self.nas / name).chmod(mode)
+        self.assertIn("boss: fewer people may read it", self.command(owner="sales", code=1))
+        self.assertCountEqual(self.files("sales").values(), [b"3", b"4"])
+        self.assertIn("files: 2, there", self.command("--ignore-permissions", owner="sales"))
+        self.assertIn("files: 4", self.command())
+
     def test_an_unreadable_item_fails_alone_and_comes_later(self):
         files = {"a/x": b"1", "b": b"2", "c/y": b"3"}
         self.write(files)
@@ -312,6 +325,19 @@ class InterruptionTests(DirectoryCase):
             self.assertEqual(self.entries()["a"].modified, 1e9, after)
             self.assertEqual(len(self.entries()), 6, after)
         self.assertTrue(10 < after < 99, after)
+
+    def test_a_second_run_at_the_same_time_adds_no_folder(self):
+        self.write({"a/x": b"1"})
+        find = Tree.find
+
+        def overtaken(*arguments):
+            patch.restore()
+            self.copy()
+            return find(*arguments)
+
+        patch = self.patch(Tree, "find", overtaken)
+        self.copy()
+        self.assertEqual(list(self.entries()), ["a", "a/x"])
 
     def test_a_full_disk_stops_it_with_advice(self):
         self.command(code=1)

@@ -43,6 +43,10 @@ _SYSTEM_FOLDERS: Final = {
 }
 _KERNEL_FILE_SYSTEMS: Final = frozenset({"proc", "sysfs", "devtmpfs"})
 _CLOUD_DATA: Final = "it contains a cloud's own data or keys"
+_RESTRICTED: Final = (
+    "fewer people may read it than the rest, but all members would see it here;"
+    " import it separately, or add --ignore-permissions"
+)
 _SAMPLE_NAMES: Final = 500
 
 
@@ -96,6 +100,7 @@ class LocalTree:
         self._private = [each.stat() for each in private if os.path.exists(each)]
         try:
             os.scandir(self.root).close()
+            self._root_status = self.root.stat()
             for each in (self.root, *self.root.parents):
                 with _opened(each, os.O_PATH) as descriptor:
                     if self._is_cloud_data(descriptor):
@@ -116,8 +121,12 @@ class LocalTree:
                     found.legacy_names.append(_raw(name))
         return found
 
-    def walk(self) -> Iterator[LocalFolder | Skipped]:
-        """Yield each folder before its subfolders, or why it is left out."""
+    def walk(self, *, is_for_team: bool = False) -> Iterator[LocalFolder | Skipped]:
+        """Yield each folder before its subfolders, or why it is left out.
+
+        `is_for_team` refuses the items that some readers of the root may not read.
+        """
+        model = self._root_status if is_for_team else None
         # Each path comes with the identities of the folders above it.
         waiting: list[tuple[Names, tuple[object, ...]]] = [((), ())]
         while waiting:
@@ -128,7 +137,9 @@ class LocalTree:
                     if identity in above:
                         found: LocalFolder | Skipped = _note(path, "it repeats a folder above it")
                     else:
-                        found = self._why_left_out(path, descriptor) or _list(path, descriptor)
+                        found = self._why_left_out(path, descriptor) or _list(
+                            path, descriptor, model
+                        )
             except UnreadableNow as error:
                 found = failure(shown_path(path) or str(self.root), error, is_folder=True)
             yield found
@@ -186,38 +197,57 @@ class LocalTree:
         return all(os.access(x, os.F_OK, dir_fd=descriptor) for x in ("LOCK", "etc", "logs"))
 
 
-def _list(path: Names, descriptor: int) -> LocalFolder:
+def _list(path: Names, descriptor: int, model: os.stat_result | None) -> LocalFolder:
     folder = LocalFolder(path, os.fstat(descriptor).st_mtime)
     # The locale must not decide how names are read.
     names = (os.fsencode(x).decode(errors="surrogateescape") for x in os.listdir(descriptor))
     for name in sorted(names):
         try:
-            _add_entry(folder, name, descriptor)
+            _add_entry(folder, name, descriptor, model)
         except OSError as error:
             folder.left_out.append(failure(shown_path((*path, name)), _unreadable(error)))
     return folder
 
 
-def _add_entry(folder: LocalFolder, name: str, parent: int) -> None:
+def _add_entry(folder: LocalFolder, name: str, parent: int, model: os.stat_result | None) -> None:
+    """Add an item to the list where it belongs. It must be as readable as `model`, if there is one."""
     if name in _LITTER:
         folder.litter.append(name)
         return
     path = (*folder.path, name)
     status = os.lstat(_raw(name), dir_fd=parent)
+    is_folder = stat.S_ISDIR(status.st_mode)
     if stat.S_ISLNK(status.st_mode):
         target = shown_path([os.fsdecode(os.readlink(_raw(name), dir_fd=parent))])
         folder.left_out.append(_note(path, f"it is a symbolic link to {target}"))
-    elif stat.S_ISDIR(status.st_mode):
-        if reason := next((x for x, names in _SYSTEM_FOLDERS.items() if names.fullmatch(name)), ""):
-            folder.left_out.append(_note(path, reason))
-        else:
-            folder.subfolders.append(name)
-    elif not stat.S_ISREG(status.st_mode):
+    elif is_folder and (reason := _why_system_folder(name)):
+        folder.left_out.append(_note(path, reason))
+    elif not is_folder and not stat.S_ISREG(status.st_mode):
         folder.left_out.append(_note(path, "it is a socket, pipe or device"))
-    elif name.startswith("._") and _is_apple_double(name, parent):
+    elif not is_folder and name.startswith("._") and _is_apple_double(name, parent):
         folder.litter.append("._*")
+    elif model and _has_fewer_readers(status, model):
+        folder.left_out.append(Skipped(shown_path(path), _RESTRICTED, verdict="refused"))
+    elif is_folder:
+        folder.subfolders.append(name)
     else:
         folder.files.append(LocalFile.of(path, status))
+
+
+def _why_system_folder(name: str) -> str:
+    return next((reason for reason, names in _SYSTEM_FOLDERS.items() if names.fullmatch(name)), "")
+
+
+def _has_fewer_readers(item: os.stat_result, model: os.stat_result) -> bool:
+    """Return whether the permission bits keep somebody from reading `item` who may read `model`."""
+    if item.st_mode & stat.S_IROTH:
+        return False
+    if model.st_mode & stat.S_IROTH:
+        return True
+    is_for_same_group = bool(item.st_mode & stat.S_IRGRP) and item.st_gid == model.st_gid
+    if model.st_mode & stat.S_IRGRP:
+        return not is_for_same_group
+    return not is_for_same_group and item.st_uid != model.st_uid
 
 
 def _is_apple_double(name: str, parent: int) -> bool:

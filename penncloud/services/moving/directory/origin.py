@@ -15,6 +15,7 @@ from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.files.tree.entries import storable_name
 from penncloud.services.formats.ledger import Kind, Ledger, Tally
 from penncloud.services.formats.sources import Skipped, Unreadable
+from penncloud.services.identity.groups import find_group
 from penncloud.services.moving.destination import Destination
 from penncloud.services.moving.directory.local_tree import (
     FileChanged,
@@ -40,14 +41,22 @@ class DirectoryOrigin:
     """A local directory as an `Origin`. Its contents go into the folder `top`, or into the root.
 
     `codec` decodes the names that are not UTF-8.
+    `ignores_permissions`: a group also gets the items that fewer people may read than the directory.
     """
 
     def __init__(
-        self, environment: Environment, tree: LocalTree, *, top: Names = (), codec: str = ""
+        self,
+        environment: Environment,
+        tree: LocalTree,
+        *,
+        top: Names = (),
+        codec: str = "",
+        ignores_permissions: bool = False,
     ) -> None:
         self._in_thread = environment.run_in_thread
         self._tree = tree
         self._top = top
+        self._ignores_permissions = ignores_permissions
         self._conventions = Conventions(codec, has_early_times=True)
         self._large_files = DeferredSemaphore(_LARGE_FILES_AT_ONCE)
 
@@ -59,7 +68,8 @@ class DirectoryOrigin:
         source = key_of("directory", str(self._tree.root), *self._top)
         moved, ledger = destination.files_from(source, self._conventions), destination.ledger
         litter = Counter[str]()
-        folders = self._tree.walk()
+        is_group = await find_group(destination.common.table, destination.owner) is not None
+        folders = self._tree.walk(is_for_team=is_group and not self._ignores_permissions)
         pool = TaskPool(_FILES_AT_ONCE)
         try:
             while folder := await self._in_thread(next, folders, None):
