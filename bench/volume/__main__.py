@@ -1,6 +1,6 @@
 """Measures a cloud with a large amount of files, beside `rclone serve webdav` where that applies.
 
-`python -m bench.volume [--gigabytes N]` runs these parts, each with a new cloud in one process:
+`python -m bench.volume [--gigabytes N]` runs these parts, each with a new cloud:
 
 files           uploads photos, videos and small files over WebDAV, downloads and verifies them, moves them
                 into a team folder, copies them, restores a version of a video, and deletes everything
@@ -10,6 +10,7 @@ import          runs `penncloud import directory`, and `rclone copy` to rclone's
 
 The data is generated as a stream and deleted afterwards. The disk needs room for twice its size.
 PennCloud answers when the data is on its disk. rclone's server does not, so its times include a `sync`.
+The times of the import include the start of the command.
 """
 
 from __future__ import annotations

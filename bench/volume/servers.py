@@ -173,8 +173,10 @@ def new_cloud(run: Run, revision: Revision) -> Iterator[Cloud]:
 
 @contextmanager
 def cloud_in(directory: Path, run: Run, revision: Revision, *options: str) -> Iterator[Cloud]:
+    """Run a cloud in one process, or with `options` of `penncloud up` in a process for each server."""
+    setup = "cluster" if options else "single"
     with clouds.start(
-        "single", directory, run.certificate, revision, run.settings, options=options
+        setup, directory, run.certificate, revision, run.settings, options=options
     ) as up:
         [machine], [url] = up.machines, up.urls
         user = User(url, "ada", timeout_s=TIMEOUT_S)

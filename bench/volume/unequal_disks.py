@@ -22,6 +22,13 @@ from bench.volume.servers import Dav, Figures, Run, cloud_in
 _DISKS_MB: Final = (120, 400, 400, 400)
 # The largest C for which the sum of min(disk, C) is at least 3 C.
 _POSSIBLE_MB: Final = sum(_DISKS_MB) // 3
+_OPTIONS: Final = (
+    f"--storage={len(_DISKS_MB)}",
+    "--coordinators=1",
+    "--http=1",
+    "--set=http.workers=0",
+    "--set=coordinator.heartbeat_ms=500",
+)
 _FILE_BYTES: Final = 2 * MB
 # A refusal is final once it has lasted so long. Until then, replicas may be moving.
 _MAX_REFUSED_S: Final = 60.0
@@ -53,7 +60,7 @@ def _fill(directory: Path, run: Run, revision: Revision) -> tuple[int, int]:
         disk.mkdir(parents=True)
         options = f"size={megabytes * MB},mode=0700"
         subprocess.run(["mount", "-t", "tmpfs", "-o", options, "tmpfs", disk], check=True)
-    with cloud_in(directory, run, revision, f"--storage={len(_DISKS_MB)}") as cloud:
+    with cloud_in(directory, run, revision, *_OPTIONS) as cloud:
         dav, stored, refused_at = Dav(cloud.server.url), 0, []
         last_success = time.monotonic()
         while True:

@@ -94,6 +94,7 @@ EXECUTED_BY = {
     r"penncloud move .*": "tests.cli.data.test_move.MoveCommandTests",
     r"penncloud import contacts .*": "tests.cli.data.test_contacts.ImportTests",
     r"penncloud import dav .*": "tests.interop.suite_dav_imports.DavImportTests",
+    r"penncloud import directory( .*)?": "tests.cli.data.test_import_directory.CopyingTests",
     r"penncloud import pst( .*)?": "tests.services.moving.test_outlook.ImportTests.test_command",
     r"(/usr/bin/time )?penncloud import takeout( .*)?": (
         "tests.services.moving.test_takeout.LayoutTests.test_command"
@@ -191,6 +192,9 @@ EXECUTED_BY = {
     r"rclone touch": "tests.web.dav.test_current_rclone.CurrentRcloneTests",
     r"twistd penncloud-ROLE": "tests.platform.test_toml_files.OptionTests",
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks_of_files",
+    r"python -m bench\.volume( .*)?|rclone copy": (
+        "tests.documentation.test_commands.ScriptTests.test_benchmarks_of_files"
+    ),
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
     r"python -m bench\.day( .*)?": "tests.bench.test_day.DayTests",
     r"\S*python -m bench\.pages( .*)?": "tests.bench.test_pages.PagesTests",
