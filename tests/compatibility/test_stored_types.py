@@ -14,6 +14,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.stored import Stored, decode_json, unknown_fields
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.backups.storage.repository import Repository
+from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.migrations import Migration
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.services.identity.links.link import PublicLink
@@ -25,7 +26,7 @@ from tests.packaging.releases import PREVIOUS
 
 # Changes since the previous release, as the test reports them.
 # These are written only after the finalization of their migration.
-GATED: dict[str, Migration] = {}
+GATED: dict[str, Migration] = {"blob-owners/*: new row": NEW_FORMATS}
 # The previous release may drop these new fields, with the result given.
 LOSABLE: dict[str, str] = {}
 # The previous release and this one work with these, for the reason given.

@@ -30,8 +30,10 @@ class UnreliableTable(MemoryTable):
     `is_row_unavailable(row)`: calls on this row raise Unavailable. `mutations_left`: after this number of
     mutations the others raise Unavailable. With `loses_responses` those are executed nevertheless.
     `accepted_bytes`: disk space is low, and mutations with larger values raise StorageFull.
+    `before_mutation` is called before each mutation.
     """
 
+    before_mutation: Callable[[], None] = lambda: None
     hold: Callable[[bytes], bool] = lambda row: False
     is_row_unavailable: Callable[[bytes], bool] = lambda row: False
     accepted_bytes: int | None = None
@@ -44,6 +46,7 @@ class UnreliableTable(MemoryTable):
         self, row: bytes, operations: Sequence[SubOperation], *, deadline_s: float | None = None
     ) -> MutationResult:
         await self._wait(row)
+        self.before_mutation()
         puts = [one for one in operations if isinstance(one, PutCell | AppendCell)]
         if (
             self.accepted_bytes is not None

@@ -14,6 +14,9 @@ deletes used ones. The kind of such a row includes `BLOB_CELLS`.
     delete    write garbage/ID in the mutation that removes the reference
     collect   replace expired pending/ID by garbage/ID; delete the chunks of garbage/ID, then garbage/ID
 
+A shared blob is a copy that reads the chunks of another blob. It has its own id and owner, and takes the same
+steps. Collecting either of them deletes the chunks only if the other is gone too, see `blob_owners`.
+
 Row `preview/ID` has pictures of the blob, see `files.contents.pictures`. It is deleted with the chunks.
 
 Because publishing requires an unchanged pending/ID, an upload whose chunks are being collected cannot be
@@ -33,7 +36,7 @@ import math
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Sequence
 from itertools import islice
-from typing import Final
+from typing import Final, Protocol
 
 import msgspec
 import zstandard
@@ -46,6 +49,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling import long_work
 from penncloud.platform.stored import Stored, decode_json
+from penncloud.services.base.blob_owners import BlobOwners
 from penncloud.services.base.blob_reservations import Reservations
 from penncloud.services.base.concurrency import TaskPool, gather, gather_limited
 from penncloud.services.base.records import (
@@ -78,6 +82,8 @@ _CHUNKS_PER_WRITER: Final = 4
 _CONCURRENT_WRITES: Final = 8
 # Smaller pieces of a chunk are joined at once, because each piece needs additional memory.
 _MIN_PIECE_BYTES: Final = 4096
+# A writer keeps a content up to this size, so that `is_equal` need not read it back.
+_KEPT_BYTES: Final = 64 * 1024
 # Chunks that a reader holds in memory besides the one that it has yielded.
 _MAX_READ_AHEAD: Final = 3
 _CONCURRENT_DELETIONS: Final = 8
@@ -86,6 +92,11 @@ _BLOBS_PER_BATCH: Final = 32
 _CHUNKS_PER_RENEWAL: Final = 64
 RENEW_S: Final = 600.0
 EXPIRE_S: Final = 24 * 3600.0
+# A shared blob is published at once. Until it expires, it keeps a content that others may have deleted.
+_SHARE_EXPIRE_S: Final = 600.0
+_CONCURRENT_SHARES: Final = 32
+# Two contents that take longer to compare count as different.
+MAX_COMPARING_S: Final = 30.0
 # Chunks that a reserved blob can get before its first renewal. If it stays unused, each costs a deletion.
 _RESERVED_CHUNKS: Final = 4
 # Deleted blobs are kept for a while, for downloads in progress.
@@ -157,19 +168,29 @@ class BlobRef(Stored, frozen=True, omit_defaults=True):
     row: str = ""
     # Chunks that are shorter than their content are compressed with zstd.
     is_compressed: bool = False
+    # Of a shared blob: the id under which the chunks are stored.
+    shares: str = ""
+
+    @property
+    def content_id(self) -> str:
+        """The id of the chunks and previews. Blobs with the same one have the same content."""
+        return self.shares or self.id
 
     @property
     def chunks(self) -> int:
-        """The number of chunks stored under this blob's id; 0 for an inline blob.
+        """The number of chunks stored under `content_id`; 0 for an inline blob.
 
         For a blob concatenated from other blobs, these chunks hold the list of those blobs.
         """
         return 0 if self.row else -(-(self.parts_bytes or self.size) // self.chunk_bytes)
 
 
-class _Pending(Stored, frozen=True):
+class _Pending(Stored, frozen=True, omit_defaults=True):
     touched: float  # time of the last renewal in Unix seconds
     chunks: int  # upper bound of the number of chunks
+    # Only of a shared blob, as in `BlobRef`.
+    shares: str = ""
+    parts_bytes: int = 0
 
 
 class _Garbage(Stored, frozen=True, omit_defaults=True):
@@ -177,6 +198,7 @@ class _Garbage(Stored, frozen=True, omit_defaults=True):
     chunks: int
     removed: int = 0  # chunks that are already deleted
     parts_bytes: int = 0  # as in `BlobRef`
+    shares: str = ""  # likewise
 
 
 BLOB_CELLS: Final = Layout()
@@ -189,19 +211,75 @@ _GARBAGE: Final = BLOB_CELLS.columns(
 INLINE_CONTENTS: Final = BLOB_CELLS.columns("content/BLOB", BYTES, "the content of a small blob")
 
 
+class NewBlob(Protocol):
+    """A blob that nothing refers to yet. See `BlobWriter` for the methods."""
+
+    @property
+    def content(self) -> bytes | None:
+        """The content, if it is small and still in memory."""
+
+    def publish_operations(self) -> list[SubOperation]: ...
+
+    async def check_not_expired(self) -> None: ...
+
+    async def abort(self) -> object: ...
+
+
+class PublishedBlob:
+    """Stands for a `NewBlob` in a mutation that moves a reference within its row."""
+
+    content = None
+
+    def publish_operations(self) -> list[SubOperation]:
+        return []
+
+    async def check_not_expired(self) -> None:
+        """Do nothing: a published blob does not expire."""
+
+    async def abort(self) -> None:
+        """Do nothing: the blob keeps its old reference."""
+
+
+@frozen
+class SharedBlob:
+    """A new blob that reads the chunks of another one. Returned by `Blobs.share`."""
+
+    ref: BlobRef
+    _owner: Row
+    _pending: _Pending
+    _version: int
+    content: None = None
+
+    def publish_operations(self) -> list[SubOperation]:
+        column = _PENDING[self.ref.id]
+        return [column.if_version(self._version), column.delete()]
+
+    async def check_not_expired(self) -> None:
+        if not await self._owner.read(_PENDING[self.ref.id]):
+            raise UploadExpired
+
+    async def abort(self) -> None:
+        # It has been published, or it expires.
+        with contextlib.suppress(PennCloudError):
+            await self._owner.mutate(_expire(self.ref.id, self._version, self._pending))
+
+
 @frozen
 class InlineBlob:
     """A new small blob that is stored in its owner's row, by the same mutation that refers to it."""
 
     ref: BlobRef
-    _content: bytes
+    content: bytes
 
     def publish_operations(self) -> list[SubOperation]:
         """Return the operation that writes the content, to run in the mutation that saves its `BlobRef`."""
-        return [INLINE_CONTENTS[self.ref.id].put(self._content)] if self._content else []
+        return [INLINE_CONTENTS[self.ref.id].put(self.content)] if self.content else []
 
     async def check_not_expired(self) -> None:
         """Do nothing: the content is not stored before it is published, so it cannot expire."""
+
+    async def abort(self) -> None:
+        """Do nothing, for the same reason."""
 
 
 class _Pieces:
@@ -243,6 +321,7 @@ class BlobWriter:
         self._compress = compress
         self.id = blob_id
         self.size = 0
+        self.content: bytes | None = None
         self._table = owner.table
         self._slots = slots
         self._owner = owner
@@ -276,6 +355,8 @@ class BlobWriter:
         """
         if self._ref is None:
             self._writes.check()
+            if self.size <= _KEPT_BYTES:
+                self.content = self._buffer.join()
             if self._buffer.size:
                 await self._write_chunk()
             await self._writes.finish()
@@ -451,6 +532,63 @@ class Blobs:
             content,
         )
 
+    async def share(self, owner: Row, originals: Sequence[BlobRef]) -> list[SharedBlob]:
+        """Return new blobs that read the chunks of up to 100 others, which are not inline.
+
+        Before publishing them, the caller has to check that the references to the originals still exist.
+        Otherwise the chunks may be gone. Raises Conflict if the new blobs have been collected already.
+        """
+        owner, now = self._direct(owner), self._now()
+        refs = [
+            msgspec.structs.replace(each, id=self._entropy(16).hex(), shares=each.content_id)
+            for each in originals
+        ]
+        pending = {x.id: _Pending(now, x.chunks, x.shares, x.parts_bytes) for x in refs}
+        version = (await owner.mutate([_PENDING[x].put(y) for x, y in pending.items()])).version
+        await gather_limited(_CONCURRENT_SHARES, map(self.confirm_owner, refs))
+        if not all(await owner.get_many([_PENDING[each] for each in pending])):
+            # The collector may have been there before they were in the lists.
+            unused = [step for each in refs for step in self.delete_operations(each)]
+            await owner.mutate([*(_PENDING[each].delete() for each in pending), *unused])
+            raise Conflict(0, None)
+        return [SharedBlob(each, owner, pending[each.id], version) for each in refs]
+
+    async def confirm_owner(self, ref: BlobRef) -> None:
+        """Make sure that a blob counts as an owner of its chunks, as it may not after a restore."""
+        if ref.chunks:
+            await BlobOwners(self._table, ref.content_id).add(ref.id)
+
+    async def is_shared(self, ref: BlobRef) -> bool:
+        """Return whether other blobs may have the same chunks."""
+        return bool(ref.shares) or await BlobOwners(self._table, ref.id).is_shared()
+
+    async def is_equal(self, one: BlobRef, other: BlobRef, content: bytes | None = None) -> bool:
+        """Return whether two blobs are readable, and found to be equal within `MAX_COMPARING_S`.
+
+        `content` is that of `other`, if the caller has it.
+        """
+        if one.size != other.size:
+            return False
+        if one.content_id == other.content_id:
+            return True
+        end_s = self._environment.reactor.seconds() + MAX_COMPARING_S
+        with skipping_lost():
+            if content is not None:
+                return b"".join([each async for each in self.read(one)]) == content
+            async with (
+                contextlib.aclosing(self.read(one)) as pieces,
+                contextlib.aclosing(self.read(other)) as other_pieces,
+            ):
+                ahead = b""
+                async for piece in pieces:
+                    while len(ahead) < len(piece):
+                        ahead += await anext(other_pieces)
+                    if not ahead.startswith(piece) or self._environment.reactor.seconds() > end_s:
+                        return False
+                    ahead = ahead[len(piece) :]
+            return True
+        return False
+
     async def adopt(self, owner: Row, ref: BlobRef) -> tuple[BlobRef, list[SubOperation]]:
         """Transfer a blob to another owner row. Return its new reference and the operations to run there.
 
@@ -464,11 +602,11 @@ class Blobs:
 
     def delete_operations(self, ref: BlobRef) -> list[SubOperation]:
         """Return operations that mark a blob for garbage collection, to run when its last reference goes."""
-        garbage = _Garbage(self._now(), ref.chunks, parts_bytes=ref.parts_bytes)
+        garbage = _Garbage(self._now(), ref.chunks, parts_bytes=ref.parts_bytes, shares=ref.shares)
         return [_GARBAGE[ref.id].put(garbage)]
 
     async def delete_now(self, ref: BlobRef) -> None:
-        """Delete the chunks of a blob that was not joined. Doing it again is no error."""
+        """Delete the chunks of a blob that was neither joined nor shared. Doing it again is no error."""
         await _delete_chunks(self._table, ref.id, 0, ref.chunks)
 
     async def read(
@@ -530,7 +668,7 @@ class Blobs:
         """Return the blobs of which a joined blob consists, or the blob itself if it was not joined."""
         if not ref.parts_bytes:
             return [ref]
-        stored = BlobRef(ref.id, ref.parts_bytes, ref.chunk_bytes)
+        stored = BlobRef(ref.content_id, ref.parts_bytes, ref.chunk_bytes)
         pieces = [piece async for piece in self.read(stored)]
         return decode_json(b"".join(pieces), list[BlobRef])
 
@@ -539,7 +677,7 @@ class Blobs:
             if ref.row:
                 cell = await self._view.get(ref.row.encode(), INLINE_CONTENTS[ref.id].name)
             else:
-                cell = await self._view.get(_chunk_row(ref.id, number), BLOB_COLUMN)
+                cell = await self._view.get(_chunk_row(ref.content_id, number), BLOB_COLUMN)
         except StorageFailed as error:
             if error.code != DAMAGED:
                 raise
@@ -551,7 +689,9 @@ class Blobs:
                     return zstandard.decompress(cell.value)
         if cell is None or len(cell.value) != expected:
             found = "is missing" if cell is None else f"has {len(cell.value)} bytes"
-            raise BlobDamaged(f"chunk {number} of blob {ref.id} {found}, expected {expected} bytes")
+            raise BlobDamaged(
+                f"chunk {number} of blob {ref.content_id} {found}, expected {expected} bytes"
+            )
         return cell.value
 
     async def collect(
@@ -564,7 +704,8 @@ class Blobs:
         """
         owner = self._direct(owner)
         async for pending in owner.scan(_PENDING):
-            if self._now() - pending.value.touched >= expire_s:
+            limit_s = min(expire_s, grace_s, _SHARE_EXPIRE_S) if pending.value.shares else expire_s
+            if self._now() - pending.value.touched >= limit_s:
                 # Conflict: its writer has renewed it, or another server has collected it.
                 with contextlib.suppress(Conflict):
                     await owner.mutate(_expire(pending.key, pending.version, pending.value))
@@ -596,7 +737,9 @@ class Blobs:
         """Yield the unused blobs of an owner that are not collected yet. Their sizes are upper bounds."""
         async for each in owner.scan(_GARBAGE):
             size = each.value.chunks * CHUNK_BYTES
-            yield BlobRef(each.key, size, CHUNK_BYTES, each.value.parts_bytes)
+            yield BlobRef(
+                each.key, size, CHUNK_BYTES, each.value.parts_bytes, shares=each.value.shares
+            )
 
     async def collect_now(self, owner: Row) -> None:
         """Like `collect`, but without the grace period for downloads. Running uploads are unaffected."""
@@ -608,7 +751,8 @@ class Blobs:
         """Return the Unix time at which `collect` has something to delete, if there is one."""
         owner, first = self._direct(owner), math.inf
         async for pending in owner.scan(_PENDING):
-            first = min(first, pending.value.touched + EXPIRE_S)
+            expire_s = _SHARE_EXPIRE_S if pending.value.shares else EXPIRE_S
+            first = min(first, pending.value.touched + expire_s)
         async for garbage in owner.scan(_GARBAGE):
             first = min(first, garbage.value.since + GRACE_S)
         return None if first == math.inf else first
@@ -632,16 +776,29 @@ class Blobs:
             for x in records
             if x.value.since <= unused_since and x.value.chunks <= 1 and not x.value.parts_bytes
         ]
-        await gather(_delete_chunks(self._table, x.key, 0, 1) for x in small if x.value.chunks)
-        if inline := [INLINE_CONTENTS[x.key].delete() for x in small if not x.value.chunks]:
-            await owner.mutate(inline)
-        await gather(BLOB_PREVIEWS.open(self._table, x.key).delete_all() for x in small)
+        await gather(self._release(owner, x) for x in small if x.value.chunks)
+        if inline := [x.key for x in small if not x.value.chunks]:
+            await owner.mutate([INLINE_CONTENTS[each].delete() for each in inline])
+            await gather(BLOB_PREVIEWS.open(self._table, each).delete_all() for each in inline)
         if small:
             await owner.mutate([step for x in small for step in x.replace(None)])
         return {x.key for x in small}
 
     async def _delete_garbage(self, owner: Row, record: Record[str, _Garbage]) -> bool:
-        blob_id, garbage, version = record.key, record.value, record.version
+        if not record.value.chunks:
+            await owner.delete(INLINE_CONTENTS[record.key])
+            await BLOB_PREVIEWS.open(self._table, record.key).delete_all()
+        elif not await self._release(owner, record):
+            return False
+        return await owner.delete(record.column)
+
+    async def _release(self, owner: Row, record: Record[str, _Garbage]) -> bool:
+        """Delete the chunks of an unused blob unless others share them. Return whether that is done."""
+        garbage, version = record.value, record.version
+        blob_id = garbage.shares or record.key
+        owners = BlobOwners(self._table, blob_id)
+        if not await owners.remove(record.key):
+            return True
         if garbage.parts_bytes:
             await self._delete_parts(owner, BlobRef(blob_id, 0, CHUNK_BYTES, garbage.parts_bytes))
         for start in range(garbage.removed, garbage.chunks, _DELETIONS_PER_RECORD):
@@ -653,10 +810,9 @@ class Blobs:
                     return False  # Another server is deleting the same blob.
             stop = min(garbage.chunks, start + _DELETIONS_PER_RECORD)
             await _delete_chunks(self._table, blob_id, start, stop)
-        if not garbage.chunks:
-            await owner.delete(INLINE_CONTENTS[blob_id])
         await BLOB_PREVIEWS.open(self._table, blob_id).delete_all()
-        return await owner.delete(record.column)
+        await owners.forget()
+        return True
 
     async def _delete_parts(self, owner: Row, joined: BlobRef) -> None:
         """Mark for garbage collection the blobs from which an unused blob was concatenated. Idempotent."""
@@ -672,7 +828,8 @@ class Blobs:
 
 def _expire(blob_id: str, version: int, pending: _Pending) -> list[SubOperation]:
     # The blob was never published, so no grace period is needed.
-    column, garbage = _PENDING[blob_id], _Garbage(0.0, pending.chunks)
+    column = _PENDING[blob_id]
+    garbage = _Garbage(0.0, pending.chunks, parts_bytes=pending.parts_bytes, shares=pending.shares)
     return [column.if_version(version), column.delete(), _GARBAGE[blob_id].put(garbage)]
 
 
@@ -697,7 +854,7 @@ async def delete_late_previews(table: Table, ref: BlobRef) -> None:
     """
     for row, column, _ in islice(chunk_cells(ref), 1):
         if await table.get_many(row, [column], max_value=0) == [None]:
-            await BLOB_PREVIEWS.open(table, ref.id).delete_all()
+            await BLOB_PREVIEWS.open(table, ref.content_id).delete_all()
 
 
 def chunk_cells(ref: BlobRef) -> Iterator[tuple[bytes, bytes, int]]:
@@ -709,7 +866,7 @@ def chunk_cells(ref: BlobRef) -> Iterator[tuple[bytes, bytes, int]]:
         yield ref.row.encode(), INLINE_CONTENTS[ref.id].name, ref.size
     for number in range(ref.chunks):
         remaining = (ref.parts_bytes or ref.size) - number * ref.chunk_bytes
-        yield _chunk_row(ref.id, number), BLOB_COLUMN, min(ref.chunk_bytes, remaining)
+        yield _chunk_row(ref.content_id, number), BLOB_COLUMN, min(ref.chunk_bytes, remaining)
 
 
 def _chunk_row(blob_id: str, number: int) -> bytes:

@@ -2,6 +2,7 @@
 
 A feature offers an `ItemFinder`, which claims its cells in an `ItemSearch`. A chunk does not know who
 refers to it, so the finders scan the references of one owner after another, until all chunks are claimed.
+A shared chunk can belong to any number of items, so for it they scan all owners.
 
     for item in await find_items(cloud, [(cell.row, cell.col) for cell in damage.cells]):
         print(item.label)
@@ -88,6 +89,8 @@ class ItemSearch:
         self._by_blob: dict[str, list[CellName]] = defaultdict(list)
         self._by_row: dict[bytes, list[CellName]] = defaultdict(list)
         self._chunks: set[CellName] = set()
+        self._shared: set[CellName] = set()
+        self._unused_by_some: set[CellName] = set()
         for row, column in self.unclaimed:
             if blob_id := _blob_of(row, column):
                 self._by_blob[blob_id].append((row, column))
@@ -101,11 +104,11 @@ class ItemSearch:
         return bool(self._chunks)
 
     async def owners(self) -> AsyncIterator[str]:
-        """Yield users and groups, as long as chunks are not claimed."""
+        """Yield users and groups, as long as chunks are not claimed, or if some are shared."""
         if self.has_chunks:
             async for owner in self._owners():
                 yield owner
-                if not self._chunks:
+                if not self._chunks and not self._shared:
                     return
 
     def rows_of(self, kind: RowKind) -> Iterator[tuple[str, list[CellName]]]:
@@ -124,11 +127,13 @@ class ItemSearch:
 
     async def chunks_of(self, ref: BlobRef) -> list[CellName]:
         """Return the wanted cells that hold the content of a blob."""
-        found = list(self._by_blob.get(ref.id, ()))
+        found = list(self._by_blob.get(ref.content_id, ()))
         if ref.parts_bytes and not found:
             with skipping_lost():
                 for part in await self._blobs.parts(ref):
                     found += self._by_blob.get(part.id, ())
+        if found and await self._blobs.is_shared(ref):
+            self._shared.update(found)
         return found
 
     def add(self, item: DamagedItem) -> None:
@@ -142,7 +147,18 @@ class ItemSearch:
 
     def add_unused(self, cells: Sequence[CellName]) -> None:
         """Claim cells that are about to be deleted."""
-        self.add(DamagedItem(name=_UNUSED, cells=cells, is_needed=False))
+        if self._shared.isdisjoint(cells):
+            self.add(DamagedItem(name=_UNUSED, cells=cells, is_needed=False))
+        else:
+            self._unused_by_some.update(cells)
+
+    def finish(self) -> None:
+        """Claim the shared chunks that no owner needs. Call this after all finders.
+
+        They count as needed, because the scan can miss a file that moves between owners meanwhile.
+        """
+        if cells := sorted(self._unused_by_some & self.unclaimed):
+            self.add(DamagedItem(name=_UNUSED, cells=cells))
 
     async def add_garbage(self, owner: ReadOnlyRow) -> None:
         """Claim the chunks of the blobs that a row has deleted, and that wait for the collector."""

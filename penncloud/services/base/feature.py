@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from penncloud.services.base.access_rules import AccessRule, replaced_key
 from penncloud.services.base.audit.access_rules import LOG_RULES
 from penncloud.services.base.audit.entries import ACTIONS_ROW, FAILURES_ROW, LOGINS_ROW
+from penncloud.services.base.blob_owners import BLOB_OWNER_ROWS
 from penncloud.services.base.blobs import CHUNK_ROWS
 from penncloud.services.base.declarations import Feature, Inheritance
 from penncloud.services.base.jobs.migrator import SWEEP_ROW, Migrator
@@ -29,6 +30,7 @@ class BaseFeature(Feature):
     )
     rows = (
         CHUNK_ROWS,
+        BLOB_OWNER_ROWS,
         JOB_ROWS,
         MIGRATIONS_ROW,
         SWEEP_ROW,

@@ -30,6 +30,7 @@ async def find_items(common: Common, cells: Iterable[CellName]) -> list[DamagedI
     for finder in common.all_offered(ItemFinder):
         with skipping_lost():
             await finder.find_items(search)
+    search.finish()
     return search.items + [_as_item(*each) for each in sorted(search.unclaimed)]
 
 

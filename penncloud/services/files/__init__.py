@@ -5,7 +5,7 @@ Each folder imports only those before it:
 - `tree`: how one owner's files are stored, and `Tree`, whose type tells the right to them
 - `history`: versions, the trash, the latest uploads, and who may see a file's `past`
 - `contents`: pictures, words and charsets of files
-- `writing`: uploads, moves, copies, and the quota
+- `writing`: uploads, moves, copies with their `staging`, and the quota
 - `search`, `shares`: the indexes of names and words; shares and links as they are stored, and who can
   open a file, in `access_list`
 - `home`: what a user sees of several trees, and the checks of rights

@@ -17,13 +17,13 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from penncloud.platform.scheduling.awaiting import next_or_none
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.files.documents.pasted_pictures import PastedPictures
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.history.past import with_owner
 from penncloud.services.files.history.trash import Trash, all_trashed
-from penncloud.services.files.history.versions import add_version
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.shares.shares import unmount
 from penncloud.services.files.tree.audience_index import (
@@ -44,7 +44,7 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.files.writing.copying import CopiedFile, Copier
+from penncloud.services.files.writing.copying import Copier
 from penncloud.services.files.writing.document_moves import DocumentMoves
 from penncloud.services.files.writing.editing import Editor
 from penncloud.services.identity.accounts import find_account
@@ -127,6 +127,7 @@ class AudienceFolders:
             return False
         return await self._trees.grants.audiences.includes(grant.audience, user)
 
+    @retry_on_conflict
     async def _pass_on(self, grant: Grant) -> None:
         source = self._trees.as_owner(grant.owner)
         if await source.row.get(TREE) == "closed":  # All files are going to a new owner.
@@ -136,7 +137,7 @@ class AudienceFolders:
             if await find_moved(self._trees.table, grant.item):
                 await self._erase_original(grant)
             return
-        folder = found[1]
+        folder = await source.with_size(found[1])
         if begun := await self._find_copy(grant) or await self._begin_copy(source, folder, grant):
             target, copy = begun
             copier = Copier(source, target, is_move=True)
@@ -157,7 +158,7 @@ class AudienceFolders:
         self, source: Tree[Manage], folder: Entry, grant: Grant
     ) -> tuple[Tree[Manage], Entry] | None:
         """Create an empty folder for the copy, or return None if no member is left."""
-        successor = await self._choose_successor(grant, await source.with_size(folder))
+        successor = await self._choose_successor(grant, folder)
         if not successor:
             return None
         target = self._target(successor, grant)
@@ -195,15 +196,12 @@ class AudienceFolders:
         self, copier: Copier, folder: Entry, copy: Entry, grant: Grant
     ) -> None:
         owner, successor = grant.owner, copier.target.user
-        new_ids = {old: new.id for old, new in copier.moved.items() if new}
+        new_ids = {old: new for old, new in copier.moved.items() if new}
         await record_moves(self._trees.table, successor, new_ids | {folder.id: copy.id})
         source = self._trees.as_owner(owner)
-        documents = DocumentMoves(source, copier)
-        try:
-            item = await documents.begin(Item(folder.folder, folder.name))
-            (await Editor(source).delete([item])).single()
-        finally:
-            await documents.end()
+        tree_version = await source.version()
+        parent = await source.folder(folder.folder)
+        await DocumentMoves(source, copier).delete_original(parent, folder, tree_version)
         await PastedPictures(Documents(self._trees)).bring_along(copier)
         await self._erase_original(grant)
 
@@ -228,18 +226,23 @@ async def _copy_missing(copier: Copier, folder: Entry, copy: Entry) -> None:
                 )
             else:
                 present = await copier.copy_file(original, copy.id, name, created=original.created)
-        elif not original.is_folder and original.modified > present.modified:
+        elif not original.is_folder and _is_newer(original, present):
             present = await copier.copy_file(original, present.folder, present.name, overwrite=True)
         if original.is_folder:
             await _copy_missing(copier, original, present)
         else:
-            copier.moved[original.id] = CopiedFile(present.id, present.etag, original.etag)
+            copier.moved[original.id] = present.id
             if is_markdown(original.name):
                 copier.markdown_files[original.id] = present.id
             await _copy_versions(copier, original, present)
     await Editor(target).change(
         Item(copy.folder, copy.name), modified=folder.modified, properties=folder.properties
     )
+
+
+def _is_newer(original: Entry, copy: Entry) -> bool:
+    # A client can give a new content an old time.
+    return original.modified > copy.modified or (original.uploaded or 0) > (copy.uploaded or 0)
 
 
 async def _find_counterpart(target: Tree[Edit], original: Entry, folder: Entry) -> Entry | None:
@@ -258,4 +261,4 @@ async def _copy_versions(copier: Copier, original: Entry, copy: Entry) -> None:
     for version in await source.versions(original):
         if (version.modified, version.size) not in copied:
             moment = await with_owner(source, version.moment_in(original.id))
-            await add_version(target, copy.id, replace(version, moment=moment))
+            await copier.copy_version(original, replace(version, moment=moment), copy.id)

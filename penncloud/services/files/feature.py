@@ -38,11 +38,12 @@ from penncloud.services.files.home.addresses import (
     address_of,
     remove_new_owner,
 )
+from penncloud.services.files.home.transfer_records import TRANSFERRING
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle import inheritance
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
-from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore
+from penncloud.services.files.lifecycle.restoring import FileReferences, FileRestore, confirm_owners
 from penncloud.services.files.notifications import FileNotifications
 from penncloud.services.files.public_links import FileLinks
 from penncloud.services.files.search.word_index import WORD_ROWS
@@ -146,6 +147,7 @@ class FilesFeature(Feature):
         return {
             CLEANUP: self.files.clean_up,
             INDEXING: self._index,
+            TRANSFERRING: self.files.continue_transfer,
             PASSING_ON: self._audience_folders.pass_on,
             SAVING: self.documents.look_after,
             SHEET_SAVING: self.sheets.look_after,
@@ -247,6 +249,7 @@ class FilesFeature(Feature):
         if any(each.matches(row) for each in (WORD_ROWS, NAME_ROWS, PHOTO_SIZE_ROWS)):
             await Row(self._table, row).delete_all()
         for owner in FILE_ROWS.values_of(row) or ():
+            await confirm_owners(self.files.tree(owner))
             await OwnedDocuments(self._trees, owner).repair_restored()
             # A tab that is still open would take the restored content for its own last save, and replace it.
             await Row(self._table, row).delete_all(SESSIONS)

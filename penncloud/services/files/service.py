@@ -19,9 +19,19 @@ from penncloud.services.files.documents.pasted_pictures import PastedPictures
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.history.recent import trim_logs
 from penncloud.services.files.history.trash import Trash
+from penncloud.services.files.history.versions import thin_out
 from penncloud.services.files.home.activity import Activity, read_activity
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import PartialUploads
+from penncloud.services.files.home.transfer_records import (
+    TRANSFERRING,
+    Transfer,
+    TransferKey,
+    forget_ended,
+    transfers_into,
+    transfers_of,
+)
+from penncloud.services.files.home.transfer_runs import continue_transfer
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.traces import remove_traces
@@ -89,6 +99,21 @@ class Files:
         pictures = PastedPictures(Documents(self.trees.direct))
         return Home(self.trees, user, pictures.bring_along, self.save_waiting_edits)
 
+    async def transfers(self, user: str) -> list[Transfer]:
+        """Return a user's large copies and moves, running or ended lately, the oldest first."""
+        found = [each async for _, each in transfers_of(self.trees, user)]
+        return sorted(found, key=lambda each: each.started)
+
+    async def dismiss_transfers(self, user: str) -> None:
+        """Forget those of a user's `transfers` that have ended."""
+        for owner in sorted({key.owner async for key, _ in transfers_of(self.trees, user)}):
+            await forget_ended(self.as_owner(owner), user)
+
+    async def continue_transfer(self, job_key: str) -> float | None:
+        pictures = PastedPictures(Documents(self.trees))
+        key = TransferKey.parse(job_key)
+        return await continue_transfer(self.trees, key, pictures.bring_along)
+
     async def save_waiting_edits(self, owner: str, entry: Entry, *, is_copy: bool = False) -> None:
         """Write the editors' edits to a file, or to those in a folder. See `WaitingEdits`."""
         edits = self.trees.storage.common.offered(WaitingEdits)
@@ -138,12 +163,15 @@ class Files:
             None if await Trash(tree).delete_detached() else tree.now(),
             await OwnedDocuments(self.trees, owner).clean_up(),
         ]
+        await thin_out(tree)
         await trim_logs(tree, [each for each in followers if each is not None])
         due += await Uploads(tree).delete_old_marks(), await delete_old_marks(tree, tree.now())
         due.append(await delete_old_sessions(tree))
         await words.follow_cleanup(await self.trees.blobs.collect(tree.writable_row()))
         due.append(await self.trees.blobs.next_collection(tree.writable_row()))
         await self.trees.memory.names.keep_up(tree)
+        async for key in transfers_into(tree):  # A restore may have lost their jobs.
+            await self.trees.storage.common.jobs.schedule(TRANSFERRING, key.text)
         first = min(filter(None, due), default=None)
         # Things that expire one after the other share a run.
         return None if first is None else max(first, tree.now() + CLEANUP.delay_s)
@@ -161,5 +189,7 @@ class Files:
             await OwnedDocuments(self.trees, owner).clean_up()
             await self.trees.blobs.collect_now(tree.writable_row())
         await remove_traces(tree)
+        if is_urgent:
+            await forget_ended(tree)
         await self.trees.memory.names.purge(tree)
         await self.words(owner).purge()

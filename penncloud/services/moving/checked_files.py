@@ -209,7 +209,9 @@ class CheckedFiles(MovedFiles):
     async def _is_complete(self, blob: BlobRef) -> bool:
         """Return whether all cells of a blob exist, without reading their values."""
         table = self._common.table
-        places = [(CHUNK_ROWS.open(table, blob.id, str(x)), CHUNK) for x in range(blob.chunks)]
+        places = [
+            (CHUNK_ROWS.open(table, blob.content_id, str(x)), CHUNK) for x in range(blob.chunks)
+        ]
         if blob.row and blob.size:
             places.append((Row(table, blob.row.encode()), INLINE_CONTENTS[blob.id]))
         for row, column in places:

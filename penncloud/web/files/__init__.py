@@ -58,6 +58,7 @@ from penncloud.web.files._shared_with_me import SharedWithMe
 from penncloud.web.files._shares import LinkPages, ShareDialog
 from penncloud.web.files._sheets import mount_sheets
 from penncloud.web.files._teams_api import api as teams_api
+from penncloud.web.files._transfers import TransferPages
 from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus
 from penncloud.web.files._uploads import Uploads, aborted_on_error
@@ -98,6 +99,9 @@ def mount(app: Application, context: WebContext) -> None:
     context.templates.filters["stored_id"] = stored_id
     _mount_pages(app, context)
     _mount_addresses(app, context)
+    transfers = TransferPages(context)
+    app.route("/file/transfers", guests=True)(transfers.show)
+    app.route("/file/transfers", methods=["POST"], guests=True)(transfers.dismiss)
 
 
 def _mount_addresses(app: Application, context: WebContext) -> None:

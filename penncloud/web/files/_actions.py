@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 from penncloud.platform.i18n import Number, tr, translate
 from penncloud.services.files.home.addresses import addresses_of
 from penncloud.services.files.home.sorting import list_sorted
+from penncloud.services.files.home.transfer_records import StillRunning
 from penncloud.services.files.tree.entries import ROOT, FilesError, Item
 from penncloud.services.files.writing.editing import BatchResult
 from penncloud.services.files.writing.uploads import find_uploaded
@@ -31,6 +32,8 @@ from penncloud.web.files._folders import PAGE_ENTRIES
 
 # Deleted entries that can be restored with "Undo" on a page without scripts. Their ids are in its URL.
 _MAX_UNDONE: Final = 50
+# After this time, a copy or move goes on in the background, and the page shows its progress.
+_WAIT_S: Final = 2.0
 
 
 class Actions(FilePages):
@@ -88,11 +91,12 @@ class Actions(FilePages):
         target = await arguments.target_folder(home)
         items = arguments.selected()
         endings = await self._cloud.sharing.ended_by_move(request.login.name, items, target)
+        home.transfers.wait_at_most(_WAIT_S)
         result = await home.move(items, target)
-        failed = {item.name for item, _ in result.failed}
+        failed = {item.name for item, error in result.failed if not isinstance(error, StillRunning)}
         ended = [each.text for each in endings if each.item.name not in failed]
         warning = await name_warning(home, result.done)
-        if ended and request.wants_page:
+        if ended and request.wants_page and not _running(result):
             return self._context.page(
                 request,
                 "files/moved.html",
@@ -108,6 +112,7 @@ class Actions(FilePages):
         """Copy files and folders. Copies get a number if their names are taken."""
         arguments = read_arguments(request)
         home = self._home(request)
+        home.transfers.wait_at_most(_WAIT_S)
         result = BatchResult()
         target = await arguments.target_folder(home)
         for item in arguments.selected():
@@ -171,27 +176,38 @@ class Actions(FilePages):
         warning: NameWarning,
         ended: Sequence[str] = (),
     ) -> bytes:
+        running = _running(result)
+        failed = [(item, error) for item, error in result.failed if item.name not in running]
         if not request.wants_page:
             response: dict[str, Any] = {
                 "done": len(result.done),
-                "refused": [
-                    {"name": item.name, **describe_error(error)} for item, error in result.failed
-                ],
+                "refused": [{"name": item.name, **describe_error(error)} for item, error in failed],
                 "trash_ids": result.trash_ids,
                 **warning.as_json,
             }
-            return json_response(request, response | ({"ended": ended} if ended else {}))
-        if result.failed:
+            if ended:
+                response["ended"] = ended
+            if running:
+                response["running"] = running
+            return json_response(request, response)
+        if running and not failed:
+            return see_other(request, "/file/transfers")
+        if failed:
             text = " ".join(translate(sentence(error)) for _, error in result.failed[:20])
             raise WebError(
                 409,
                 tr(
                     "{done} done, {failed} failed: {reasons}",
                     done=Number(len(result.done)),
-                    failed=Number(len(result.failed)),
+                    failed=Number(len(failed)),
                     reasons=text,
                 ),
             )
         folder = await self._home(request).folder(arguments.folder)
         undo = urlencode([("trashed", each) for each in result.trash_ids[:_MAX_UNDONE]])
         return see_other(request, warning.added_to(url_of(folder.names) + (undo and f"?{undo}")))
+
+
+def _running(result: BatchResult) -> list[str]:
+    """Return the names of the items that are being copied or moved in the background."""
+    return [item.name for item, error in result.failed if isinstance(error, StillRunning)]

@@ -1,15 +1,16 @@
-"""Endpoints of the JSON API for shares and links."""
+"""Endpoints of the JSON API for shares, links and the progress of large copies."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import date, datetime
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.services.base.records import AccountKey
+from penncloud.services.files.home.transfer_records import Transfer
 from penncloud.services.files.public_forms import (
     FileAccess,
     Share,
@@ -152,6 +153,38 @@ async def create_share(call: Call, body: NewShare) -> Share:
 async def delete_share(call: Call, id: Name) -> None:
     """Stop sharing a file or folder with a recipient."""
     await call.cloud.sharing.delete_share(call.user, id)
+
+
+class FileTransfer(msgspec.Struct, frozen=True):
+    """A large copy, or a large move between owners. `problem` says why it has failed."""
+
+    name: str
+    action: Literal["copy", "move"]
+    state: Literal["running", "done", "failed"]
+    started: datetime
+    files: int
+    percent: int
+    problem: str
+
+
+@api.route("GET", "/transfers")
+async def list_transfers(call: Call, paging: Paging) -> Page[FileTransfer]:
+    """List your copies and moves of files that run in the background, or have ended there within a day."""
+    page = paging.cut(await call.cloud.files.transfers(call.user), lambda each: each.stage_id)
+    return Page(list(map(_transfer, page.items)), page.after)
+
+
+def _transfer(transfer: Transfer) -> FileTransfer:
+    outcome: Literal["done", "failed"] = "failed" if transfer.problem else "done"
+    return FileTransfer(
+        name=transfer.source.name,
+        action="move" if transfer.is_move else "copy",
+        state="running" if transfer.is_running else outcome,
+        started=utc_time(transfer.started),
+        files=transfer.files,
+        percent=transfer.percent,
+        problem=str(transfer.problem),
+    )
 
 
 @api.route("GET", "/access", NO_SUCH_FILE, Refusal(403, "not_allowed", NotYours))

@@ -10,6 +10,7 @@ import { askName, choose } from "./dialogs.js";
 import { entryOf } from "./listing.js";
 import { showStar } from "./row-buttons.js";
 import { showWarningOf } from "./name-warning.js";
+import { followTransfers } from "./transfers.js";
 import { isChanging, keysOf, noteChange, replacementsOf, whenAnswered } from "./unanswered.js";
 
 // Entries in one request: few enough to show progress. The server accepts up to 500.
@@ -88,8 +89,8 @@ export class Changes {
       try {
         // One at a time, because large files take a while.
         const copying = afterActions(() => this.#send("/file/copy", entries, { folder, target: target.id }, 1));
-        const { done } = await this.#listing.hold(copying);
-        showNotice(texts.copied(done, target.name));
+        const { done, isRunning } = await this.#listing.hold(copying);
+        showNotice(isRunning ? tr("This continues if you close the page.") : texts.copied(done, target.name));
       } catch (error) {
         showNotice(tr("That did not work. {reason}", { reason: error.message }));
       }
@@ -206,7 +207,9 @@ export class Changes {
       undo,
       send: async () => {
         const answer = await send();
-        if (answer.done.length < entries.length) {
+        if (answer.isRunning) {
+          showNotice(tr("This continues if you close the page."));
+        } else if (answer.done.length < entries.length) {
           showNotice(text(answer.done), () => this.#act(keys, { apply() {}, revert() {}, send: () => undo(answer) }));
         }
         return answer;
@@ -214,15 +217,20 @@ export class Changes {
     });
   }
 
-  /** Send some entries at a time. Return those that are `done`, and their `trashIds`. Throws if all are refused. */
+  /** Send some entries at a time. Return those that are `done`, their `trashIds`, and whether one `isRunning`. Throws if all are refused. */
   async #send(url, entries, options, size) {
     const [refused, trashIds] = [[], []];
+    let isRunning = false;
     try {
       for (const [some, start] of batches(entries, size)) {
         this.#page.showProgress(start ? tr("{done} of {total} done…", { done: numberText(start), total: numberText(entries.length) }) : "");
         const answer = await post(url, { ...options, items: itemsOf(some) }, some.length);
         refused.push(...answer.refused);
         trashIds.push(...answer.trash_ids);
+        if (answer.running) {
+          isRunning = true;
+          followTransfers();
+        }
       }
     } finally {
       this.#page.showProgress("");
@@ -237,7 +245,7 @@ export class Changes {
     if (refused.length) {
       this.#page.showProblem(tr("{done} of {total} done. {reasons}", { done: numberText(done.length), total: numberText(entries.length), reasons }));
     }
-    return { done, trashIds };
+    return { done, trashIds, isRunning };
   }
 }
 

@@ -66,7 +66,7 @@ ROWS = [
     NoEdit(
         "deletes",
         "/file/delete-version /file/storage/delete-versions /file/trash/delete /file/trash/empty"
-        f" /file/shared {_DOCUMENT}/comments/delete",
+        f" /file/shared /file/transfers {_DOCUMENT}/comments/delete",
     ),
     NoEdit(
         "sets one named state",

@@ -307,6 +307,9 @@ NEXTCLOUD = [
 HOME = [
     does("GET /files/", WITH_GUEST),
     does("GET /file/storage", USERS),
+    does("GET /file/transfers", WITH_GUEST),
+    does("POST /file/transfers", WITH_GUEST),
+    does("GET /api/v1/transfers", USERS),
     sees("GET /file/(recent|starred)", HOLD),
     changes("POST /file/storage/delete-versions", HOLD),
     does(f"OPTIONS (/files/tus|/dav|/remote.php/webdav|{NC}/files/$me)", USERS),

@@ -28,7 +28,7 @@ class AudienceTests(TestCase):
         self.plans = await self.chat.channels.create("ann", "plans", members=["bob"])
 
     async def can_open(self, user, document):
-        address = parse_address(document.path.removeprefix(DOCUMENT_PATH))
+        address = parse_address(document.path.removeprefix(DOCUMENT_PATH), self.cloud.renamed)
         return bool(await if_exists(self.cloud.files.home(user).find_address(address)))
 
     async def test_simultaneous_requests_create_the_notes_once(self):

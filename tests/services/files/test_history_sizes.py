@@ -29,8 +29,8 @@ class HistorySizeTests(FilesCase):
     def add(self):
         """Add a version and a deleted file with ten bytes each."""
         self.count += 1
-        for _ in range(2):
-            self.run_now(self.other.create_file(ROOT, str(self.count), bytes(10), overwrite=True))
+        for content in (b"a" * 10, b"b" * 10):
+            self.run_now(self.other.create_file(ROOT, str(self.count), content, overwrite=True))
         self.run_now(self.other.delete([Item(ROOT, str(self.count))]))
         self.world.time += 1
 

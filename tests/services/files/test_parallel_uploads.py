@@ -86,7 +86,7 @@ class ParallelUploadTests(FilesCase):
         saves = self.store("a" * 20, overwrite=True)
         while self.world.table.held:
             self.world.table.release()
-        self.assertEqual(len({self.successResultOf(save).etag for save in saves}), 20)
+        self.assertEqual(len({self.successResultOf(save).version for save in saves}), 20)
         self.assertEqual(self.mutations, 20)
 
     def test_wait_for_a_turn_is_limited(self):

@@ -71,7 +71,9 @@ class AddressTests(AddressCase):
             self.cloud.files.home("sam"),
             count_reads(self.cloud.table, FILE_ROWS.row("bob")),
         )
-        self.assertIsNone(await if_exists(home.find_address(parse_address(self.key))))
+        self.assertIsNone(
+            await if_exists(home.find_address(parse_address(self.key, self.cloud.renamed)))
+        )
         self.assertEqual(reads["requests"], 0)
 
     async def test_malformed_addresses_are_not_found(self):

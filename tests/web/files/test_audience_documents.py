@@ -32,7 +32,9 @@ class DocumentsCase(TeamCase):
     async def created(self, user, address, **form):
         answer = await self.post(user, address, **form)
         self.assertEqual(answer.status, 303, answer.text)
-        return parse_address(answer.header("location").removeprefix(DOCUMENT_PATH))
+        return parse_address(
+            answer.header("location").removeprefix(DOCUMENT_PATH), self.cloud.renamed
+        )
 
     async def editors(self, document, users=("ann", "bob", "rita", "sam")):
         """Return those who find a document at its address, and can change it there."""
@@ -209,7 +211,7 @@ class ChannelTests(DocumentsCase):
         async def fail(*_):
             raise FilesError("busy")
 
-        failing = self.patch(DocumentMoves, "begin", fail)
+        failing = self.patch(DocumentMoves, "delete_original", fail)
         for _ in range(2):
             self.now += 3600
             with self.assertRaises(FilesError):

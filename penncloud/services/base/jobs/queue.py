@@ -303,9 +303,9 @@ class Jobs:
     async def find(self, kind: JobKind, key: str = "") -> Job | None:
         return await self._row(kind).get(_JOBS[key])
 
-    async def all(self, kind: JobKind) -> AsyncIterator[tuple[str, Job]]:
-        """Yield the jobs of a kind in the order of their keys."""
-        async for each in self._row(kind).scan(_JOBS):
+    async def all(self, kind: JobKind, prefix: str = "") -> AsyncIterator[tuple[str, Job]]:
+        """Yield the jobs of a kind whose keys start with `prefix`, in the order of the keys."""
+        async for each in self._row(kind).scan(_JOBS.starting_with(prefix) if prefix else _JOBS):
             yield each.key, each.value
 
     async def find_all(self, kind: JobKind, keys: Sequence[str]) -> list[Job | None]:

@@ -86,7 +86,7 @@ class Pictures:
         """
         if entry.size > MAX_SOURCE_BYTES:
             raise CannotRender(tr("files above 200 MB have no preview"))
-        row, column = BLOB_PREVIEWS.open(self._table, entry.blob.id), _PICTURES[kind]
+        row, column = BLOB_PREVIEWS.open(self._table, entry.blob.content_id), _PICTURES[kind]
         stored = None
         with skipping_lost():
             stored = await row.get(column)
@@ -105,7 +105,7 @@ class Pictures:
     async def _store(self, blob: BlobRef, *cells: PutCell) -> None:
         # If the disks are full, the picture is made again next time.
         with contextlib.suppress(Unavailable):
-            await BLOB_PREVIEWS.open(self._table, blob.id).mutate(cells)
+            await BLOB_PREVIEWS.open(self._table, blob.content_id).mutate(cells)
             await delete_late_previews(self._table, blob)
 
 
@@ -121,7 +121,7 @@ class StoredPdf:
 
     def __init__(self, table: Table, blob: BlobRef, region: str = "") -> None:
         self._blob = blob
-        self._row = BLOB_PREVIEWS.open(table, blob.id)
+        self._row = BLOB_PREVIEWS.open(table, blob.content_id)
         self._region = region
         self._slot = str(crc32(region.encode()) % _SLOTS)
         self._head = _REGIONAL_PDFS[self._slot] if region else _PDF

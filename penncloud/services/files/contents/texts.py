@@ -54,7 +54,7 @@ def has_words(entry: Entry) -> bool:
 async def stored_text(table: Table, file: Entry) -> str | None:
     """Return a file's extracted text as one line, or None if it has not been extracted yet."""
     with skipping_lost():
-        return await BLOB_PREVIEWS.open(table, file.blob.id).get(_TEXT)
+        return await BLOB_PREVIEWS.open(table, file.blob.content_id).get(_TEXT)
     return None
 
 
@@ -118,7 +118,7 @@ async def _read(
         cells = [_TEXT.put(text)]
         if problem:
             cells.append(_PROBLEM.put(problem))
-        await BLOB_PREVIEWS.open(tree.table, file.blob.id).mutate(cells)
+        await BLOB_PREVIEWS.open(tree.table, file.blob.content_id).mutate(cells)
 
     await gather_limited(
         _CONCURRENT_REQUESTS, (store(file, each.text, each.problem) for file, each in read)

@@ -18,7 +18,7 @@ from penncloud.services.base.records import (
     Row,
 )
 from penncloud.services.base.rights import Checked, Edit, Level, Read, Right
-from penncloud.services.files.documents.following import follow
+from penncloud.services.files.documents.following import follow, wait_for_copy
 from penncloud.services.files.documents.replica import NoSuchDocument
 from penncloud.services.files.documents.rows import DOCUMENT_ROWS, HEAD
 from penncloud.services.files.history import past
@@ -36,6 +36,7 @@ from penncloud.services.files.tree.entries import (
     Moment,
     NoSuchEntry,
     ReadOnly,
+    if_exists,
 )
 from penncloud.services.files.tree.rows import FILES
 from penncloud.services.identity.accounts import find_identity
@@ -152,9 +153,13 @@ async def open_by_id(trees: Trees, visitor: Visitor, document_id: str) -> Docume
         folder, file = await visitor.find(trees, address)
     except NoSuchEntry as error:
         head = await follow(trees, row)
-        if head is None or head.address == address:
+        if head and head.address != address:
+            return await open_by_id(trees, visitor, document_id)
+        has_waited = head is not None and await wait_for_copy(trees, address)
+        found = await if_exists(visitor.find(trees, address)) if has_waited else None
+        if found is None:
             raise NoSuchDocument from error
-        return await open_by_id(trees, visitor, document_id)
+        folder, file = found
     return Document(
         id=document_id,
         visitor=visitor,
@@ -182,7 +187,9 @@ async def read_file_state(trees: Trees, address: Address) -> FileState:
     except NoSuchEntry:
         if move := await tree.row.get(MOVES[address.entry_id]):
             return await read_file_state(trees, Address(move.owner, move.file_id))
-        raise
+        if not await wait_for_copy(trees, address):
+            raise
+        folder, file = await tree.find_id(address.entry_id)
     path = *folder.path, (file.id, file.name)
     stamps = await gather(trees.grants.stamp(FILES, address.owner, each) for each, _ in path)
     groups = tuple(group for stamp in stamps for group in stamp.groups)

@@ -5,17 +5,27 @@ The *head* is the document's root record, which names its file.
 
 from __future__ import annotations
 
+from typing import Final
+
 from msgspec.structs import replace
+from twisted.internet.task import deferLater
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
+from penncloud.services.base.rights import Read
 from penncloud.services.files.documents.rows import HEAD, Head
 from penncloud.services.files.history.past import with_owner
 from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.transfer_records import TRANSFERS
 from penncloud.services.files.home.trees import Trees
-from penncloud.services.files.tree.cells import TREE, if_unchanged
+from penncloud.services.files.tree.cells import MAX_READ_DEPTH, NODES, TREE, if_unchanged
 from penncloud.services.files.tree.document_marks import MARKS, MOVES
 from penncloud.services.files.tree.entries import if_exists
+from penncloud.services.files.tree.tree import Tree
+from penncloud.store.table import Unavailable
+
+_POLL_S: Final = 0.2
+_MAX_POLLS: Final = 100
 
 
 @retry_on_conflict
@@ -31,6 +41,34 @@ async def follow(trees: Trees, row: Row) -> Head | None:
             return head
         first_owner = await with_owner(trees.tree(head.owner), head.unknown_moment)
         await row.mutate(slot.replace(replace(pointed_to(head, target), first_owner=first_owner)))
+
+
+async def wait_for_copy(trees: Trees, address: Address) -> bool:
+    """Wait while a move has deleted a document's file, and is about to show the copy at this address.
+
+    Return whether it is worth looking for the file again. Raises Unavailable if that takes too long.
+    """
+    tree = trees.direct.tree(address.owner)
+    mark = await tree.row.get(MARKS[address.entry_id])
+    if mark is None or mark.awaited_until <= tree.now():
+        return False
+    for _ in range(_MAX_POLLS):
+        if not await _is_staged(tree, address.entry_id):
+            trees.tree(address.owner).forget()
+            return True
+        await deferLater(trees.environment.reactor, _POLL_S)
+    raise Unavailable("the file is being moved")
+
+
+async def _is_staged(tree: Tree[Read], file_id: str) -> bool:
+    top_id = file_id
+    for _ in range(MAX_READ_DEPTH):
+        if (node := await tree.row.get(NODES[top_id])) is None:
+            break
+        top_id = node.parent
+    return any(
+        x.stage_id == top_id and x.state == "taking" for x in await tree.row.values(TRANSFERS)
+    )
 
 
 def pointed_to(head: Head, file: Address) -> Head:

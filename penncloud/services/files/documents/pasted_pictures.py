@@ -216,8 +216,8 @@ class PastedPictures:
         """Note the new ids of the pictures that have moved together with their document."""
         row = self._documents.row(document_id)
         async for each in row.scan(_PASTED):
-            if moved := copier.moved.get(each.value.file_id):
-                pasted = replace(each.value, owner=copier.target.user, file_id=moved.id)
+            if copy_id := copier.moved.get(each.value.file_id):
+                pasted = replace(each.value, owner=copier.target.user, file_id=copy_id)
                 await _note(row, each.column, pasted)
 
     async def _bring(

@@ -151,6 +151,11 @@ def move_to_trash(
     return trashed, operations
 
 
+def detach(folder_id: str) -> SubOperation:
+    """Return the operation that has the contents of a folder without an entry deleted permanently."""
+    return _DETACHED[folder_id].mark()
+
+
 async def take_from_trash(tree: Tree[Read], entry_id: str) -> list[SubOperation]:
     """Return operations that remove an entry from the trash, if it is there, but not its content."""
     operations: list[SubOperation] = []
@@ -291,8 +296,8 @@ class Trash(Generic[Checked]):
         """Permanently delete entries of the trash. Missing entries are ignored."""
         columns = [TRASHED[_checked(trash_id)] for trash_id in trash_ids]
         for some in chunks(columns, _DELETED_AT_ONCE):
-            found = await self._tree.row.get_many(some)
-            await self._delete(list(filter(None, found)))
+            if found := list(filter(None, await self._tree.row.get_many(some))):
+                await self._delete(found)
 
     async def version(self) -> int:
         """Return a number for `empty` that stands for what is in the trash now."""
@@ -338,7 +343,7 @@ class Trash(Generic[Checked]):
         """Permanently delete a departing owner's trash, and if `with_tree` is set, all their files too."""
         await self._delete_until(_LATEST_TIME)
         if with_tree:
-            await self._tree.mutate([_DETACHED[ROOT].mark()])
+            await self._tree.mutate([detach(ROOT)])
         while not await self.delete_detached():
             pass
 
@@ -410,7 +415,7 @@ class Trash(Generic[Checked]):
         if entry.owner:
             return [delete_node(entry), MOUNTS[entry.id].delete()]
         if entry.is_folder:
-            return [delete_node(entry), _DETACHED[entry.id].mark()]
+            return [delete_node(entry), detach(entry.id)]
         return [
             delete_node(entry),
             *self._tree.blobs.delete_operations(entry.blob),

@@ -4,24 +4,26 @@ When the content of a file is replaced, the old one is kept as a version. Its nu
 mutation that replaced it.
 
 Versions stay with their file when it is renamed, moved, or in the trash. They count in the user's quota, so
-fewer are kept the older they become, see `_INTERVALS`, and the oldest make room for new files, see `space`.
+fewer are kept the older they become, see `_INTERVALS`. A save thins out those of its file, and the cleanup
+those of all files. The oldest also make room for new files, see `space`.
 `past` decides who may see them.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Sequence
-from contextlib import aclosing
 from typing import Final, Protocol
 
 import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
-from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter
+from penncloud.services.base.blobs import BlobRef, Blobs, NewBlob
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.retention import Timeline
-from penncloud.services.base.records import Identity
+from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.records import UNKNOWN, Identity, json_of
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.tree.cells import TREE, VERSIONS, if_unchanged, put_entry
@@ -35,6 +37,7 @@ from penncloud.services.files.tree.entries import (
     NoSuchEntry,
 )
 from penncloud.services.files.tree.folder_sizes import add_to_sizes
+from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
@@ -45,9 +48,17 @@ from penncloud.store.table import (
 _MINUTE_S: Final = 60.0
 _HOUR_S: Final = 60 * _MINUTE_S
 _DAY_S: Final = 24 * _HOUR_S
-# Up to this age, one version of each interval is kept; of older ones, one of each week.
-_INTERVALS: Final = ((_HOUR_S, _MINUTE_S), (_DAY_S, _HOUR_S), (30 * _DAY_S, _DAY_S))
-_LONGEST_INTERVAL_S: Final = 7 * _DAY_S
+_WEEK_S: Final = 7 * _DAY_S
+# Up to this age, one version of each interval is kept. All older ones are in one endless interval.
+_INTERVALS: Final = (
+    (_HOUR_S, _MINUTE_S),
+    (_DAY_S, _HOUR_S),
+    (30 * _DAY_S, _DAY_S),
+    (90 * _DAY_S, _WEEK_S),
+    (365 * _DAY_S, 4 * _WEEK_S),
+)
+# The cleanup reads all versions at most this often. The sweep runs it for owners who change nothing.
+_THINNING_S: Final = _DAY_S
 # What people have typed together is on none of their computers, and an outdated upload can replace it at any
 # moment. So the latest such versions are not thinned out for a while. Neither are as many of those that
 # somebody other than their author has replaced.
@@ -57,6 +68,10 @@ GUARDED_S: Final = 30 * _DAY_S
 _DELETED_AT_ONCE: Final = 60
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
 _MAX_DELETED_VERSIONS: Final = 10
+
+_THINNED: Final = FILE_ROWS.column(
+    "thinned", json_of(float), "when the cleanup has last thinned out the versions, in Unix seconds"
+)
 
 
 class DocumentHistories(Protocol):
@@ -168,22 +183,6 @@ async def restore_version(tree: Tree[Edit], item: Item, number: int) -> Entry:
     return msgspec.structs.replace(new, version=result.version)
 
 
-async def add_version(tree: Tree[Edit], file_id: str, version: FileVersion) -> None:
-    """Give a file a copy of another file's version. Raises NoSuchEntry, QuotaExceeded."""
-    (await tree.storage.quotas.usage(tree.user)).check(version.size)
-    writer = await tree.create_blob()
-    try:
-        async with aclosing(tree.blobs.read(version.blob)) as pieces:
-            async for piece in pieces:
-                await writer.write(piece)
-        await retry_on_conflict(_publish_version)(
-            tree, file_id, version, await writer.finish(), writer
-        )
-    except BaseException:
-        await writer.abort()
-        raise
-
-
 async def add_typed_version(
     tree: Tree[Edit], file_id: str, content: bytes, operations: Sequence[SubOperation]
 ) -> None:
@@ -193,21 +192,22 @@ async def add_typed_version(
         await writer.write(content)
         blob = await writer.finish()
         version = FileVersion(now, now, blob.size, blob, author=await tree.author(), is_typed=True)
-        await _publish_version(tree, file_id, version, blob, writer, more=operations)
+        await publish_version(tree, file_id, version, blob, writer, more=operations)
     except BaseException:
         await writer.abort()
         raise
 
 
-async def _publish_version(
+async def publish_version(
     tree: Tree[Edit],
     file_id: str,
     version: FileVersion,
     content: BlobRef,
-    writer: BlobWriter,
+    writer: NewBlob,
     *,
     more: Sequence[SubOperation] = (),
 ) -> None:
+    """Add a version with a new content to a file, even over quota. Raises NoSuchEntry, Conflict."""
     tree_version = await tree.version()
     folder, file = await tree.find_id(file_id)
     old = msgspec.structs.replace(version.of(file), blob=content)
@@ -217,6 +217,7 @@ async def _publish_version(
         append_version(old, version.replaced, folder, version.moment),
         if_unchanged(file),
         *put_entry(msgspec.structs.replace(file, has_versions=True), file),
+        *add_to_sizes((folder, 0)),  # for a move that is copying the folder
         *add_to_used(version.size),
         *more,
     ]
@@ -242,6 +243,43 @@ async def delete_versions(tree: Tree[Edit], versions: Sequence[tuple[str, FileVe
         await tree.mutate([TREE.if_version(await tree.version()), *steps])
 
 
+@retry_on_conflict
+async def thin_out(tree: Tree[Edit]) -> None:
+    """Delete the superfluous versions of all files except their latest, unless that was done lately."""
+    common, now = tree.storage.common, tree.now()
+    last, state = await tree.row.read_many((_THINNED, TREE))
+    if not await tree.row.has_any(VERSIONS):
+        if last:
+            await tree.writable_row().delete(_THINNED)
+        return
+    is_recent = 0 <= now - last.value_or(-math.inf) < _THINNING_S
+    # A rollback must find all versions that the previous release keeps.
+    if (
+        is_recent
+        or state.value == "closed"
+        or not await common.migrations.is_finalized(NEW_FORMATS)
+    ):
+        return
+    timeline = await common.jobs.retention.timeline()
+    async for file_id, versions in _versions_by_file(tree):
+        superfluous = superfluous_versions(versions, UNKNOWN, timeline)
+        superfluous = [each for each in superfluous if each is not versions[-1]]
+        await delete_versions(tree, [(file_id, each) for each in superfluous])
+    await tree.writable_row().put(_THINNED, now)
+
+
+async def _versions_by_file(tree: Tree[Read]) -> AsyncIterator[tuple[str, list[FileVersion]]]:
+    current, versions = "", list[FileVersion]()
+    async for file_id, version in all_versions(tree):
+        if file_id != current and versions:
+            yield current, versions
+            versions = []
+        current = file_id
+        versions.append(version)
+    if versions:
+        yield current, versions
+
+
 def delete_version(file_id: str, version: FileVersion, blobs: Blobs) -> list[SubOperation]:
     """Return operations that delete a version with its content, if it still exists."""
     return [
@@ -263,7 +301,7 @@ def superfluous_versions(
     """Return the versions of a file, given oldest first, that no longer need to be kept.
 
     `next_author` wrote the content that followed them. An interval keeps its first version, and of each
-    author the last one that somebody else has replaced.
+    author the last one that somebody else has replaced. The endless one does not keep its first.
 
     Intervals begin at fixed times. If they were counted back from now, a file that is saved every few
     seconds would lose each version before it gets old.
@@ -278,7 +316,8 @@ def superfluous_versions(
     guarded = *typed[-GUARDED_VERSIONS:], *overwritten[-GUARDED_VERSIONS:]
     firsts = {_interval(each, timeline): each.number for each in reversed(versions)}
     lasts = {(_interval(each, timeline), each.author): each.number for each in overwritten}
-    kept = {*firsts.values(), *lasts.values()}
+    kept = {number for (length_s, _), number in firsts.items() if length_s < math.inf}
+    kept.update(lasts.values())
     kept.update(each.number for each in guarded if timeline.age_s(each.replaced) < GUARDED_S)
     return [each for each in versions if each.number not in kept]
 
@@ -288,6 +327,6 @@ def _interval(version: FileVersion, timeline: Timeline) -> tuple[float, float]:
     age_s = timeline.age_s(version.replaced)
     interval_s = next(
         (interval_s for max_age_s, interval_s in _INTERVALS if age_s < max_age_s),
-        _LONGEST_INTERVAL_S,
+        math.inf,
     )
     return interval_s, version.replaced // interval_s

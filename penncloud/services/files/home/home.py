@@ -23,7 +23,8 @@ from penncloud.services.files.home.addresses import Address, addresses_of, find_
 from penncloud.services.files.home.places import Place, Places, Shared
 from penncloud.services.files.home.restored_folders import restore_and_reunite
 from penncloud.services.files.home.teams import Teams
-from penncloud.services.files.home.transfers import CompleteCopy, SaveEdits, Transfers
+from penncloud.services.files.home.transfer_runs import CompleteCopy
+from penncloud.services.files.home.transfers import SaveEdits, Transfers
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.home.upload_rights import start_upload, upload_content
 from penncloud.services.files.tree.entries import (

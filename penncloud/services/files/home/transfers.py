@@ -7,23 +7,28 @@ stored elsewhere.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, Protocol
 
 from attrs import evolve
 
-from penncloud.services.base.rights import Edit, Manage, Read
+from penncloud.services.base.rights import Edit, Read
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.home.places import Place, Places
+from penncloud.services.files.home.transfer_records import Side, Transfer
+from penncloud.services.files.home.transfer_runs import SMALL_BYTES, CompleteCopy, begin_transfer
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.aside import SAVING_S, find_aside
+from penncloud.services.files.tree.cells import new_id
 from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import (
     ROOT,
     Backup,
     Entry,
     FilesError,
+    Folder,
+    IntoItself,
     Item,
     NameTaken,
     NoSuchEntry,
@@ -39,8 +44,7 @@ from penncloud.services.files.tree.temporary_names import (
     is_temporary_folder,
 )
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.files.writing.copying import Copier
-from penncloud.services.files.writing.document_moves import DocumentMoves
+from penncloud.services.files.writing.copying import Copier, can_share
 from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.files.writing.saving import (
     find_successor,
@@ -58,9 +62,8 @@ _MAX_DELETED: Final = 100
 _REPLACING_S: Final = 5.0
 # A person needs longer than this to rename a file, write another one and delete the first.
 _BY_PROGRAM_S: Final = 15.0
-
-# Adds what `documents`, a package above this one, keeps for the files that have been copied.
-CompleteCopy = Callable[[Copier], Awaitable[None]]
+# How long a request works on transfers before it leaves them to the job. Clients wait a minute or more.
+WAIT_S: Final = 45.0
 
 
 class SaveEdits(Protocol):
@@ -81,6 +84,11 @@ class Transfers:
         self._complete_copy = complete_copy
         self._places = places
         self._own = places.own
+        self._deadline: float | None = None
+
+    def wait_at_most(self, wait_s: float) -> None:
+        """Leave the large transfers that take longer than this, from now on and together, to the job."""
+        self._deadline = self._own.now() + wait_s
 
     async def move(
         self,
@@ -90,7 +98,7 @@ class Transfers:
         *,
         overwrite: bool = False,
     ) -> BatchResult:
-        """Move entries. Between the folders of different owners, they are copied and then deleted."""
+        """Move entries. Between different owners, that is a transfer, which can fail with StillRunning."""
         target = (await self._places.place(target_id)).require(Edit)
         if new_name is not None:
             new_name = clean_new_name(new_name)
@@ -122,7 +130,14 @@ class Transfers:
     async def copy(
         self, item: Item, target_id: str, new_name: str | None = None, *, overwrite: bool = False
     ) -> Entry:
-        """Copy a file or folder, see `Copier.copy`."""
+        """Copy a file, or a folder with its contents, into the folder `target_id`.
+
+        With `overwrite`, a file becomes the new content of a file with that name. Other entries with that
+        name are moved to the trash.
+
+        Raises BadName, NameTaken, NoSuchEntry, Changed, IntoItself, TooDeep, QuotaExceeded, StillRunning.
+        Raises DamagedFile after it has copied all other files.
+        """
         name = clean_name(item.name) if new_name is None else clean_new_name(new_name)
         target = (await self._places.place(target_id)).require(Edit)
         source, original = await self._places.locate(item)
@@ -137,13 +152,54 @@ class Transfers:
         overwrite = await _check_arrival(entry, place, destination, overwrite, "add")
         if entry.is_folder or await source.tree.row.get(MARKS[entry.id]) is not None:
             original = await self._with_edits(source.tree, original, entry, is_copy=True)
-        copier = Copier(source.tree, place.tree)
         with place.errors_as_seen():
-            copy = await copier.copy(
-                original, destination.folder, destination.name, overwrite=overwrite
-            )
+            copy, copier = await self._transfer(source, original, place, destination, overwrite)
         await self._complete([copier])
         return place.seen_at(copy, target_id, name)
+
+    async def _transfer(
+        self,
+        source: Place[Read],
+        item: Item,
+        target: Place[Edit],
+        destination: Item,
+        overwrite: bool,
+        *,
+        is_move: bool = False,
+    ) -> tuple[Entry, Copier]:
+        """Copy an entry, or move it to another owner. Return the copy, and a `Copier` for `_complete`."""
+        tree, now = target.tree, self._own.now()
+        folder, entry = await source.tree.find_item(item)
+        replaced = await _find_replaced(tree, destination, folder, entry, overwrite)
+        is_save = not entry.is_folder and await _is_save(tree, destination, replaced)
+        is_one_step = not entry.is_folder and not is_move and (is_save or replaced is None)
+        if is_one_step and (entry.size <= SMALL_BYTES or await can_share(tree)):
+            copier = Copier(source.tree, tree)
+            folder_id, name = destination.folder, destination.name
+            return await copier.copy_file(
+                entry, folder_id, name, overwrite=is_save and overwrite
+            ), copier
+        if entry.size or not entry.is_folder:
+            await Space(tree).check(entry.size)
+        transfer = Transfer(
+            actor=await self._own.author(),
+            source=Side.of(source, item),
+            target=Side.of(target, destination),
+            entry_id=entry.id,
+            is_move=is_move,
+            stage_id=new_id(tree.environment),
+            started=now,
+            handed_over=now + WAIT_S if self._deadline is None else self._deadline,
+            total_bytes=entry.size,
+            entry_version=None if item.version is None else entry.version,
+            replaced_id=replaced.id if replaced else "",
+            is_save=is_save,
+        )
+        try:
+            run = await begin_transfer(self._places.trees.direct, transfer)
+            return await run.in_request(), run.copier
+        finally:
+            tree.forget()
 
     async def _with_edits(
         self, tree: Tree[Read], item: Item, entry: Entry, *, is_copy: bool = False
@@ -272,10 +328,11 @@ class Transfers:
                 [item], destination.folder, destination.name, overwrite=overwrite
             )
         else:
-            copier = Copier(source.tree, place.tree, is_move=True)
-            result = await _move_between(
-                copier, source, item, place, destination, overwrite=overwrite
-            )
+            with place.errors_as_seen():
+                copy, copier = await self._transfer(
+                    source, item, place, destination, overwrite, is_move=True
+                )
+            result = BatchResult([copy])
             copiers.append(copier)
         with place.errors_as_seen():
             moved = place.seen_at(result.single(), target_id, name)
@@ -410,41 +467,24 @@ async def _check_arrival(
     return existing is not None
 
 
-async def _move_between(
-    copier: Copier,
-    source: Place[Edit],
-    item: Item,
-    target: Place[Edit],
-    destination: Item,
-    *,
-    overwrite: bool,
-) -> BatchResult:
-    """Copy an entry with its versions and documents to another owner, and then delete it.
+async def _find_replaced(
+    tree: Tree[Read], destination: Item, folder: Folder, entry: Entry, overwrite: bool
+) -> Entry | None:
+    """Return what a copy of `entry` from `folder` replaces. Raises NameTaken, IntoItself."""
+    if entry.is_folder and (await tree.folder(destination.folder)).is_within(entry.id):
+        raise IntoItself(entry)
+    existing = await tree.find(destination.folder, destination.name)
+    if existing is not None and not overwrite:
+        raise NameTaken(existing)
+    if existing is not None and (existing.id == entry.id or folder.is_within(existing.id)):
+        raise IntoItself(entry)
+    return existing
 
-    It stays in the trash if it belongs to somebody else, or if the copy lacks something.
-    """
-    _, entry = await source.tree.find_item(item)
-    with target.errors_as_seen():
-        copy = await copier.copy(item, destination.folder, destination.name, overwrite=overwrite)
-    has_all_versions = await copier.copy_versions()
-    if item.accepts_own:  # The copy would lack a later change, also the user's own.
-        item = Item(item.folder, item.name, entry.version)
-    documents = DocumentMoves(source.tree, copier)
-    try:
-        with target.errors_as_seen():
-            item = await documents.begin(item)
-        result = await Editor(source.tree).delete([item])
-    finally:
-        await documents.end()
-    deleted = result.single()
-    is_unchanged = (deleted.version, deleted.tree_version) == (entry.version, entry.tree_version)
-    if (
-        is_unchanged
-        and has_all_versions
-        and not source.shared
-        and not await documents.has_left_any()
-    ):
-        await Trash(source.require(Manage).tree).delete_forever(result.trash_ids)
-    if (latest := copier.moved.get(entry.id)) and latest.etag != copy.etag:
-        _, copy = await target.tree.find_id(copy.id)
-    return BatchResult([copy])
+
+async def _is_save(tree: Tree[Read], destination: Item, replaced: Entry | None) -> bool:
+    """Return whether a file at a destination continues another one, see `aside`."""
+    if replaced is not None:
+        return replaced.is_own_file
+    author = await tree.author()
+    aside = await find_aside(tree, destination.folder, destination.name, author, tree.now())
+    return aside is not None

@@ -39,6 +39,8 @@ from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.history.versions import append_version
 from penncloud.services.files.home.partial_uploads import PartialUploads, end_uploads_of_others
 from penncloud.services.files.home.team_folders import ensure_team_folder, top_folder_id
+from penncloud.services.files.home.transfer_records import transfers_into
+from penncloud.services.files.home.transfer_runs import continue_transfer
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.shares.shares import Shares, unmount
@@ -380,6 +382,8 @@ async def delete_owner(trees: Trees, owner: str) -> None:
         # Only a complete copy tells which blobs are the new owner's.
         await hand_over(trees, owner, new_owner.name)
     await tree.close()
+    async for key in transfers_into(tree):
+        await continue_transfer(trees, key)  # It fails, and gives up what it has copied.
     for sharer in sorted(set((await tree.mounts()).values())):
         await trees.locks(sharer, can_edit=True).remove_user(owner)
     await trees.shares(owner).delete_all()

@@ -15,11 +15,13 @@ from __future__ import annotations
 
 import hashlib
 from contextlib import suppress
+from typing import Final
 
 from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import BlobRef, chunk_cells, is_lost, is_readable, skipping_lost
+from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.records import Row
 from penncloud.services.base.references import BackupCell, Reference, ReferenceFinder
 from penncloud.services.base.restoration import Restoration
@@ -51,6 +53,7 @@ from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.quotas import QuotaExceeded
 
 _Path = tuple[str, ...]
+_CONFIRMED_AT_ONCE: Final = 16
 
 
 @frozen
@@ -222,7 +225,7 @@ class FileRestore:
             if not is_damaged and await self._is_same(saved, present, edited):
                 return present, False
             folder_id, name = present.folder, present.name
-            is_repair = is_damaged and present.blob.id == saved.blob.id
+            is_repair = is_damaged and present.blob.content_id == saved.blob.content_id
             if is_repair or (self._restoration.replaces and present.is_own_file):
                 replaced = present.version
             else:
@@ -270,7 +273,7 @@ class FileRestore:
             return fits and await self._has_digest(present, hashlib.sha256(edited).digest())
         if not present.is_own_file or present.size != saved.size:
             return False
-        if present.blob.id == saved.blob.id:
+        if present.blob.content_id == saved.blob.content_id:
             return True
         if hashes := await self._saved_hashes(saved):
             return await self._has_pieces(present, hashes)
@@ -311,6 +314,20 @@ async def _digest(
     return digest.digest()
 
 
+async def confirm_owners(tree: Tree[Read]) -> None:
+    """Put the blobs of a restored tree into the lists of owners, which were saved at another moment."""
+
+    async def confirm(blobs: list[BlobRef]) -> None:
+        await gather_limited(_CONFIRMED_AT_ONCE, map(tree.blobs.confirm_owner, blobs))
+
+    async for entries in tree.row.pages(ENTRIES):
+        await confirm([each.blob for each in entries.values()])
+    async for trashed in tree.row.pages(TRASHED):
+        await confirm([each.entry.blob for each in trashed.values()])
+    async for versions in tree.row.pages(VERSIONS):
+        await confirm([each.blob for each in versions.values()])
+
+
 class FileReferences(ReferenceFinder):
     """The blobs that a backup needs for files, their versions, the trash and unfinished uploads."""
 
@@ -346,4 +363,4 @@ def _reference(owner: str, kind: str, blob: BlobRef, name: str = "") -> Referenc
     if not blob.id:
         return None  # It is a folder, or a file of another owner.
     what = f"{kind} {name!r}" if name else kind
-    return Reference(f"{owner}: {what} (blob {blob.id})", blob)
+    return Reference(f"{owner}: {what} (blob {blob.content_id})", blob)

@@ -43,7 +43,7 @@ class Hint(msgspec.Struct, frozen=True, gc=False):
     def of(entry: Entry) -> Hint:
         blob = entry.blob
         is_small = blob.row or (0 < blob.size <= MAX_GUESSED_BYTES and not blob.parts_bytes)
-        small_blob = blob.id if is_small else ""
+        small_blob = blob.content_id if is_small else ""
         return Hint(
             id=entry.id,
             kind=entry.kind,

@@ -61,7 +61,8 @@ class PrefetchOptions:
 
     is_file: the path is expected to lead to a file, or to nothing.
     is_change: something is written there.
-    content: of a file that has it in its own row, and the file's mark. `chunk`: also of another small file.
+    content: of a file that has it in its own row, and the file's mark.
+    chunk: the content of any small file.
     members: this many entries of the folder are listed.
     spans: of additional cells in the user's own row.
     """
@@ -77,7 +78,8 @@ class PrefetchOptions:
 DOWNLOAD: Final = PrefetchOptions(is_file=True, content=True)
 # A download without conditions always sends the content, so its first chunk is read ahead.
 PLAIN_DOWNLOAD: Final = PrefetchOptions(is_file=True, content=True, chunk=True)
-UPLOAD: Final = PrefetchOptions(is_file=True, is_change=True)
+# An upload compares its content with the one that it replaces.
+UPLOAD: Final = PrefetchOptions(is_file=True, is_change=True, chunk=True)
 CHANGE: Final = PrefetchOptions(is_change=True)
 
 
@@ -179,7 +181,7 @@ class _Plan:
             self.spans.append(VERSIONS.under(hint.id))
         if needs.content and hint.kind == "file":
             self.columns.append(MARKS[hint.id])
-        if needs.content and hint.is_inline:
+        if (needs.content or needs.chunk) and hint.is_inline:
             self.columns.append(INLINE_CONTENTS[hint.small_blob])
         elif needs.chunk and hint.small_blob:
             self.blob = hint.small_blob

@@ -28,7 +28,7 @@ REMEMBERED_COLUMNS: Final = 512
 
 CLEANUP: Final = JobKind(
     "files-cleanup",
-    "Deletes expired trash, abandoned uploads and unused contents of an owner's files.",
+    "Deletes expired trash and versions, abandoned uploads and unused contents of an owner's files.",
     is_per_owner=True,
 )
 INDEXING: Final = JobKind(

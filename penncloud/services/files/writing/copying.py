@@ -1,159 +1,182 @@
-"""Copying files and folders, also between the trees of two owners."""
+"""Copying files and their versions, also between the trees of two owners. For folders, see `staging`.
+
+A copy shares the chunks of its original. Until an upgrade is finalized, it gets its own.
+"""
 
 from __future__ import annotations
 
-from contextlib import aclosing, suppress
-from typing import NamedTuple, Unpack
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import aclosing, asynccontextmanager
+from functools import partial
+from typing import Any, NamedTuple, Unpack
 
 from attrs import define, field
-from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.blobs import BlobDamaged
+from penncloud.services.base.blobs import BlobDamaged, BlobRef, NewBlob, UploadExpired
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.records import Column
 from penncloud.services.base.rights import Edit, Read
-from penncloud.services.files.history.past import visible_versions
-from penncloud.services.files.history.versions import add_version
+from penncloud.services.files.history.versions import publish_version
+from penncloud.services.files.tree.cells import VERSIONS, entry_column
 from penncloud.services.files.tree.document_marks import is_markdown
-from penncloud.services.files.tree.entries import (
-    Entry,
-    FilesError,
-    IntoItself,
-    Item,
-    Moment,
-    NameTaken,
-    clean_name,
-)
+from penncloud.services.files.tree.entries import Entry, FilesError, FileVersion, clean_name
+from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Tree
-from penncloud.services.files.writing.editing import Editor
-from penncloud.services.files.writing.space import Space
-from penncloud.services.files.writing.uploads import FileOptions, Uploads
-from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.files.writing.uploads import FileOptions, NewFile, Uploads, scanner_for
+from penncloud.store.table import Conflict
 
 
 class DamagedFile(FilesError):
-    def __init__(self, file: Entry) -> None:
-        super().__init__(
-            tr("“{name}” is damaged on the server, and cannot be copied", name=file.name)
-        )
+    def __init__(self, name: str) -> None:
+        super().__init__(tr("“{name}” is damaged on the server, and cannot be copied", name=name))
 
 
-class CopiedFile(NamedTuple):
-    id: str
-    etag: str
-    original_etag: str
+class Original(NamedTuple):
+    """A content to copy, and the cell that refers to it."""
+
+    blob: BlobRef
+    column: Column[Any]
+    cell_version: int
+    name: str
+
+    @staticmethod
+    def of_file(file: Entry) -> Original:
+        column = entry_column(file.folder, file.kind, file.name)
+        return Original(file.blob, column, file.version, file.name)
+
+    @staticmethod
+    def of_version(file_id: str, name: str, version: FileVersion) -> Original:
+        return Original(version.blob, VERSIONS[file_id, version.number], version.cell_version, name)
+
+
+class CopiedContent(NamedTuple):
+    ref: BlobRef
+    blob: NewBlob
+
+
+async def can_share(tree: Tree[Read]) -> bool:
+    """Return whether copies share their chunks. The previous release would delete them too early."""
+    return await tree.storage.common.migrations.is_finalized(NEW_FORMATS)
 
 
 @define
 class Copier:
-    """Copies one file or folder tree, possibly to another owner.
+    """Copies files, possibly to another owner, and remembers which.
 
-    `is_move`: the copy will replace the original, so it keeps the times of creation.
+    `is_move`: the copies will replace their originals. `count_bytes` is told the bytes that are really
+    copied, and can raise an error to stop that.
     """
 
     source: Tree[Read]
     target: Tree[Edit]
     is_move: bool = False
-    # Of a move: the copies by the ids of their originals; None if the content went into an existing file.
-    moved: dict[str, CopiedFile | None] = field(factory=dict)
+    count_bytes: Callable[[int], None] = lambda _: None
+    # Of a move: the ids of the copies by those of their originals; None if one continues another file.
+    moved: dict[str, str | None] = field(factory=dict)
     # The ids of the copies of Markdown files, by those of their originals.
     markdown_files: dict[str, str] = field(factory=dict)
-    # Files with versions, and their copies; None if the content went into an existing file.
-    _with_versions: list[tuple[Entry, Entry | None]] = field(factory=list)
 
-    async def copy(self, item: Item, target_id: str, name: str, *, overwrite: bool) -> Entry:
-        """Copy a file, or a folder with its contents, into the folder `target_id`.
-
-        With `overwrite`, a file becomes the new content of a file with that name. Other entries with that
-        name are moved to the trash. If an error interrupts the copy of a folder, the copied part remains.
-
-        Raises BadName, NameTaken, NoSuchEntry, Changed, IntoItself, TooDeep, QuotaExceeded. Raises
-        DamagedFile after it has copied all other files.
-        """
-        folder, entry = await self.source.find_item(item)
-        name = clean_name(name)
-        if entry.is_folder and (await self.target.folder(target_id)).is_within(entry.id):
-            raise IntoItself(entry)
-        existing = await self.target.find(target_id, name)
-        if existing is not None:
-            if not overwrite:
-                raise NameTaken(existing)
-            if existing.id == entry.id or folder.is_within(existing.id):
-                raise IntoItself(entry)
-            if existing.is_own_file and not entry.is_folder:
-                self._with_versions.append((entry, None))
-                self.moved[entry.id] = None
-                return await self.copy_file(entry, target_id, name, overwrite=True)
-        if entry.size:
-            await Space(self.target).check(entry.size)
-        if existing is not None:
-            (await Editor(self.target).delete([Item(target_id, name)])).single()
-        return await self._copy_entry(entry, target_id, name)
-
+    @retry_on_conflict
     async def copy_file(
-        self, original: Entry, target_id: str, name: str, **options: Unpack[FileOptions]
+        self, file: Entry, target_id: str, name: str, **options: Unpack[FileOptions]
     ) -> Entry:
-        """Copy a file with its time, checksum and properties."""
+        """Copy a file as it is now, with its time, checksum and properties.
+
+        Raises DamagedFile and the errors of `Uploads.start`.
+        """
+        self.source.forget()
+        _, original = await self.source.find_id(file.id)
         options["modified"] = original.modified
         options["checksum"] = original.checksum
         options["properties"] = original.properties
         options["copy_of"] = original
-        upload = await Uploads(self.target).start(
-            target_id, name, size_bytes=original.size, **options
-        )
-        try:
-            async with aclosing(self.source.read(original)) as pieces:
-                async for piece in pieces:
-                    await upload.write(piece)
-            copy = await upload.finish()
-        except BaseException as error:
-            await upload.abort()
-            if isinstance(error, BlobDamaged):
-                raise DamagedFile(original) from error
-            raise
+        new = NewFile(target_id, clean_name(name), started=self.target.now(), **options)
+        uploads = Uploads(self.target)
+        await uploads.check(new, original.size)
+        async with self.contents([Original.of_file(original)]) as [content]:
+            try:
+                copy = await uploads.store(new, "", content.ref, content.blob)
+            except UploadExpired as error:  # A purge has collected it.
+                raise Conflict(0, None) from error
         if is_markdown(original.name):
             self.markdown_files[original.id] = copy.id
         return copy
 
-    async def copy_versions(self) -> bool:
-        """Give the new files the versions of their originals. Return whether all were copied.
+    async def copy_version(self, file: Entry, version: FileVersion, copy_id: str) -> None:
+        """Give the copy of a file one of its versions. Raises NoSuchEntry, DamagedFile, Conflict."""
+        async with self.contents([Original.of_version(file.id, file.name, version)]) as [content]:
+            await publish_version(self.target, copy_id, version, content.ref, content.blob)
 
-        It takes those that the acting user may see, and nobody else gets to see them.
+    @asynccontextmanager
+    async def contents(self, originals: Sequence[Original]) -> AsyncIterator[list[CopiedContent]]:
+        """Yield copies of contents, to be published in the target. An error deletes unpublished ones.
+
+        Raises DamagedFile, the errors of the virus scanner, and Conflict if an original has changed.
         """
-        with suppress(QuotaExceeded, FilesError, BlobDamaged):
-            has_all = True
-            for original, copy in self._with_versions:
-                versions = await visible_versions(self.source, original)
-                has_all &= len(versions) == len(await self.source.versions(original))
-                moment = Moment.for_owner(original.id, await self.source.author())
-                for version in versions:
-                    if copy is None:
-                        return False
-                    await add_version(self.target, copy.id, replace(version, moment=moment))
-            return has_all
-        return False
-
-    async def _copy_entry(self, original: Entry, target_id: str, name: str) -> Entry:
-        created = original.created if self.is_move else None
-        if not original.is_folder:
-            copy = await self.copy_file(original, target_id, name, created=created)
-            # If the copy already has versions, it continues another file, see `aside`.
-            if self.is_move and original.has_versions:
-                self._with_versions.append((original, None if copy.has_versions else copy))
-            if self.is_move:
-                copied = CopiedFile(copy.id, copy.etag, original.etag)
-                self.moved[original.id] = None if copy.has_versions else copied
-            return copy
-        copy = await Editor(self.target).create_folder(
-            target_id, name, created=created, original=original
-        )
-        damaged = None
-        async for entry in self.source.children(original.id):
+        copies: dict[Original, CopiedContent] = {}
+        try:
             try:
-                await self._copy_entry(entry, copy.id, entry.name)
-            except DamagedFile as error:
-                damaged = damaged or error
-        if damaged:
-            raise damaged
-        return await Editor(self.target).change(
-            Item(target_id, name), modified=original.modified, properties=original.properties
-        )
+                await self._copy_contents(originals, copies)
+            except DamagedFile:
+                await self._check_unchanged(originals)  # Perhaps it has only been deleted.
+                raise
+            await self._check_unchanged(originals)
+            self.target.forget()
+            yield [copies[each] for each in originals]
+        except BaseException:
+            for each in copies.values():
+                await each.blob.abort()
+            raise
+
+    async def _copy_contents(
+        self, originals: Sequence[Original], copies: dict[Original, CopiedContent]
+    ) -> None:
+        blobs, row = self.target.blobs, self.target.writable_row()
+        await self.target.expect_change()
+        chunked = [each for each in originals if each.blob.chunks]
+        if chunked and await can_share(self.target):
+            shared = await blobs.share(row, [each.blob for each in chunked])
+            copies.update(
+                (x, CopiedContent(y.ref, y)) for x, y in zip(chunked, shared, strict=True)
+            )
+        small = await blobs.read_inline([each.blob for each in originals])
+        for original in originals:
+            try:
+                await self._scan(original)
+                if original.blob in small or not original.blob.size:
+                    inline = blobs.create_inline(row, small.get(original.blob, b""))
+                    copies[original] = CopiedContent(inline.ref, inline)
+                elif original not in copies:
+                    copies[original] = await self._copy_bytes(original.blob)
+            except BlobDamaged as error:
+                raise DamagedFile(original.name) from error
+
+    async def _scan(self, original: Original) -> None:
+        tree = self.target
+        if scanner := scanner_for(tree):
+            content, client = (
+                partial(tree.blobs.read, original.blob),
+                f"{tree.actor} for {tree.user}",
+            )
+            await scanner.check(content, original.blob.size, name=original.name, client=client)
+
+    async def _copy_bytes(self, blob: BlobRef) -> CopiedContent:
+        writer = await self.target.create_blob()
+        try:
+            async with aclosing(self.source.blobs.read(blob)) as pieces:
+                async for piece in pieces:
+                    self.count_bytes(len(piece))
+                    await writer.write(piece)
+            return CopiedContent(await writer.finish(), writer)
+        except BaseException:
+            await writer.abort()
+            raise
+
+    async def _check_unchanged(self, originals: Sequence[Original]) -> None:
+        """Raise Conflict unless the originals are still referred to, see `Blobs.share`."""
+        row = FILE_ROWS.open(self.source.storage.common.table, self.source.user)
+        slots = await row.read_many([each.column for each in originals], max_value=0)
+        if [each.version for each in slots] != [each.cell_version for each in originals]:
+            raise Conflict(0, None)

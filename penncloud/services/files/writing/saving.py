@@ -102,7 +102,7 @@ async def _merge(
         TREE.if_version(tree_version),
         if_unchanged(file),
         *delete_entry(file),
-        *await retire_content(tree, folder, file, file.size > 0),
+        *await retire_content(tree, folder, file, await _differs(tree, file, successor)),
         *await _end_file(tree, folder, successor),
         *put_entry(new),
         RECENT.append(UploadedFile.of(new, now)),
@@ -146,7 +146,8 @@ async def move_content(
         new, operations = aside.hand_over(new, new_id(tree.environment), now)
         sizes.append((aside.folder, 0))
     elif existing.is_own_file and not is_backup_name(name, file.name):
-        operations = await retire_content(tree, target, existing, existing.size > 0)
+        keeps_version = await _differs(tree, existing, file)
+        operations = await retire_content(tree, target, existing, keeps_version)
         new = msgspec.structs.replace(
             new, id=existing.id, created=existing.created, has_versions=True
         )
@@ -166,6 +167,11 @@ async def move_content(
     ]
     result = await tree.mutate(operations)
     return msgspec.structs.replace(new, version=result.version)
+
+
+async def _differs(tree: Tree[Read], old: Entry, new: Entry) -> bool:
+    """Return whether an old content is worth a version. A typed one always is, because it is guarded."""
+    return old.size > 0 and (old.is_typed or not await tree.blobs.is_equal(old.blob, new.blob))
 
 
 async def _has_document(tree: Tree[Read], file: Entry) -> bool:
@@ -217,7 +223,7 @@ async def absorb_backup(tree: Tree[Edit], folder: Folder, entry: Entry, tree_ver
     _, file = found
     moment = backup.moment or Moment.for_owner(file.id)
     # The owner of a shared file already has this content.
-    keeps_version = entry.size > 0 and not file.owner
+    keeps_version = not file.owner and await _differs(tree, entry, file)
     old = msgspec.structs.replace(entry, id=file.id, has_versions=file.has_versions)
     operations = [
         TREE.if_version(tree_version),

@@ -5,6 +5,8 @@ sees. `Upload.finish` calls `Uploads.store`, which checks everything again and p
 mutation. A small file goes there directly, see `create_file`. Further ones in the same folder need no read,
 see `unread_uploads`.
 
+An upload with the bytes that its file has already adds no version: the file keeps its blob and its ETag.
+
 What a guest or a visitor sends is checked for viruses before it is published, see `Upload.scan`.
 """
 
@@ -22,7 +24,7 @@ from penncloud.services.base.blobs import (
     INLINE_BYTES,
     BlobRef,
     BlobWriter,
-    InlineBlob,
+    NewBlob,
     UploadExpired,
 )
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -192,6 +194,10 @@ class Uploads:
             scanner=None if is_generated else scanner_for(self._tree),
         )
 
+    async def check(self, file: NewFile, size_bytes: int) -> None:
+        """Refuse early what `store` would refuse. Raises the errors of `start`."""
+        await self._space.check(size_bytes, await self._check_upload(file, ""))
+
     async def create_file(
         self,
         folder_id: str,
@@ -228,7 +234,7 @@ class Uploads:
         return await upload_whole(start, content)
 
     async def store(
-        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
+        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: NewBlob
     ) -> Entry:
         """Create a file, unless an upload with the same id has created it before, and return it.
 
@@ -243,7 +249,7 @@ class Uploads:
 
     @retry_on_conflict
     async def _store_unless_stored(
-        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
+        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: NewBlob
     ) -> Entry:
         try:
             await self._tree.read_ahead([file.name], UPLOAD, file.folder_id)
@@ -260,7 +266,7 @@ class Uploads:
         return entry
 
     async def _publish(
-        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
+        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: NewBlob
     ) -> Entry:
         """Make one attempt of `store`. Also raises Conflict, for example if this upload is a repeat."""
         tree, added_bytes = self._tree, content.size - file.counted_bytes
@@ -275,6 +281,11 @@ class Uploads:
             raise NameTaken(aside.entry)  # `Home` stores it in the tree of the owner.
         now = tree.now()
         entry = await self.new_entry(file, name, content, replaced, now)
+        is_unchanged = replaced is not None and await self._is_unchanged(
+            file, replaced, content, uploaded
+        )
+        if is_unchanged:
+            added_bytes = -file.counted_bytes
 
         # Make room, but delete no versions for a file that cannot be created.
         replaced_bytes = 0 if replaced is None else replaced.size
@@ -288,7 +299,10 @@ class Uploads:
         # Keep the old content.
         operations: list[SubOperation] = []
         sizes = [(folder, content.size - replaced_bytes)]
-        if replaced is not None:
+        if replaced is not None and is_unchanged:
+            entry = _with_content_of(replaced, entry)
+            operations = tree.blobs.delete_operations(content)
+        elif replaced is not None:
             keeps_version = file.keeps_version and replaced.size > 0
             retired = replaced
             if file.guards_version:
@@ -306,7 +320,7 @@ class Uploads:
             sizes.append((aside.folder, 0))
 
         # Publish the file.
-        upload = UploadedFile.of(entry, now)
+        upload = UploadedFile.of(msgspec.structs.replace(entry, author=await tree.author()), now)
         operations += [
             TREE.if_version(tree_version),
             *uploaded.publish_operations(),
@@ -325,6 +339,14 @@ class Uploads:
         except Conflict:
             await uploaded.check_not_expired()
             raise
+
+    async def _is_unchanged(
+        self, file: NewFile, replaced: Entry, content: BlobRef, uploaded: NewBlob
+    ) -> bool:
+        """Return whether an upload has the bytes that its file has already. Editors compare their own."""
+        if file.is_typed or file.guards_version or not content.size:
+            return False
+        return await self._tree.blobs.is_equal(replaced.blob, content, uploaded.content)
 
     async def save(
         self, entry: Entry, operations: Sequence[SubOperation], upload: UploadedFile
@@ -421,6 +443,19 @@ class Uploads:
         entry = await find_uploaded(self._tree, upload_id) if upload_id else None
         if entry is not None:
             raise AlreadyStored(entry)
+
+
+def _with_content_of(replaced: Entry, entry: Entry) -> Entry:
+    """Return an uploaded file that keeps the equal content which it had before, with its author."""
+    return msgspec.structs.replace(
+        entry,
+        blob=replaced.blob,
+        checksum=entry.checksum or replaced.checksum,
+        has_versions=replaced.has_versions,
+        author=replaced.author,
+        is_typed=replaced.is_typed,
+        is_restored=replaced.is_restored,
+    )
 
 
 @define(eq=False)

@@ -17,6 +17,7 @@ from penncloud.services.files.home.favourites import FAVOURITES, Favourites
 from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.home.places import Shared
 from penncloud.services.files.home.team_lookups import Found, find_in_team, find_team_folders
+from penncloud.services.files.home.transfer_records import StillRunning
 from penncloud.services.files.tree.entries import (
     FAVOURITE,
     Changed,
@@ -87,6 +88,7 @@ class DavFiles(ResourceTree[File]):
         **dict.fromkeys((IntoItself, UploadExpired), 409),
         **dict.fromkeys((ReadOnly, SharedEntry), 403),
         TooManyProperties: 507,
+        StillRunning: 503,
         FilesError: 400,
     }
 
@@ -319,8 +321,9 @@ class DavFiles(ResourceTree[File]):
             await self.home.transfers.undelete_target(item, target.parent_id, target.name)
         endings = await self.cloud.sharing.ended_by_move(self.user, [item], target.parent_id)
         moved = await self.home.move([item], target.parent_id, target.name, overwrite=overwrite)
+        if all(isinstance(error, StillRunning) and error.is_new for _, error in moved.failed):
+            await self.cloud.sharing.tell_ended(self.user, endings, target.path)
         entry = moved.single()
-        await self.cloud.sharing.tell_ended(self.user, endings, target.path)
         if entry.owner:
             # Only the name of something shared is stored with the user. Its ETag and times are the owner's.
             entry = await self.home.lookup(target.path)
