@@ -5,6 +5,8 @@ import random
 import zipfile
 
 from penncloud.services.base.blobs import CHUNK_BYTES, chunk_cells
+from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.migrations import MIGRATIONS_ROW, VERSION, DataVersion
 from penncloud.services.damage.cells import list_cells
 from penncloud.services.damage.naming import find_items
 from penncloud.services.files.tree.entries import ROOT
@@ -47,6 +49,9 @@ class DamagedFileTests(FilesCase):
             self.assertIn(name, answer.text)
 
     async def test_the_copy_of_a_folder_has_the_others_and_names_the_damaged_one(self):
+        """Contents are read only until an upgrade is finalized. Later, the copy shares the damage."""
+        previous = NEW_FORMATS.number - 1
+        await MIGRATIONS_ROW.open(self.table).put(VERSION, DataVersion(*[previous] * 3))
         folder, target = await self.client.folder("Photos"), await self.client.folder("Copies")
         await self.upload_damaged("a.jpg", 1, folder)
         await self.client.put("b.jpg", b"intact", folder)
