@@ -291,7 +291,9 @@ class DecayRun:
         self._wait(self._purge)
         self._back_up(self._repositories[1], damaged)
         if self._has_backup:
-            self._back_up(self._repositories[0], () if is_backup_complete else damaged)
+            # Only a full backup reads the values that have not changed.
+            may_lack = () if is_backup_complete else damaged
+            self._back_up(self._repositories[0], may_lack, is_full=True)
         self._check(self._read() == damaged, "the maintenance has changed the damage")
 
     def _recover(self, host: Host, is_backup_complete: bool) -> None:
@@ -374,7 +376,9 @@ class DecayRun:
         problems = await purge_store(self._access.environment, self._cluster.configuration)
         self._check(not problems, f"the purge has failed: {problems}")
 
-    def _back_up(self, repository: Repository, may_lack: Collection[_Name] = ()) -> None:
+    def _back_up(
+        self, repository: Repository, may_lack: Collection[_Name] = (), is_full: bool = False
+    ) -> None:
         environment = self._access.environment
 
         async def back_up() -> None:
@@ -390,6 +394,7 @@ class DecayRun:
                     cluster_id,
                     lambda _: None,
                     features=DECLARATIONS,
+                    is_full=is_full,
                 )
             finally:
                 await snapshot.close()
