@@ -1,5 +1,6 @@
 """Damaged bodies get the names of their messages, and a damaged index is built again."""
 
+from penncloud.services.mail.imports.holdings import find_exactly
 from tests.services.damage.case import DamageCase
 
 
@@ -35,3 +36,9 @@ class MailTests(DamageCase):
         self.do(item.remove())
         _, state = self.do(index.read_state())
         self.assertEqual([each.documents for each in state.segments], [1])
+
+    def test_the_check_of_an_import_passes_a_damaged_message(self):
+        self.damage_body(self.send("Short", "Hello"))
+        [message] = self.messages("bob", "inbox")
+        shapes = {(message.entry.message_id, message.entry.size)}
+        self.assertEqual(self.do(find_exactly(self.cloud.mail.mailbox("bob"), shapes, ())), {})

@@ -122,3 +122,10 @@ class FetchedCopyTests(TestCase):
         inbox = (await self.world.mail.mailbox("alice").page("inbox"))[0]
         found = [each.entry.return_path for each in sorted(inbox, key=lambda each: each.uid)]
         self.assertEqual(found, ["ann@x.test", "b@x.test", "", ""])
+
+    async def test_a_damaged_copy_does_not_replace_the_fetched_message(self):
+        await self.forward(report())
+        [row] = [each for each in self.world.table.rows() if each.startswith(b"blob/")]
+        self.world.table.damage(row, b"data")
+        await self.fetch(report())
+        self.assertEqual(len([x async for x in self.world.mail.mailbox("alice").all("inbox")]), 2)

@@ -10,7 +10,7 @@ from contextlib import aclosing, suppress
 from attrs import define, field
 
 from penncloud.platform.scheduling.long_work import Pace
-from penncloud.services.base.blobs import BlobDamaged
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.base.rights import Read
 from penncloud.services.mail.imports.folder_names import is_discarded
 from penncloud.services.mail.mailbox.cells import DELETED, MESSAGES, Entry
@@ -71,7 +71,7 @@ async def find_exactly(
         for entry, is_doomed in entries:
             keys = [entry.id] if entry.id in body_ids else []
             if (entry.message_id or entry.subject, entry.size) in shapes:
-                with suppress(NoSuchMessage, BlobDamaged):
+                with suppress(NoSuchMessage), skipping_lost():
                     keys.append(await _digest_of(mailbox, entry))
             for key in keys:
                 found[key] = is_doomed and found.get(key, True)

@@ -7,11 +7,13 @@ forwarded, which could cause a bounce or a loop.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import message_of, tr
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.base.virus_scanner import ScanRefused
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import parse_address_list
@@ -137,12 +139,11 @@ class Arrivals:
         if is_looping(summary, self._mark(owner)):
             return True
         bodies, in_thread = self._delivery.bodies, self._common.environment.run_in_thread
-        try:
+        with suppress(NoSuchMessage), skipping_lost():
             head = await bodies.read_all(known.id, HEAD_BYTES)
             other = await in_thread(summarize, head, len(head))
             return await stored_token(other, bodies, known.id) == token
-        except NoSuchMessage:
-            return False
+        return False
 
     async def _report(self, owner: str, account: OtherAccount, position: str, cause: str) -> None:
         subject = tr("A message to {address} was not fetched", address=account.address)
