@@ -6,10 +6,11 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import tr, trn
+from penncloud.platform.i18n import Size, tr, trn
 from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.store.coordinator.machines import machine_of, survival
 from penncloud.store.coordinator.messages import ClusterView, NodeInfo
+from penncloud.store.placement.capacity import space_of
 
 
 def nodes_named(view: ClusterView, name: str) -> list[NodeInfo]:
@@ -29,7 +30,12 @@ def preview_removal(view: ClusterView, name: str, backups: tuple[str, str] | Non
             "{machine} is the only machine, so it cannot be removed from the cloud.", machine=name
         )
         return Preview.of([Consequence("loss", "cloud", name, text)])
-    found = [*_replicas(view, name, ids), *_quorum(view, name, ids), *_roles(name, removed, left)]
+    found = [
+        *_replicas(view, name, ids),
+        *_space(view, name, ids),
+        *_quorum(view, name, ids),
+        *_roles(name, removed, left),
+    ]
     if backups is not None and backups[0] == name:
         text = tr(
             "The automatic backups are in {target} on {machine}. No more are made until you choose"
@@ -71,6 +77,20 @@ def _replicas(view: ClusterView, name: str, ids: set[str]) -> Iterator[Consequen
             len(held) - lost,
         )
         yield Consequence("change", "replicas", name, text)
+
+
+def _space(view: ClusterView, name: str, ids: set[str]) -> Iterator[Consequence]:
+    if view.space is None:
+        return
+    left = [disk for disk in view.space.disks if disk.server not in ids]
+    after = space_of(left, view.space.used_bytes, view.space.copies)
+    if 0 < len(left) < len(view.space.disks) and after.replicated_bytes < after.used_bytes:
+        text = tr(
+            "The other disks can replicate only {size}, and the cloud has {used} of data.",
+            size=Size(after.replicated_bytes),
+            used=Size(after.used_bytes),
+        )
+        yield Consequence("loss", "space", name, text)
 
 
 def _quorum(view: ClusterView, name: str, ids: set[str]) -> Iterator[Consequence]:

@@ -248,3 +248,6 @@ class Splitter:
         if isinstance(result, Failure):
             error = result.getErrorMessage()
             self.log.info("cannot compact tablet {tablet}: {error}", tablet=tablet, error=error)
+        elif (driver := self._replicas.drivers.get(tablet)) and not self._shares_files(driver):
+            # Shared files keep the large values of tablets that have moved away, so the next one follows.
+            self._recheck_at = 0.0

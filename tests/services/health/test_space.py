@@ -5,10 +5,12 @@ from __future__ import annotations
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.cluster.history import Figures
+from penncloud.services.cluster.removal_preview import preview_removal
 from penncloud.services.cluster.space_texts import advice_for_full_cloud, preview_join
 from penncloud.services.formats.times import utc_time
 from penncloud.services.health.reports import ServerReport
 from penncloud.services.health.space_findings import check_cloud, check_disks
+from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.placement.capacity import Space, space_of
 from tests.store.placement.test_capacity import GB, disks
 
@@ -56,6 +58,13 @@ class CloudTests(SynchronousTestCase):
         self.assertIn("a replica of the data, but no space", preview(cloud(400), 400))
         self.assertRegex(preview(cloud(300, 300, 300), 300), r"hold 400\S* GB \(now 300")
         self.assertRegex(preview(cloud(400, 400), 120), r"hold 400.*all replicas for 120")
+
+    def test_removal_warns_if_the_other_disks_are_too_small(self) -> None:
+        nodes = [NodeInfo("storage", f"s{n}", f"m{n}", 1, 1, "live") for n in range(1, 5)]
+        for used_gb, is_warned in ((250, False), (350, True)):
+            view = ClusterView(nodes, [], [], space=cloud(300, 300, 300, 300, used_gb=used_gb))
+            preview = preview_removal(view, "s4", None)
+            self.assertEqual("can replicate only" in repr(preview), is_warned)
 
 
 class DiskTests(SynchronousTestCase):
