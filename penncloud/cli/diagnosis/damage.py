@@ -32,8 +32,8 @@ from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.base.damaged_items import DamagedItem
 from penncloud.services.base.records import AccountKey
 from penncloud.services.cloud import Cloud
-from penncloud.services.damage.cells import is_any_unreadable, list_cells
-from penncloud.services.damage.healing import repair
+from penncloud.services.damage.cells import list_cells
+from penncloud.services.damage.healing import delete_item, repair
 from penncloud.services.damage.job import repair_plan
 from penncloud.services.damage.naming import find_items
 
@@ -157,9 +157,7 @@ def _delete(arguments: argparse.Namespace) -> int:
                 _print("Would be deleted", item.label)
             raise ConfigurationError("nothing was deleted. Confirm with --yes")
         for item in items:
-            if item.remove is not None and await is_any_unreadable(cloud.table, item.cells):
-                await item.remove()
-                await cloud.audit.record(actor(), "delete damaged item", item.owner)
+            if await delete_item(cloud, item, actor()):
                 _print("Deleted", item.label)
 
     return with_cloud(arguments, run)

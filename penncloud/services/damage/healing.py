@@ -1,4 +1,4 @@
-"""Writes the values of damaged cells back from a backup."""
+"""Writes the values of damaged cells back from a backup, or deletes their items."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 from penncloud.services.backups.storage.lookup import find_values
 from penncloud.services.backups.storage.repository import Repository
-from penncloud.services.base.damaged_items import CellName
+from penncloud.services.base.damaged_items import CellName, DamagedItem
 from penncloud.services.common import Common
-from penncloud.services.damage.cells import list_cells, write_back
+from penncloud.services.damage.cells import is_any_unreadable, list_cells, write_back
 from penncloud.services.damage.naming import find_items
 from penncloud.services.damage.notifications import tell_repaired
 from penncloud.services.damage.report import FOLLOW_DAMAGE, Cleared, record_cleared
@@ -34,6 +34,15 @@ async def repair(
         # Also if the target has gone away, because the next attempt will not see these cells.
         repaired = await _report(common, written, set(cells), actor) if written else []
     return repaired
+
+
+async def delete_item(common: Common, item: DamagedItem, actor: str) -> bool:
+    """Delete an item for good. Return False if it cannot be deleted, or is readable again."""
+    if item.remove is None or not await is_any_unreadable(common.table, item.cells):
+        return False
+    await item.remove()
+    await common.audit.record(actor, "delete damaged item", item.owner)
+    return True
 
 
 async def _report(

@@ -136,7 +136,7 @@ class CatchUp:
             return
         if piece.base != self._base and (piece.offset or piece.base):
             if not piece.offset and self._base and piece.base == replace(self._base, until=b""):
-                self._base = None  # A sender of 0.8 cannot continue the copy.
+                self._base = None  # An older sender cannot continue the copy.
                 state.send(self._request(offered.number))
             return
         if crc32(piece.data) != piece.checksum:

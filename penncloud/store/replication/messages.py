@@ -57,7 +57,7 @@ class Base(msgspec.Struct, frozen=True, array_like=True):
     """The old data that a replica has before it catches up: the log entries up to (version, entry_epoch).
 
     `tablet` is its own, or one from which that was split. With `until`, it is an interrupted copy, which has
-    only the cells below that key. A sender of 0.8 does not know this field, and answers without it.
+    only the cells below that key. An older sender does not know this field, and answers without it.
     """
 
     tablet: int

@@ -1,6 +1,6 @@
 """Finds single cells and key ranges in the backups of a target, without reading the rest.
 
-A cell costs the index of its tablet, one block of cells and its value. Only the backups of 0.5 and before
+A cell costs the index of its tablet, one block of cells and its value. Only very old backups
 have no index, so that a whole tablet is read. The functions block, and need no lock on the target.
 """
 
