@@ -32,7 +32,11 @@ from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.damage.recovered_cells import is_backup_of
 from penncloud.services.damage.recovery import Recovery
-from penncloud.services.damage.recovery_report import describe_recovery, report_incomplete
+from penncloud.services.damage.recovery_report import (
+    describe_recovery,
+    record_recovery,
+    report_incomplete,
+)
 from penncloud.services.identity.cloud_settings import RENAMED_USERS, SETTINGS_ROW
 from penncloud.store.lsm.content_directory import content_root, require_contents
 from penncloud.store.lsm.salvage import Salvage
@@ -171,8 +175,7 @@ async def _recover(
             return DONE
         if recovery.cells.final_losses and not arguments.yes:
             _confirm()
-        for each in Preview.of(found).consequences:
-            await cloud.audit.record(actor(), f"recover: {each.kind}", each.text.strip())
+        await record_recovery(cloud.audit, actor(), found)
         await recovery.write(draft, engine_options(role, disk), environment.entropy)
     result = "Recovered, with the losses above." if is_lossy else "Recovered. Nothing was lost."
     print(f"{result} Start the cloud, and make a backup.")

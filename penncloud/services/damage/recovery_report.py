@@ -9,7 +9,8 @@ from typing import Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import translate
-from penncloud.services.base.consequences import Consequence
+from penncloud.services.base.audit.log import AuditLog
+from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.base.damaged_items import DamagedItem
 from penncloud.services.base.declarations import Feature
 from penncloud.services.common import Common
@@ -74,6 +75,12 @@ async def report_incomplete(
     names = {f"{usernames.get(x.owner, x.owner)}: {translate(x.name)}" for x in items}
     names |= {gap.needed_by for cell, gap in recovery.gaps.items() if cell not in named}
     return [Consequence("loss", "content", name, f"Incomplete: {name}") for name in sorted(names)]
+
+
+async def record_recovery(audit: AuditLog, actor: str, found: Iterable[Consequence]) -> None:
+    """Keep the description of a recovery in the audit log."""
+    for each in Preview.of(found).consequences:
+        await audit.record(actor, f"recover: {each.kind}", each.text.strip())
 
 
 def _describe_loss(

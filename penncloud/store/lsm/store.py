@@ -107,7 +107,7 @@ def read_manifest(disk: Disk) -> Manifest | None:
 
 
 def _read_manifest_copy(disk: Disk) -> Manifest | None:
-    """Return the copy, unless it is damaged, or outdated because 0.8 has run since it was written."""
+    """Return the copy, unless it is damaged, or outdated because an older release has run since."""
     try:
         copy = decode_manifest(disk.read(_MANIFEST_COPY), _MANIFEST_COPY)
     except (FileNotFoundError, StoreDamaged, DiskError):

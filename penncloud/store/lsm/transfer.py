@@ -86,7 +86,7 @@ _HEADER: Final = Struct("<7Q")
 _BASE: Final = Struct("<2Q")
 _END_MARK: Final = b"\0\0"
 _END_BYTES: Final = 10
-# Precedes changes with a damaged value. It is invalid in msgpack, so 0.8 does not store them as intact.
+# Precedes changes with a damaged value. It is invalid in msgpack, so an older release refuses them.
 _LOST_MARK: Final = b"\xc1"
 # Known offsets of pieces. Others are found by reading the cells after the nearest one.
 _MAX_OFFSETS: Final = 1000

@@ -48,7 +48,7 @@ _ROUND: Final = 1000
 
 
 class _Fetched(NamedTuple):
-    """`has_old_member`: a member of 0.8 could not be asked. `lacking`: the servers without a copy."""
+    """`has_old_member`: a member is too old to be asked. `lacking`: the servers without a copy."""
 
     data: bytes | None
     has_old_member: bool
