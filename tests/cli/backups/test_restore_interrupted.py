@@ -56,6 +56,13 @@ class NewCloudTests(PhotosCase):
         self.assertGreater(sum(first + second), 64 * MB)
         self.check(1)
 
+    def test_a_record_that_was_damaged_in_the_cloud_is_named(self):
+        self.world.run(self.world.table.put(b"row", b"col", b"value"))
+        self.world.table.damage(b"row", b"col")
+        self.add_photos(1, 9000)
+        self.assertIn("the column “col” of the row “row”", self.restore_offline(1, "--single"))
+        self.check()
+
     def test_allow_missing_gives_the_exit_code_0(self):
         self.add_photos(2, 9000)
         self.damage(self.backups, self.photos.pop("0.jpg")[:100])

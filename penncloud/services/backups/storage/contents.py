@@ -15,7 +15,6 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import decode_json
 from penncloud.services.backups.storage.layers import CellName, SavedCell, size_of
@@ -76,11 +75,7 @@ def with_lacking(gaps: dict[CellName, Gap], lacking: Iterable[CellName]) -> dict
 
 
 def _describe(row: bytes, col: bytes) -> str:
-    return tr(
-        "the column “{column}” of the row “{row}”",
-        column=quote(col).decode(),
-        row=quote(row).decode(),
-    )
+    return f"the column “{quote(col).decode()}” of the row “{quote(row).decode()}”"
 
 
 class GapSearch:
