@@ -13,7 +13,8 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._backup_target import read_key
 from penncloud.cli._main import run
-from penncloud.platform.errors import ConfigurationError
+from penncloud.cli.backups import restore
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.backups.plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.backups.storage import repository
 from penncloud.services.backups.storage.create import create_backup
@@ -22,7 +23,7 @@ from penncloud.services.backups.storage.files import BackupDamaged, Directory, r
 from penncloud.services.backups.storage.repository import Repository, WrongKey
 from penncloud.services.backups.storage.restore import restore_backup
 from penncloud.services.cloud import DECLARATIONS
-from tests.harness.memory_connector import ending_with
+from tests.harness.memory_connector import MemoryConnector
 from tests.harness.memory_table import MemoryTable
 from tests.services.backups.case import RECOVERY_KEY, BackupTestCase, MemorySnapshot
 
@@ -129,12 +130,19 @@ class EncryptedBackupTests(BackupTestCase):
         return sorted(x for x in paths if x.is_file() and x.name not in ("LOCK", "FORMAT"))
 
     def restore(self, text=TEXT):
-        """Run the command without a cluster, which it must not need to refuse a backup."""
+        """Run the command up to the end of its check of the backup."""
+
+        def end(*_):
+            raise PennCloudError("the check has passed")
+
+        self.patch(restore, "check_data_version", end)
+        connector = MemoryConnector()
+        connector.table.tablet_map = connector.table.advance_version = None
         key_file, output = Path(self.mktemp()), io.StringIO()
         key_file.write_text(text)
         arguments = [str(self.directory), f"--key-file={key_file}", "--coordinators=127.0.0.1:1"]
         with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
-            return run(["restore", *arguments], ending_with(0)), output.getvalue()
+            return run(["restore", *arguments], connector), output.getvalue()
 
     def test_backups_are_incremental_and_restored(self):
         self.patch(repository, "PACK_BYTES", 150_000)
@@ -199,10 +207,11 @@ class EncryptedBackupTests(BackupTestCase):
                 path.unlink() if changed is None else path.write_bytes(changed)
                 code, output = self.restore()
                 self.assertEqual(code, 1, output)
-                self.assertIn(str(path), output)
+                # For a pack, it names what is lost.
+                self.assertIn("of the row “r”" if path.suffix == ".pack" else str(path), output)
                 self.assertIn("Nothing was changed", output)
                 path.write_bytes(whole)
-        self.assertEqual(self.restore()[0], 0)
+        self.assertIn("the check has passed", self.restore()[1])
 
     def test_older_backup_cannot_pose_as_the_latest(self):
         first, second = self.save(), self.save()
